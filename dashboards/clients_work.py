@@ -96,7 +96,6 @@ _CLIENTS = Row(
             shows_name=True,
             steps=none_is_good(Color.CAUTION),
             width=4,
-            height=8,
         ),
         Panel(
             title="Client availability",
@@ -108,7 +107,6 @@ _CLIENTS = Row(
             series=(Series(_ANSWERING, "{{instance}}"),),
             words=((0, "down", Color.BAD), (1, "up", Color.GOOD)),
             width=10,
-            height=8,
         ),
         Panel(
             title="Ineligible clients",
@@ -125,7 +123,6 @@ _CLIENTS = Row(
             ),
             when_empty="none",
             width=10,
-            height=8,
         ),
         Panel(
             title="CPU allocated by client",
@@ -136,8 +133,6 @@ _CLIENTS = Row(
             kind=PanelKind.BAR_GAUGE,
             series=(Series(_allocated_share("cpu"), "{{instance}}"),),
             steps=_FULL,
-            width=8,
-            height=8,
         ),
         Panel(
             title="Memory allocated by client",
@@ -148,8 +143,6 @@ _CLIENTS = Row(
             kind=PanelKind.BAR_GAUGE,
             series=(Series(_allocated_share("memory"), "{{instance}}"),),
             steps=_FULL,
-            width=8,
-            height=8,
         ),
         Panel(
             title="Disk allocated by client",
@@ -160,8 +153,6 @@ _CLIENTS = Row(
             kind=PanelKind.BAR_GAUGE,
             series=(Series(_allocated_share("disk"), "{{instance}}"),),
             steps=_FULL,
-            width=8,
-            height=8,
         ),
     ),
 )
@@ -177,8 +168,6 @@ _HOSTS = Row(
             ),
             series=(Series(highest(_busy, "instance"), "{{instance}}"),),
             when_empty="publish_node_metrics is off",
-            width=8,
-            height=8,
         ),
         Panel(
             title="Host memory usage",
@@ -188,8 +177,6 @@ _HOSTS = Row(
             ),
             series=(Series(highest(_memory_used, "instance"), "{{instance}}"),),
             when_empty="publish_node_metrics is off",
-            width=8,
-            height=8,
         ),
         Panel(
             title="Host disk usage",
@@ -199,8 +186,6 @@ _HOSTS = Row(
             ),
             series=(Series(highest(_disk_used, "instance, disk"), "{{instance}} {{disk}}"),),
             when_empty="publish_node_metrics is off",
-            width=8,
-            height=8,
         ),
     ),
 )
@@ -219,7 +204,6 @@ _WORK = Row(
                 for state in ("running", "pending", "blocked", "migrating", "terminal")
             ),
             width=12,
-            height=8,
         ),
         Panel(
             title="Running allocations by client",
@@ -230,7 +214,6 @@ _WORK = Row(
             ),
             series=(Series(_most_and_fewest_running(), "{{instance}}"),),
             width=12,
-            height=8,
         ),
     ),
 )
@@ -247,7 +230,6 @@ _TASKS = Row(
             series=(Series(highest(_task_cpu, "exported_job, task"), "{{exported_job}} {{task}}"),),
             when_empty="no task or publish_allocation_metrics is off",
             width=12,
-            height=8,
         ),
         Panel(
             title="Task memory usage",
@@ -264,7 +246,6 @@ _TASKS = Row(
             ),
             when_empty="no task or publish_allocation_metrics is off",
             width=12,
-            height=8,
         ),
     ),
 )
@@ -280,8 +261,6 @@ _OURS = Row(
             ),
             series=(Series(f"outrider:nodes_draining{{{WHERE}}}", "draining"),),
             when_empty="no data",
-            width=8,
-            height=8,
         ),
         Panel(
             title="Time since last heartbeat",
@@ -294,8 +273,6 @@ _OURS = Row(
                 Series(_heartbeats("outrider_client_heartbeat_ttl_seconds"), "{{instance}} TTL"),
             ),
             when_empty="needs Outrider's agent",
-            width=8,
-            height=8,
         ),
         Panel(
             title="Server connections by client",
@@ -305,8 +282,6 @@ _OURS = Row(
             ),
             series=(Series(highest(_servers_connected, pick="bottomk"), "{{instance}}"),),
             when_empty="needs Outrider's agent",
-            width=8,
-            height=8,
         ),
     ),
     is_ours=True,

@@ -3,7 +3,7 @@
 from alert_rules import views
 from alert_rules.alerts.raft import FLAPPING
 from alert_rules.alerts.scheduler import BACKLOG
-from dashboards.panel import Color, Dashboard, Lead, Limit, Panel, PanelKind, Row, Series
+from dashboards.panel import Color, Dashboard, Lead, Limit, Panel, PanelKind, Row, Series, stat
 from dashboards.selecting import (
     CLUSTER,
     FIRING,
@@ -35,14 +35,13 @@ _TO_RAFT = Lead("Raft & quorum", views.RAFT)
 _TO_SCHEDULER = Lead("Scheduler & heartbeats", views.SCHEDULER)
 
 _NUMBERS = (
-    Panel(
+    stat(
         title="Leader",
         description=(
             "The server that leads the region. Without a leader Nomad cannot schedule work or accept changes: "
             "check which servers are down."
         ),
         unit=Unit.BOOLEAN,
-        kind=PanelKind.STAT,
         series=(
             Series(
                 # The panel shows names. Without the second part it would be empty when there is no leader.
@@ -58,16 +57,14 @@ _NUMBERS = (
         # Not a link to the server, which could be "no leader".
         leads=(_TO_RAFT,),
         width=4,
-        height=4,
     ),
-    Panel(
+    stat(
         title="Leader uptime",
         description=(
             "Time since the leader was elected, up to one day. If it is short and nobody restarted a server, "
             "look for the cause in the fault review."
         ),
         unit=Unit.SECONDS,
-        kind=PanelKind.STAT,
         series=(
             Series(
                 # 0 in its first minute, then the time since it took the lead, and a day if it did so earlier.
@@ -81,59 +78,50 @@ _NUMBERS = (
         steps=((None, Color.BAD), (0, Color.PLAIN)),
         leads=(_TO_REVIEW,),
         width=4,
-        height=4,
     ),
-    Panel(
+    stat(
         title="Servers alive",
         description=(
             "Servers that are up, of those expected; red means fewer than the quorum. Restart the servers that are down."
         ),
         unit=Unit.NONE,
-        kind=PanelKind.STAT,
         series=(
             out_of(_ALIVE, _EXPECTED, f"({_ALIVE} >= bool {_MAJORITY}) + ({_ALIVE} >= bool {_EXPECTED})", "no data"),
         ),
         shows_name=True,
         steps=((None, Color.CAUTION), (0, Color.BAD), (1, Color.CAUTION), (2, Color.GOOD)),
         width=4,
-        height=4,
     ),
-    Panel(
+    stat(
         title="Failures tolerated",
         description=(
             "Servers that can fail before the cluster loses quorum. At 0 or below, restore a server before any "
             "other maintenance."
         ),
-        kind=PanelKind.STAT,
         series=(Series(f"outrider:servers_up{{{WHERE}}} - outrider:servers_quorum{{{WHERE}}}", "failures tolerated"),),
         steps=((None, Color.BAD), (0, Color.CAUTION), (1, Color.GOOD)),
         width=4,
-        height=4,
     ),
-    Panel(
+    stat(
         title="Recent elections",
         description=(
             "Elections won recently. If there are more than restarts explain, check the disks, CPU and network "
             "of the servers."
         ),
-        kind=PanelKind.STAT,
         series=(Series(counted(f"outrider:elections{{{WHERE}}}", WHERE), "elections"),),
         steps=((None, Color.CAUTION), (0, Color.GOOD)),
         limits=(Limit(FLAPPING, "elections", at=more_than_servers),),
         leads=(_TO_REVIEW,),
         width=4,
-        height=4,
     ),
-    Panel(
+    stat(
         title="Alerts",
         description="Critical and warning alerts that are firing. The table below lists them.",
         unit=Unit.COUNT,
-        kind=PanelKind.STAT,
         series=(Series(counted(FIRING, WHERE), "firing"),),
         steps=none_is_good(Color.BAD),
         leads=(_TO_REVIEW,),
         width=4,
-        height=4,
     ),
 )
 
@@ -159,7 +147,6 @@ _QUORUM = Row(
             when_empty="none",
             runbook_label="alertname",
             width=12,
-            height=8,
         ),
         Panel(
             title="Servers and quorum",
@@ -175,7 +162,6 @@ _QUORUM = Row(
             ),
             leads=(_TO_RAFT,),
             width=12,
-            height=8,
         ),
         Panel(
             title="Servers with a leader",
@@ -189,7 +175,6 @@ _QUORUM = Row(
             ),
             leads=(_TO_RAFT,),
             width=12,
-            height=8,
         ),
     ),
 )
@@ -219,8 +204,6 @@ _NODES = Row(
             ),
             when_empty="no leader",
             leads=(_TO_SCHEDULER,),
-            width=8,
-            height=8,
         ),
         clients_down(8, 8),
         Panel(
@@ -236,8 +219,6 @@ _NODES = Row(
             ),
             limits=(Limit(BACKLOG, "evaluations"),),
             leads=(_TO_SCHEDULER,),
-            width=8,
-            height=8,
         ),
     ),
 )
@@ -254,7 +235,6 @@ _PROCESSES = Row(
             unit=Unit.COUNT,
             series=(Series(f"rate(nomad_nomad_rpc_request{{{SERVERS}}}[$__rate_interval])", "{{instance}}"),),
             width=12,
-            height=8,
         ),
         Panel(
             title="Server memory usage",
@@ -264,7 +244,6 @@ _PROCESSES = Row(
             ),
             series=(Series(f"process_resident_memory_bytes{{{SERVERS}}}", "{{instance}}"),),
             width=12,
-            height=8,
         ),
     ),
 )
@@ -284,7 +263,6 @@ _OURS = Row(
             stacks=True,
             when_empty="needs Outrider's agent or exporter",
             width=24,
-            height=8,
         ),
     ),
     is_ours=True,

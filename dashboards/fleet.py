@@ -1,7 +1,7 @@
 """Every cluster and region at a glance: leaders, failures tolerated, firing alerts."""
 
 from alert_rules import views
-from dashboards.panel import Choice, Color, Dashboard, Lead, Panel, PanelKind, Row, Series
+from dashboards.panel import Choice, Color, Dashboard, Lead, Panel, PanelKind, Row, Series, stat
 from dashboards.selecting import NOT_OF_JOBS, alerts_note, column, counted, none_is_good
 from telemetry.catalogue.metric import Unit
 
@@ -25,25 +25,22 @@ def _versions(series: str) -> str:
 _SUMS = Row(
     "Summary",
     (
-        Panel(
+        stat(
             title="Regions without a leader",
             description=(
                 "Regions that have no leader and cannot schedule work. The table below names them: start with the "
                 "servers that are down."
             ),
-            kind=PanelKind.STAT,
             series=(Series(f"sum(outrider:leader_signals{{{_WHERE}}} == bool 0)", "without a leader"),),
             steps=none_is_good(Color.BAD),
             width=6,
-            height=4,
         ),
-        Panel(
+        stat(
             title="Regions at risk",
             description=(
                 "Regions that lose quorum with the next failed server, or have lost it. Restart the servers that "
                 "are down; regions of one or two servers are always counted."
             ),
-            kind=PanelKind.STAT,
             series=(
                 Series(
                     f"sum(outrider:servers_up{{{_WHERE}}} <= bool outrider:servers_quorum{{{_WHERE}}})",
@@ -52,31 +49,26 @@ _SUMS = Row(
             ),
             steps=none_is_good(Color.CAUTION),
             width=6,
-            height=4,
         ),
-        Panel(
+        stat(
             title="Critical alerts",
             description="Critical alerts that are firing. Act on them now; the table below lists them.",
             unit=Unit.COUNT,
-            kind=PanelKind.STAT,
             series=(
                 Series(counted(f'ALERTS{{alertstate="firing", severity="critical", {_WHERE}}}', _WHERE), "critical"),
             ),
             steps=none_is_good(Color.BAD),
             width=6,
-            height=4,
         ),
-        Panel(
+        stat(
             title="Warning alerts",
             description="Warnings that are firing. Handle them before they become critical; the table below lists them.",
             unit=Unit.COUNT,
-            kind=PanelKind.STAT,
             series=(
                 Series(counted(f'ALERTS{{alertstate="firing", severity="warning", {_WHERE}}}', _WHERE), "warning"),
             ),
             steps=none_is_good(Color.CAUTION),
             width=6,
-            height=4,
         ),
     ),
 )
@@ -126,7 +118,6 @@ _TABLES = Row(
             ),
             leads=(_TO_REGION,),
             width=24,
-            height=8,
         ),
         Panel(
             title="Leader by region",
@@ -146,7 +137,6 @@ _TABLES = Row(
             leads=(Lead("Open server", views.RAFT, ("cluster", "region", "instance")),),
             when_empty="no leader",
             width=7,
-            height=8,
         ),
         Panel(
             title="Firing alerts",
@@ -166,7 +156,6 @@ _TABLES = Row(
             runbook_label="alertname",
             leads=(_TO_REGION,),
             width=12,
-            height=8,
         ),
         Panel(
             title="Server versions by region",
@@ -179,7 +168,6 @@ _TABLES = Row(
             when_empty="no data",
             steps=((None, Color.GOOD), (2, Color.CAUTION)),
             width=5,
-            height=8,
         ),
     ),
 )
@@ -194,7 +182,6 @@ _TIME = Row(
             series=(Series(f"outrider:leader_signals{{{_WHERE}}} > bool 0", "{{cluster}} {{region}}"),),
             words=((0, "no leader", Color.BAD), (1, "leader", Color.GOOD)),
             width=12,
-            height=8,
         ),
         Panel(
             title="Failures tolerated by region",
@@ -209,7 +196,6 @@ _TIME = Row(
             ),
             steps=((None, Color.BAD), (0, Color.CAUTION), (1, Color.GOOD)),
             width=12,
-            height=8,
         ),
     ),
 )

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from functools import partial
 
 from alert_rules import views
-from dashboards.panel import Choice, Color, Dashboard, Note, Panel, PanelKind, Row, Series
+from dashboards.panel import Choice, Color, Dashboard, Note, Panel, PanelKind, Row, Series, stat
 from dashboards.selecting import (
     CLUSTER,
     DEPLOYMENT_WORDS,
@@ -95,63 +95,53 @@ _RUNNING, _WANTED = f"sum({running(_OF)})", f"sum({wanted(_OF)})"
 _SUMS = Row(
     "Summary",
     (
-        Panel(
+        stat(
             title="Running allocations",
             description="Allocations that run, of those that the job asks for. If it is red, look at the task groups below.",
             unit=Unit.NONE,
-            kind=PanelKind.STAT,
             # -1 for a job that asks for none, such as a periodic job between two runs.
             series=(out_of(_RUNNING, _WANTED, f"sum({_MISSING}) - ({_WANTED} == bool 0)", "no such job"),),
             shows_name=True,
             steps=((None, Color.CAUTION), (-1, Color.PLAIN), (0, Color.GOOD), (1, Color.BAD)),
             when_empty="no such job",
             width=5,
-            height=4,
         ),
-        Panel(
+        stat(
             title="Task restarts",
             description="Restarts of the job's tasks within the last hour. The last failures below say why.",
-            kind=PanelKind.STAT,
             series=(Series(counted(restarts(_OF_TASKS, "task"), WHERE), "restarts"),),
             steps=none_is_good(Color.CAUTION),
             width=4,
-            height=4,
         ),
-        Panel(
+        stat(
             title="Out-of-memory kills",
             description="Tasks killed for lack of memory within the last hour. Raise their `memory`, or find the leak.",
-            kind=PanelKind.STAT,
             series=(Series(f"sum({oom_kills(_OF)}) or 0 * sum({running(_OF)})", "kills"),),
             steps=none_is_good(Color.BAD),
             when_empty="unknown",
             width=5,
-            height=4,
         ),
-        Panel(
+        stat(
             title="Last deployment",
             description=(
                 "State of the last deployment. `nomad deployment status` says what it waits for; only Outrider's exporter "
                 "knows this."
             ),
             unit=Unit.NONE,
-            kind=PanelKind.STAT,
             series=(Series(deployment(_OF), "deployment"),),
             words=DEPLOYMENT_WORDS,
             when_empty="unknown",
             width=5,
-            height=4,
         ),
-        Panel(
+        stat(
             title="Last run",
             description=(
                 "When a batch job last started. If it is overdue, start it with `nomad job periodic force`; only "
                 "Outrider's exporter knows this."
             ),
-            kind=PanelKind.STAT,
             series=(Series(f"max(outrider_job_run_start_seconds{{{_OF}}})", "last run"),),
             when_empty="no batch job",
             width=5,
-            height=4,
         ),
     ),
 )
@@ -170,7 +160,6 @@ _GROUPS = Row(
             series=(Series(f"max by (task_group, state, cause) (outrider_job_state_seconds{{{_OF}}})", "for"),),
             highest_first=("for",),
             when_empty="none or no exporter",
-            width=8,
             height=7,
         ),
         Panel(
@@ -235,8 +224,6 @@ _TIME = Row(
             description="Allocations that ran, and how many the job asked for. Where the lines part, look for marks of deployments.",
             series=(Series(_RUNNING, "running"), Series(_WANTED, "wanted")),
             when_empty="no such job",
-            width=8,
-            height=8,
         ),
         Panel(
             title="Task restarts and failures",
@@ -246,8 +233,6 @@ _TIME = Row(
                 for event, word in (("restart", "restarts"), ("failed", "failures"))
             ),
             when_empty="none",
-            width=8,
-            height=8,
         ),
         Panel(
             title="Run duration",
@@ -264,8 +249,6 @@ _TIME = Row(
                 )
             ),
             when_empty="no batch job",
-            width=8,
-            height=8,
         ),
     ),
 )
@@ -307,7 +290,6 @@ _ALLOCATIONS = Row(
             series=_usage(lambda seen: seen(_of_tasks("cpu_total_ticks")), "cpu_allocated"),
             when_empty="no task or publish_allocation_metrics is off",
             width=12,
-            height=8,
         ),
         Panel(
             title="Memory usage by allocation",
@@ -318,7 +300,6 @@ _ALLOCATIONS = Row(
             series=_usage(partial(task_memory, _OF_TASKS), "memory_allocated"),
             when_empty="no task or publish_allocation_metrics is off",
             width=12,
-            height=8,
         ),
         Panel(
             title="Allocations",

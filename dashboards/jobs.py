@@ -3,7 +3,7 @@
 from functools import partial
 
 from alert_rules import views
-from dashboards.panel import Choice, Color, Dashboard, Panel, PanelKind, Row, Series
+from dashboards.panel import Choice, Color, Dashboard, Panel, PanelKind, Row, Series, stat
 from dashboards.selecting import (
     CLUSTER,
     DEPLOYMENT_WORDS,
@@ -89,48 +89,40 @@ _KILLED = foremost(_each(oom_kills(_ALL)), _each(oom_kills(_ALL, _peak)), _BY_JO
 _SUMS = Row(
     "Summary",
     (
-        Panel(
+        stat(
             title="Jobs below their count",
             description="Jobs that run fewer allocations than they ask for. The table below lists them first.",
-            kind=PanelKind.STAT,
             series=(Series(counted(f"count({_each(_MISSING)})", WHERE), "jobs"),),
             steps=none_is_good(Color.BAD),
             width=6,
-            height=4,
         ),
-        Panel(
+        stat(
             title="Failing tasks",
             description="Tasks that failed or were restarted within the last 10 minutes. Open their jobs below.",
-            kind=PanelKind.STAT,
             series=(Series(counted(f"count(count by ({_BY_JOB}, task_group, task) ({_FAILING}))", WHERE), "tasks"),),
             steps=none_is_good(Color.CAUTION),
             width=6,
-            height=4,
         ),
-        Panel(
+        stat(
             title="Failed deployments",
             description=(
                 "Jobs whose last deployment failed; the table below names them. Only Outrider's exporter knows this."
             ),
             unit=Unit.COUNT,
-            kind=PanelKind.STAT,
             series=(Series(f"count({_FAILED}) or 0 * max(outrider_jobs_left_out{{{WHERE}}})", "jobs"),),
             steps=none_is_good(Color.BAD),
             when_empty="needs the exporter",
             width=6,
-            height=4,
         ),
-        Panel(
+        stat(
             title="Blocked placements",
             description=(
                 "Evaluations that found no client with enough room, or none that the job may run on. Add clients, or check "
                 "the constraints."
             ),
-            kind=PanelKind.STAT,
             series=(Series(f"outrider:evaluations_blocked{{{WHERE}}}", "blocked"),),
             steps=none_is_good(Color.CAUTION),
             width=6,
-            height=4,
         ),
     ),
 )
@@ -191,8 +183,6 @@ _TIME = Row(
             ),
             series=(Series(_most(_MISSING), "{{namespace}} {{exported_job}}"),),
             when_empty="none",
-            width=8,
-            height=8,
         ),
         Panel(
             title="Task restarts by job",
@@ -202,16 +192,12 @@ _TIME = Row(
             ),
             series=(Series(_most(f"nomad_client_allocs_restart{{{_ALL}}}"), "{{namespace}} {{exported_job}}"),),
             when_empty="none",
-            width=8,
-            height=8,
         ),
         Panel(
             title="Out-of-memory kills by job",
             description=f"Tasks killed for lack of memory within the last hour, of the {SHOWN_MAX} jobs with most.",
             series=(Series(_KILLED, "{{namespace}} {{exported_job}}"),),
             when_empty="none",
-            width=8,
-            height=8,
         ),
     ),
 )
@@ -234,7 +220,6 @@ _CAUSES = Row(
             leads=(TO_JOB,),
             when_empty="none or no exporter",
             width=24,
-            height=8,
         ),
     ),
 )

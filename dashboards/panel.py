@@ -8,7 +8,7 @@ import re
 from collections.abc import Callable
 from dataclasses import dataclass
 from enum import Enum
-from functools import cache
+from functools import cache, partial
 
 import promql_parser as pp
 
@@ -148,8 +148,8 @@ class Panel:
     title: str
     description: str
     series: tuple[Series, ...]
-    width: int
-    height: int
+    width: int = GRID_WIDTH // 3
+    height: int = 8
     kind: PanelKind = PanelKind.TIMESERIES
     unit: Unit | None = None
     steps: _Steps = _PLAIN
@@ -236,6 +236,10 @@ class Panel:
             return _resolved(series.expr)
         except QueryError as error:
             raise PanelError(f"panel {self.title!r}: {series.expr}: {error}") from None
+
+
+stat = partial(Panel, kind=PanelKind.STAT, height=4)
+"""One large value in the summary at the top of a dashboard."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -50,7 +50,6 @@ _WHO = Row(
             ),
             when_empty="no leader",
             width=12,
-            height=8,
         ),
         Panel(
             title="Autopilot health",
@@ -63,7 +62,6 @@ _WHO = Row(
             words=((0, "unhealthy", Color.BAD), (1, "healthy", Color.GOOD)),
             when_empty="no leader",
             width=12,
-            height=8,
         ),
     ),
 )
@@ -81,8 +79,6 @@ _LOG = Row(
             ),
             series=(Series(f"outrider:raft_busy_ratio{{{_RECORDED}}}", "{{instance}}"),),
             limits=(Limit(SATURATED, "share"),),
-            width=8,
-            height=8,
         ),
         Panel(
             title="Replication lag",
@@ -92,8 +88,6 @@ _LOG = Row(
             ),
             series=(Series(f"outrider:raft_lag_entries{{{_RECORDED}}}", "{{instance}}"),),
             limits=(Limit(LAGGING, "entries"),),
-            width=8,
-            height=8,
         ),
         Panel(
             title="Raft log index",
@@ -105,8 +99,6 @@ _LOG = Row(
                 Series(f"nomad_raft_lastIndex{{{_MINE}}}", "{{instance}} last"),
                 Series(f"nomad_raft_appliedIndex{{{_MINE}}}", "{{instance}} applied"),
             ),
-            width=8,
-            height=8,
         ),
         Panel(
             title="Apply latency",
@@ -117,8 +109,6 @@ _LOG = Row(
             unit=Unit.MILLISECONDS,
             series=(Series(mean("nomad_raft_fsm_apply", _MINE), "{{instance}}"),),
             when_empty="nothing applied",
-            width=8,
-            height=8,
         ),
     ),
 )
@@ -149,8 +139,6 @@ _REPLICATION = Row(
             unit=Unit.MILLISECONDS,
             series=(Series(_to_followers("nomad_raft_replication_heartbeat"), "{{peer_id}}"),),
             when_empty="no followers or no leader",
-            width=8,
-            height=8,
         ),
         Panel(
             title="Replication latency by follower",
@@ -161,8 +149,6 @@ _REPLICATION = Row(
             unit=Unit.MILLISECONDS,
             series=(Series(_to_followers("nomad_raft_replication_appendEntries_rpc"), "{{peer_id}}"),),
             when_empty="no writes",
-            width=8,
-            height=8,
         ),
         Panel(
             title="Log write latency by follower",
@@ -173,8 +159,6 @@ _REPLICATION = Row(
             unit=Unit.MILLISECONDS,
             series=(Series(mean("nomad_raft_rpc_appendEntries_storeLogs", _MINE), "{{instance}}"),),
             when_empty="nothing stored",
-            width=8,
-            height=8,
         ),
     ),
 )
@@ -191,8 +175,6 @@ _SNAPSHOTS = Row(
             unit=Unit.MILLISECONDS,
             series=(Series(_of_event("nomad_raft_snapshot_takeSnapshot", _MINE), "{{instance}}"),),
             when_empty="none recently",
-            width=8,
-            height=8,
         ),
         Panel(
             title="Gossip members",
@@ -202,8 +184,6 @@ _SNAPSHOTS = Row(
             ),
             series=(Series(f"nomad_memberlist_node_instances{{{_MINE}}} > 0", "{{instance}} {{node_state}}"),),
             when_empty="no recent data",
-            width=8,
-            height=8,
         ),
         Panel(
             title="Gossip member changes",
@@ -217,8 +197,6 @@ _SNAPSHOTS = Row(
                 Series(f"nomad_serf_member_flap{{{_MINE}}}", "flapped, seen by {{instance}}"),
             ),
             when_empty="none",
-            width=8,
-            height=8,
         ),
     ),
 )
@@ -233,8 +211,6 @@ _OURS = Row(
                 "network."
             ),
             series=(Series(f"max by (server) (outrider_raft_term{{{WHERE}}})", "{{server}}"),),
-            width=8,
-            height=8,
         ),
         Panel(
             title="Healthy voters",
@@ -247,8 +223,6 @@ _OURS = Row(
                 Series(f"max(outrider_raft_voters{{{WHERE}}})", "voters"),
             ),
             when_empty="no leader",
-            width=8,
-            height=8,
         ),
         Panel(
             title="Time since last leader contact",
@@ -257,8 +231,6 @@ _OURS = Row(
                 "that server."
             ),
             series=(Series(f"outrider:own_contact_seconds{{{_RECORDED}}}", "{{instance}}"),),
-            width=8,
-            height=8,
         ),
         Panel(
             title="Log entries since last snapshot",
@@ -269,7 +241,6 @@ _OURS = Row(
             series=(Series(f"max by (server) (outrider_raft_log_entries{{{WHERE}}})", "{{server}}"),),
             limits=(Limit(LOG_GROWING, "entries", at=_counted),),
             width=12,
-            height=8,
         ),
         Panel(
             title="Raft thread delay",
@@ -283,7 +254,6 @@ _OURS = Row(
             ),
             when_empty="needs Outrider's agent",
             width=12,
-            height=8,
         ),
     ),
     is_ours=True,

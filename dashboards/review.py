@@ -38,7 +38,6 @@ _LINES = Row(
             words=((1, "pending", Color.CAUTION), (2, "firing", Color.BAD)),
             when_empty="none",
             width=_WIDE,
-            height=8,
         ),
         server_state(WHERE, _WIDE, 7),
         clients_down(_WIDE, 7),
@@ -69,7 +68,6 @@ _WORK = Row(
                 Series(f"outrider:evaluations_blocked{{{WHERE}}}", "blocked"),
                 Series(f"outrider:plan_queue{{{WHERE}}}", "plans"),
             ),
-            width=8,
             height=7,
         ),
         Panel(
@@ -84,7 +82,6 @@ _WORK = Row(
                 Series(f"outrider:heartbeats_missed{{{WHERE}}}", "missed heartbeats"),
             ),
             when_empty="no leader",
-            width=8,
             height=7,
         ),
         Panel(
@@ -98,7 +95,6 @@ _WORK = Row(
                 Series(f"outrider:contact_milliseconds{{{WHERE}}}", "last contact"),
             ),
             when_empty="no writes",
-            width=8,
             height=7,
         ),
     ),

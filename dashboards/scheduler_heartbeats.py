@@ -43,8 +43,6 @@ _BROKER = Row(
                 Series(f"max(nomad_nomad_broker_total_waiting{{{SERVERS}}} {LED})", "delayed"),
             ),
             limits=(Limit(BACKLOG, "evaluations"),),
-            width=8,
-            height=8,
         ),
         Panel(
             title="Evaluation throughput",
@@ -58,8 +56,6 @@ _BROKER = Row(
                 Series(f"sum(rate(nomad_nomad_eval_ack_count{{{SERVERS}}}[$__rate_interval]))", "completed per second"),
             ),
             when_empty="none completed",
-            width=8,
-            height=8,
         ),
         Panel(
             title="Plan queue",
@@ -69,8 +65,6 @@ _BROKER = Row(
             ),
             series=(Series(f"outrider:plan_queue{{{WHERE}}}", "plans"),),
             limits=(Limit(PLAN_QUEUE, "plans"),),
-            width=8,
-            height=8,
         ),
         Panel(
             title="Scheduling latency",
@@ -81,8 +75,6 @@ _BROKER = Row(
             series=(Series(f"outrider:scheduling_milliseconds{{{WHERE}}}", "{{scheduler}}"),),
             limits=(Limit(SCHEDULING_SLOW, "limit"),),
             when_empty="nothing scheduled",
-            width=8,
-            height=8,
         ),
         Panel(
             title="Evaluation latency by type",
@@ -97,8 +89,6 @@ _BROKER = Row(
                 Series(_by_type("nomad_nomad_broker_response_time"), "{{eval_type}} total"),
             ),
             when_empty="nothing evaluated",
-            width=8,
-            height=8,
         ),
         Panel(
             title="Plan latency",
@@ -113,8 +103,6 @@ _BROKER = Row(
                 Series(mean("nomad_nomad_worker_submit_plan", SERVERS), "{{instance}} waiting"),
             ),
             when_empty="no plans",
-            width=8,
-            height=8,
         ),
     ),
 )
@@ -133,8 +121,6 @@ _TROUBLE = Row(
                 Series(f"max(nomad_nomad_blocked_evals_total_escaped{{{SERVERS}}} {LED})", "retried on any change"),
                 Series(f"max(nomad_nomad_blocked_evals_total_quota_limit{{{SERVERS}}} {LED})", "quota reached"),
             ),
-            width=8,
-            height=8,
         ),
         Panel(
             title="Blocked jobs",
@@ -158,8 +144,6 @@ _TROUBLE = Row(
                 ),
             ),
             when_empty="none or no leader",
-            width=8,
-            height=8,
         ),
         Panel(
             title="Plan rejections by client",
@@ -169,8 +153,6 @@ _TROUBLE = Row(
             ),
             series=(Series(f"max by (node_id) (nomad_nomad_plan_node_rejected{{{SERVERS}}} {LED})", "{{node_id}}"),),
             when_empty="none recently",
-            width=8,
-            height=8,
         ),
         Panel(
             title="Failed evaluations",
@@ -187,7 +169,6 @@ _TROUBLE = Row(
             ),
             when_empty="none recently",
             width=12,
-            height=8,
         ),
         Panel(
             title="Worker wait for Raft index",
@@ -199,7 +180,6 @@ _TROUBLE = Row(
             series=(Series(mean("nomad_nomad_worker_wait_for_index", SERVERS), "{{instance}}"),),
             when_empty="nothing scheduled",
             width=12,
-            height=8,
         ),
     ),
 )
@@ -217,8 +197,6 @@ _HEARTBEATS = Row(
             series=(Series(f"outrider:heartbeats_active{{{WHERE}}}", "TTL", per=(HEARTBEATS_STRETCHED, "rate")),),
             limits=(Limit(HEARTBEATS_STRETCHED, "limit"),),
             when_empty="no leader",
-            width=8,
-            height=8,
         ),
         Panel(
             title="Missed heartbeats",
@@ -231,8 +209,6 @@ _HEARTBEATS = Row(
                 Series(f"outrider:clients_gone{{{WHERE}}}", "lost by Prometheus"),
             ),
             when_empty="none",
-            width=8,
-            height=8,
         ),
         Panel(
             title="Clients up without heartbeat",
@@ -242,8 +218,6 @@ _HEARTBEATS = Row(
             ),
             series=(Series(f"outrider:clients_unheard{{{WHERE}}}", "without heartbeat"),),
             when_empty="no leader",
-            width=8,
-            height=8,
         ),
     ),
 )
@@ -260,7 +234,6 @@ _OURS = Row(
             ),
             when_empty="needs Outrider's agent",
             width=24,
-            height=8,
         ),
     ),
     is_ours=True,

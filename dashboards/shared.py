@@ -6,8 +6,6 @@ from dashboards.panel import Color, Lead, Limit, Panel, PanelKind, Series
 from dashboards.selecting import SHOWN_MAX, SILENT_CLIENTS, TO_CLIENT, TO_SERVER, WHERE
 from telemetry.catalogue.metric import Unit
 
-_WIDTH = 8
-
 
 def server_state(matchers: str, width: int, height: int) -> Panel:
     """Return the timeline of the states of the servers that *matchers* select."""
@@ -53,7 +51,6 @@ def elections_won(height: int) -> Panel:
         series=(Series(f"outrider:elections{{{WHERE}}}", "elections"),),
         limits=(Limit(FLAPPING, "elections", at=more_than_servers),),
         when_empty="none",
-        width=_WIDTH,
         height=height,
     )
 
@@ -68,7 +65,6 @@ def elections_started(servers: str, height: int) -> Panel:
         ),
         series=(Series(f"nomad_raft_state_candidate{{{servers}}}", "{{instance}}"),),
         when_empty="none",
-        width=_WIDTH,
         height=height,
     )
 
@@ -84,7 +80,6 @@ def leases_lost(height: int) -> Panel:
         series=(Series(f"outrider:lease_losses{{{WHERE}}}", "lost leases"),),
         limits=(Limit(LEASE_LOST, "losses"),),
         when_empty="none",
-        width=_WIDTH,
         height=height,
     )
 
@@ -101,8 +96,6 @@ def last_contact(*leads: Lead) -> Panel:
         limits=(Limit(FOLLOWERS_SLOW, "limit"),),
         when_empty="no leader",
         leads=leads,
-        width=_WIDTH,
-        height=8,
     )
 
 
@@ -117,8 +110,6 @@ def commit_latency(*leads: Lead) -> Panel:
         limits=(Limit(COMMIT_SLOW, "limit"),),
         when_empty="no writes",
         leads=leads,
-        width=_WIDTH,
-        height=8,
     )
 
 

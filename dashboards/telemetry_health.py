@@ -97,7 +97,6 @@ _TARGETS = Row(
                 Series(f"count by (job) (up{{{_WHERE}}})", "targets"),
                 Series(f"sum by (job) (up{{{_WHERE}}})", "up"),
             ),
-            width=8,
             height=9,
         ),
         Panel(
@@ -109,7 +108,6 @@ _TARGETS = Row(
             series=(Series(highest(_of_each_agent("scrape_duration_seconds")), "{{instance}}"),),
             limits=(Limit(SCRAPE_SLOW, "share", at=_of_interval),),
             width=12,
-            height=8,
         ),
         Panel(
             title="Samples per scrape",
@@ -119,7 +117,6 @@ _TARGETS = Row(
             ),
             series=(Series(highest(_samples, _TARGET), "{{instance}}"),),
             width=12,
-            height=8,
         ),
     ),
 )
@@ -134,8 +131,6 @@ _TRUST = Row(
                 "frozen: look for a proxy that caches them, then restart the agent."
             ),
             series=(Series(_moves(), "{{instance}}"),),
-            width=8,
-            height=8,
         ),
         Panel(
             title="Servers without Raft metrics",
@@ -145,8 +140,6 @@ _TRUST = Row(
             ),
             series=(Series(f"outrider:servers_blind{{{_WHERE}}}", "{{region}} servers"),),
             steps=((None, Color.GOOD), (1, Color.BAD)),
-            width=8,
-            height=8,
         ),
         Panel(
             title="File descriptor usage",
@@ -156,8 +149,6 @@ _TRUST = Row(
             ),
             series=(Series(highest(_descriptors), "{{instance}}"),),
             limits=(Limit(DESCRIPTORS, "share"),),
-            width=8,
-            height=8,
         ),
         Panel(
             title="Certificate expiry",
@@ -175,7 +166,6 @@ _TRUST = Row(
             ),
             when_empty="no TLS",
             width=12,
-            height=8,
         ),
         Panel(
             title="Agent memory usage",
@@ -185,7 +175,6 @@ _TRUST = Row(
             ),
             series=(Series(highest(_of_each_agent("process_resident_memory_bytes")), "{{instance}}"),),
             width=12,
-            height=8,
         ),
     ),
 )
@@ -200,8 +189,6 @@ _RULES = Row(
                 "never repeat."
             ),
             series=(Series(f"prometheus_tsdb_head_series{{{_PROMETHEUS}}}", "{{instance}}"),),
-            width=8,
-            height=8,
         ),
         Panel(
             title="Rule evaluation duration",
@@ -219,8 +206,6 @@ _RULES = Row(
                     "{{instance}} interval",
                 ),
             ),
-            width=8,
-            height=8,
         ),
         Panel(
             title="Rule evaluation failures",
@@ -239,8 +224,6 @@ _RULES = Row(
                     "{{instance}} skipped",
                 ),
             ),
-            width=8,
-            height=8,
         ),
         Panel(
             title="Alerts sent to Alertmanager",
@@ -263,8 +246,6 @@ _RULES = Row(
                     "Alertmanagers found by {{instance}}",
                 ),
             ),
-            width=8,
-            height=8,
         ),
         Panel(
             title="Notifications by receiver type",
@@ -280,8 +261,6 @@ _RULES = Row(
                 ),
             ),
             when_empty="none sent",
-            width=8,
-            height=8,
         ),
         Panel(
             title="Configuration reloads",
@@ -295,8 +274,6 @@ _RULES = Row(
                 Series(f"alertmanager_config_last_reload_successful{{{_ALERTMANAGER}}}", "{{instance}}"),
             ),
             words=((0, "rejected", Color.BAD), (1, "accepted", Color.GOOD)),
-            width=8,
-            height=8,
         ),
         Panel(
             title="All firing alerts",
@@ -316,14 +293,12 @@ _RULES = Row(
             ),
             runbook_label="alertname",
             width=12,
-            height=8,
         ),
         Panel(
             title="Alertmanager alerts by state",
             description="Alerts in Alertmanager, by state. If alerts stay suppressed, look for a forgotten silence.",
             series=(Series(f"sum by (state) (alertmanager_alerts{{{_ALERTMANAGER}}})", "{{state}}"),),
             width=12,
-            height=8,
         ),
     ),
 )
@@ -351,7 +326,6 @@ _OURS = Row(
             words=((0, "none", Color.BAD), (1, "some", Color.CAUTION), (2, "all", Color.GOOD)),
             when_empty="no exporter",
             width=12,
-            height=8,
         ),
         Panel(
             title="Reasons for blindness",
@@ -367,7 +341,6 @@ _OURS = Row(
             words=((1, "blind", Color.BAD),),
             when_empty="none",
             width=12,
-            height=8,
         ),
         Panel(
             title="Servers reached by the exporter",
@@ -380,7 +353,6 @@ _OURS = Row(
             words=((0, "down", Color.BAD), (1, "up", Color.GOOD)),
             when_empty="no exporter",
             width=24,
-            height=8,
         ),
     ),
     is_ours=True,

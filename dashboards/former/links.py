@@ -48,15 +48,11 @@ _QUEUES = Panel(
     ),
     steps=((None, Color.GOOD), (0.5, Color.CAUTION), (0.9, Color.BAD)),
     when_empty="needs Outrider's agent",
-    width=8,
-    height=8,
 )
 _NEW_SERIES = Panel(
     title="New series per scrape",
     description="Series that each scrape adds to Prometheus. If thousands are added all the time, look for short-lived jobs.",
     series=(Series(f"sum by (job) (scrape_series_added{{{_TARGETS}}})", "{{job}}"),),
-    width=8,
-    height=8,
 )
 _KEPT_SERIES = Panel(
     title="Series by agent",
@@ -69,8 +65,6 @@ _KEPT_SERIES = Panel(
         Series(_most("outrider_metrics_series_refused_total"), "{{instance}} refused"),
     ),
     when_empty="needs Outrider's agent",
-    width=8,
-    height=8,
 )
 _LOOP_FAILURES = Panel(
     title="Background task failures",
@@ -82,8 +76,6 @@ _LOOP_FAILURES = Panel(
         ),
     ),
     when_empty="none",
-    width=8,
-    height=8,
 )
 
 SUCCESSORS: Mapping[views.View, Mapping[int, Panel]] = {
