@@ -3,7 +3,7 @@
 A word in braces names the call or the command. Recorded from Nomad 1.11.3 by `make families`.
 """
 
-from telemetry.catalogue.metric import Absent, Kind, Metric, Presence, Role, Unit, server_timer
+from telemetry.catalogue.metric import Absent, Metric, Role, client_timer, server_timer
 
 TIMERS: dict[str, tuple[Metric, str]] = {}
 """The metric and its word, by the name of the call. `CALL/VARIANT` stands for one operation of a call with several."""
@@ -112,13 +112,10 @@ WITH_ALLOCATIONS = server_timer(
     expansions=("", "fsm_apply_"),
     absent=Absent.INSIDE,
 )
-VOLUME_ON_CLIENT = Metric(
+VOLUME_ON_CLIENT = server_timer(
     "nomad_{}",
     "Time of a server's call to a client about a host volume. The agent's clients watch their volumes instead.",
-    Unit.MILLISECONDS,
-    Kind.SAMPLE,
     exporter=Role.AGENT,
-    present=Presence.AFTER_FIRST_EVENT,
     source="nomad/client_host_volume_endpoint.go",
     expansions=("client_host_volume_create", "nomad_client_host_node_create", "nomad_client_host_volume_delete"),
     absent=Absent.CALL,
@@ -130,13 +127,9 @@ LEFT_OUT = server_timer(
     expansions=("acl_expire_one_time_tokens", "fsm_apply_one_time_token_expire", "fsm_upsert_scaling_event"),
     absent=Absent.OUTSIDE,
 )
-RESOLVE_TOKEN = Metric(
+RESOLVE_TOKEN = client_timer(
     "nomad_client_acl_resolve_token",
     "Time a client took to find the rights of a token.",
-    Unit.MILLISECONDS,
-    Kind.SAMPLE,
-    exporter=Role.CLIENT,
-    present=Presence.AFTER_FIRST_EVENT,
     source="client/acl.go",
     dots=3,
     absent=Absent.INSIDE,

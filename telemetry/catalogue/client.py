@@ -5,7 +5,7 @@ Every series carries the labels of the node; those of a task carry the labels of
 
 from functools import partial
 
-from telemetry.catalogue.metric import Absent, Kind, Metric, Presence, Role, Unit
+from telemetry.catalogue.metric import Absent, Kind, Metric, Presence, Role, Unit, client_event, client_timer
 
 NODE_LABELS = ("datacenter", "node_class", "node_id", "node_pool", "node_scheduling_eligibility", "node_status")
 """On every series of a node; a node without a class says `none`."""
@@ -19,14 +19,15 @@ _TASK_GO = "client/allocrunner/taskrunner/task_runner.go"
 
 _client = partial(Metric, exporter=Role.CLIENT)
 _node = partial(_client, kind=Kind.GAUGE, present=Presence.ALWAYS, labels=NODE_LABELS, source=_CLIENT_GO)
+_node_count = partial(_node, unit=Unit.COUNT)
 _host = partial(_node, present=Presence.WHEN_CONFIGURED)
 _host_cpu = partial(_host, labels=(*NODE_LABELS, "cpu"))
 _host_disk = partial(_host, labels=(*NODE_LABELS, "disk"))
 _task = partial(_client, labels=ALLOC_LABELS, labelled_by_job=True, source=_TASK_GO)
 _task_event = partial(_task, kind=Kind.COUNTER, unit=Unit.COUNT, present=Presence.AFTER_FIRST_EVENT)
 _task_use = partial(_task, kind=Kind.GAUGE, present=Presence.WHEN_CONFIGURED)
-_timer = partial(_client, kind=Kind.SAMPLE, unit=Unit.MILLISECONDS, present=Presence.AFTER_FIRST_EVENT)
-_count = partial(_client, kind=Kind.COUNTER, unit=Unit.COUNT, present=Presence.AFTER_FIRST_EVENT)
+_task_memory = partial(_task_use, unit=Unit.BYTES)
+_allocation_call = partial(client_timer, source="client/alloc_endpoint.go")
 
 # The host; only with publish_node_metrics.
 
@@ -41,7 +42,7 @@ HOST_CPU_TOTAL_PERCENT = _host_cpu(
 HOST_CPU_TOTAL_TICKS = _host_cpu(
     "nomad_client_host_cpu_total_ticks", "Busy share of a core times its clock rate.", Unit.MEGAHERTZ, dots=4
 )
-HOST_CPU_TOTAL_TICKS_COUNT = _count(
+HOST_CPU_TOTAL_TICKS_COUNT = client_event(
     "nomad_client_host_cpu_total_ticks_count",
     "The same, added up at each collection.",
     unit=Unit.MEGAHERTZ,
@@ -92,21 +93,19 @@ UNALLOCATED_NETWORK = _node(
 
 # Allocations and tasks by state.
 
-ALLOCATIONS_BLOCKED = _node(
-    "nomad_client_allocations_blocked", "Allocations that wait for an older one to end.", Unit.COUNT
+ALLOCATIONS_BLOCKED = _node_count("nomad_client_allocations_blocked", "Allocations that wait for an older one to end.")
+ALLOCATIONS_MIGRATING = _node_count(
+    "nomad_client_allocations_migrating", "Allocations that fetch the data of an older one."
 )
-ALLOCATIONS_MIGRATING = _node(
-    "nomad_client_allocations_migrating", "Allocations that fetch the data of an older one.", Unit.COUNT
+ALLOCATIONS_PENDING = _node_count("nomad_client_allocations_pending", "Allocations that are about to start.")
+ALLOCATIONS_RUNNING = _node_count("nomad_client_allocations_running", "Allocations that run.")
+ALLOCATIONS_TERMINAL = _node_count(
+    "nomad_client_allocations_terminal", "Allocations that ended and are not cleaned up yet."
 )
-ALLOCATIONS_PENDING = _node("nomad_client_allocations_pending", "Allocations that are about to start.", Unit.COUNT)
-ALLOCATIONS_RUNNING = _node("nomad_client_allocations_running", "Allocations that run.", Unit.COUNT)
-ALLOCATIONS_TERMINAL = _node(
-    "nomad_client_allocations_terminal", "Allocations that ended and are not cleaned up yet.", Unit.COUNT
-)
-TASKS_PENDING = _node("nomad_client_tasks_pending", "Tasks that are about to start.", Unit.COUNT, oldest_nomad="1.9.7")
-TASKS_RUNNING = _node("nomad_client_tasks_running", "Tasks that run.", Unit.COUNT, oldest_nomad="1.9.7")
-TASKS_DEAD = _node(
-    "nomad_client_tasks_dead", "Tasks that ended and are not cleaned up yet.", Unit.COUNT, oldest_nomad="1.9.7"
+TASKS_PENDING = _node_count("nomad_client_tasks_pending", "Tasks that are about to start.", oldest_nomad="1.9.7")
+TASKS_RUNNING = _node_count("nomad_client_tasks_running", "Tasks that run.", oldest_nomad="1.9.7")
+TASKS_DEAD = _node_count(
+    "nomad_client_tasks_dead", "Tasks that ended and are not cleaned up yet.", oldest_nomad="1.9.7"
 )
 
 # Events of a task: counters, whatever their names say.
@@ -151,109 +150,101 @@ ALLOCS_CPU_THROTTLED_TIME = _task_use(
     Unit.NANOSECONDS,
     dots=4,
 )
-ALLOCS_MEMORY_ALLOCATED = _task_use("nomad_client_allocs_memory_allocated", "Memory promised to a task.", Unit.BYTES)
-ALLOCS_MEMORY_MAX_ALLOCATED = _task_use(
+ALLOCS_MEMORY_ALLOCATED = _task_memory("nomad_client_allocs_memory_allocated", "Memory promised to a task.")
+ALLOCS_MEMORY_MAX_ALLOCATED = _task_memory(
     "nomad_client_allocs_memory_max_allocated",
     "Memory a task may use while its client has some to spare: `memory_max`, where the scheduler allows it.",
-    Unit.BYTES,
     dots=4,
     absent=Absent.SCHEDULING,
 )
-ALLOCS_MEMORY_RSS = _task_use("nomad_client_allocs_memory_rss", "Memory a task holds.", Unit.BYTES)
-ALLOCS_MEMORY_USAGE = _task_use(
+ALLOCS_MEMORY_RSS = _task_memory("nomad_client_allocs_memory_rss", "Memory a task holds.")
+ALLOCS_MEMORY_USAGE = _task_memory(
     "nomad_client_allocs_memory_usage",
     "Memory the kernel counts for a task, files it has cached included. Only of drivers that limit tasks by cgroups.",
-    Unit.BYTES,
 )
-ALLOCS_MEMORY_DETAILS = _task_use(
+ALLOCS_MEMORY_DETAILS = _task_memory(
     "nomad_client_allocs_memory_{}",
     "Files that a task has cached or mapped, the peak of its memory, and the kernel's memory for it. Only of drivers that "
     "limit tasks by cgroups, and only what the kernel counts.",
-    Unit.BYTES,
     dots=4,
     expansions=("cache", "kernel_max_usage", "kernel_usage", "mapped_file", "max_usage"),
 )
-ALLOCS_MEMORY_SWAP = _task_use("nomad_client_allocs_memory_swap", "Swap a task holds.", Unit.BYTES)
+ALLOCS_MEMORY_SWAP = _task_memory("nomad_client_allocs_memory_swap", "Swap a task holds.")
 
 # Hooks around allocations and tasks, and the calls a client answers.
 
-ALLOC_HOOK_PRERUN_ELAPSED = _timer(
+ALLOC_HOOK_PRERUN_ELAPSED = client_timer(
     "nomad_client_alloc_hook_prerun_elapsed",
     "One hook before an allocation runs; our agent has one, `alloc_dir`, which makes its directories.",
     labels=_HOOK_LABELS,
     source="client/allocrunner/alloc_runner_hooks.go",
     key="nomad.client.alloc_hook.prerun.elapsed",
 )
-ALLOC_HOOK_PRERUN_SUCCESS = _count(
+ALLOC_HOOK_PRERUN_SUCCESS = client_event(
     "nomad_client_alloc_hook_prerun_success",
     "Times a hook before an allocation succeeded.",
     labels=_HOOK_LABELS,
     source="client/allocrunner/alloc_runner_hooks.go",
     key="nomad.client.alloc_hook.prerun.success",
 )
-TASK_HOOK_PRESTART_ELAPSED = _timer(
+TASK_HOOK_PRESTART_ELAPSED = client_timer(
     "nomad_client_task_hook_prestart_elapsed",
     "One hook before a task starts; our agent has one, `task_dir`, which makes its directories.",
     labels=_HOOK_LABELS,
     source="client/allocrunner/taskrunner/task_runner_hooks.go",
     key="nomad.client.task_hook.prestart.elapsed",
 )
-TASK_HOOK_PRESTART_SUCCESS = _count(
+TASK_HOOK_PRESTART_SUCCESS = client_event(
     "nomad_client_task_hook_prestart_success",
     "Times a hook before a task succeeded.",
     labels=_HOOK_LABELS,
     source="client/allocrunner/taskrunner/task_runner_hooks.go",
     key="nomad.client.task_hook.prestart.success",
 )
-TASK_HOOK_PRESTART_FAILED = _count(
+TASK_HOOK_PRESTART_FAILED = client_event(
     "nomad_client_task_hook_prestart_failed",
     "Times a hook before a task failed.",
     labels=_HOOK_LABELS,
     source="client/allocrunner/taskrunner/task_runner_hooks.go",
     key="nomad.client.task_hook.prestart.failed",
 )
-ALLOCATIONS_CHECKS = _timer(
-    "nomad_client_allocations_checks",
-    "Answering a question for the checks of an allocation.",
-    source="client/alloc_endpoint.go",
+ALLOCATIONS_CHECKS = _allocation_call(
+    "nomad_client_allocations_checks", "Answering a question for the checks of an allocation."
 )
-ALLOCATIONS_CHANGE = _timer(
+ALLOCATIONS_CHANGE = _allocation_call(
     "nomad_client_allocations_{}",
     "Carrying out a request to restart or signal tasks.",
-    source="client/alloc_endpoint.go",
     expansions=("restart", "signal"),
 )
-ALLOCATIONS_STATS = _timer(
-    "nomad_client_allocations_stats",
-    "Answering a question for the resources of an allocation.",
-    source="client/alloc_endpoint.go",
+ALLOCATIONS_STATS = _allocation_call(
+    "nomad_client_allocations_stats", "Answering a question for the resources of an allocation."
 )
-CLIENT_STATS_STATS = _timer(
+CLIENT_STATS_STATS = client_timer(
     "nomad_client_client_stats_stats",
     "Answering a question for the resources of the host.",
     source="client/client_stats_endpoint.go",
     key="nomad.client.client_stats.stats",
 )
-FILE_SYSTEM_LIST = _timer(
+FILE_SYSTEM_LIST = client_timer(
     "nomad_client_file_system_list",
     "Listing a directory of an allocation.",
     source="client/fs_endpoint.go",
     key="nomad.client.file_system.list",
 )
-FILE_SYSTEM_READ = _timer(
+FILE_SYSTEM_READ = client_timer(
     "nomad_client_file_system_{}",
     "Opening the log of a task, or answering a question about a file of an allocation.",
     source="client/fs_endpoint.go",
     key="nomad.client.file_system.{}",
     expansions=("logs", "stat"),
 )
-RPC_ACCEPT_CONN = _count(
+RPC_ACCEPT_CONN = client_event(
     "nomad_client_rpc_accept_conn",
     "Connections that servers opened to this client.",
     source="client/rpc.go",
     dots=3,
     absent=Absent.RELAYED,
 )
-RPC_REQUEST = _count(
+RPC_REQUEST = client_event(
     "nomad_client_rpc_request", "Calls of servers to this client.", source="client/rpc.go", absent=Absent.RELAYED
 )

@@ -2,43 +2,38 @@
 
 from functools import partial
 
-from telemetry.catalogue.metric import Kind, Metric, Presence, Role, Unit
+from telemetry.catalogue.metric import Unit, exporter_gauge
 
-_read = partial(Metric, exporter=Role.EXPORTER, source="Outrider", kind=Kind.GAUGE, present=Presence.WHILE_READ)
+_condition = partial(exporter_gauge, unit=Unit.BOOLEAN)
 
-BROKER_PAUSED = _read(
-    "outrider_eval_broker_paused",
-    "1 while the scheduler configuration has `PauseEvalBroker` set; 0 otherwise.",
-    Unit.BOOLEAN,
+BROKER_PAUSED = _condition(
+    "outrider_eval_broker_paused", "1 while the scheduler configuration has `PauseEvalBroker` set; 0 otherwise."
 )
-KEYRING_BROKEN = _read(
+KEYRING_BROKEN = _condition(
     "outrider_keyring_broken",
     "1 while the server reports that a root key is missing from its keyring; 0 otherwise. Needs Nomad 1.7.",
-    Unit.BOOLEAN,
     labels=("server",),
 )
-DRIVER_UNHEALTHY = _read(
+DRIVER_UNHEALTHY = _condition(
     "outrider_driver_unhealthy",
     "1 for each driver that is detected and unhealthy on a ready, eligible client, for the first 50. `reason` is the"
     " driver's own message.",
-    Unit.BOOLEAN,
     labels=("client", "node_id", "driver", "reason"),
 )
-DRAIN_ALLOCATIONS = _read(
+DRAIN_ALLOCATIONS = exporter_gauge(
     "outrider_drain_allocations",
     "Allocations that are left on a draining client, for the ten oldest drains. `allocations` names the first five.",
     Unit.COUNT,
     labels=("client", "node_id", "allocations"),
 )
-TEST_JOB_FAILED_STEP = _read(
+TEST_JOB_FAILED_STEP = exporter_gauge(
     "outrider_test_job_failed_step",
     "The step at which the last run of the test job failed: 1 registration, 2 placement, 3 scheduling, 4 start, 5 exit."
     " 0 after a successful run.",
     Unit.NONE,
 )
-TEST_JOB_DENIED = _read(
+TEST_JOB_DENIED = _condition(
     "outrider_test_job_denied",
     "1 while Nomad does not allow the token of `outrider serve` to run the test job; 0 otherwise.",
-    Unit.BOOLEAN,
     labels=("namespace",),
 )

@@ -5,12 +5,13 @@ Series of a server, with the names of our agent's own, stand in the module outri
 
 from functools import partial
 
-from telemetry.catalogue.metric import Kind, Metric, Presence, Role, Unit
+from telemetry.catalogue.metric import Kind, Metric, Presence, Role, Unit, exporter_gauge
 
 _exporter = partial(Metric, exporter=Role.EXPORTER, source="Outrider")
-_read = partial(_exporter, kind=Kind.GAUGE, present=Presence.WHILE_READ, labels=("server",))
+_read = partial(exporter_gauge, labels=("server",))
 _by_status = partial(_read, unit=Unit.COUNT, labels=("server", "status"))
 _gauge = partial(_exporter, kind=Kind.GAUGE, present=Presence.ALWAYS)
+_seconds = partial(_gauge, unit=Unit.SECONDS)
 _total = partial(_exporter, kind=Kind.COUNTER, unit=Unit.COUNT, present=Presence.ALWAYS, labels=("server", "source"))
 
 # Of the cluster, each by the state of the server that `server` names; never a series a node, job or allocation.
@@ -89,16 +90,14 @@ SERVER_REACHABLE = _gauge(
     Unit.BOOLEAN,
     labels=("server",),
 )
-AGE_SECONDS = _gauge(
+AGE_SECONDS = _seconds(
     "outrider_exporter_age_seconds",
     "Time since that source was last read from this server; without a success, since the exporter began to watch it.",
-    Unit.SECONDS,
     labels=("server", "source"),
 )
-SOURCE_AGE_SECONDS = _gauge(
+SOURCE_AGE_SECONDS = _seconds(
     "outrider_exporter_source_age_seconds",
     "Time since that source was last read from whichever server; without a success, since the exporter started.",
-    Unit.SECONDS,
     labels=("source",),
 )
 SOURCE_DENIED = _gauge(
@@ -117,9 +116,8 @@ DIFFERENCES_TOTAL = _total(
     "Jobs, allocations and deployments whose change a comparison with the lists found, and the event stream did not bring.",
     labels=(),
 )
-READ_SECONDS = _gauge(
+READ_SECONDS = _seconds(
     "outrider_exporter_read_seconds",
     "How long the last read of that source from this server took; 0 before the first.",
-    Unit.SECONDS,
     labels=("server", "source"),
 )

@@ -10,8 +10,10 @@ from telemetry.catalogue.metric import Absent, Kind, Metric, Presence, Role, Uni
 
 _neighbour = partial(Metric, exporter=Role.FOREIGN, present=Presence.ALWAYS, absent=Absent.NEIGHBOUR)
 _prometheus = partial(_neighbour, source="Prometheus")
+_untyped = partial(_prometheus, kind=Kind.UNTYPED)
 _prometheus_gauge = partial(_prometheus, kind=Kind.GAUGE)
 _prometheus_total = partial(_prometheus, kind=Kind.COUNTER, unit=Unit.COUNT)
+_group_total = partial(_prometheus_total, labels=("rule_group",))
 _of_group = partial(_prometheus_gauge, labels=("rule_group",))
 _alertmanager = partial(_neighbour, source="Alertmanager")
 _alertmanager_gauge = partial(_alertmanager, kind=Kind.GAUGE)
@@ -24,6 +26,7 @@ _process = partial(
     present=Presence.ALWAYS,
     source="prometheus/client_golang process_collector.go",
 )
+_process_bytes = partial(_process, unit=Unit.BYTES, kind=Kind.GAUGE)
 _go = partial(
     Metric,
     exporter=Role.AGENT | Role.FOREIGN,
@@ -34,25 +37,19 @@ _go = partial(
 
 # Written by Prometheus for each target or alert.
 
-UP = _prometheus("up", "1 when the last scrape of the target succeeded.", Unit.BOOLEAN, Kind.UNTYPED)
-SCRAPE_DURATION_SECONDS = _prometheus(
-    "scrape_duration_seconds", "How long the last scrape took.", Unit.SECONDS, Kind.UNTYPED
+UP = _untyped("up", "1 when the last scrape of the target succeeded.", Unit.BOOLEAN)
+SCRAPE_DURATION_SECONDS = _untyped("scrape_duration_seconds", "How long the last scrape took.", Unit.SECONDS)
+SCRAPE_SAMPLES_SCRAPED = _untyped("scrape_samples_scraped", "Samples in the last scrape.", Unit.COUNT)
+SCRAPE_SAMPLES_POST_METRIC_RELABELING = _untyped(
+    "scrape_samples_post_metric_relabeling", "Samples of the last scrape that relabelling kept.", Unit.COUNT
 )
-SCRAPE_SAMPLES_SCRAPED = _prometheus("scrape_samples_scraped", "Samples in the last scrape.", Unit.COUNT, Kind.UNTYPED)
-SCRAPE_SAMPLES_POST_METRIC_RELABELING = _prometheus(
-    "scrape_samples_post_metric_relabeling",
-    "Samples of the last scrape that relabelling kept.",
-    Unit.COUNT,
-    Kind.UNTYPED,
+SCRAPE_SERIES_ADDED = _untyped(
+    "scrape_series_added", "Series the last scrape brought that were not there before.", Unit.COUNT
 )
-SCRAPE_SERIES_ADDED = _prometheus(
-    "scrape_series_added", "Series the last scrape brought that were not there before.", Unit.COUNT, Kind.UNTYPED
-)
-ALERTS = _prometheus(
+ALERTS = _untyped(
     "ALERTS",
     "1 for each alert that is pending or firing.",
     Unit.BOOLEAN,
-    Kind.UNTYPED,
     labels=(
         "alertname",
         "alertstate",
@@ -65,11 +62,10 @@ ALERTS = _prometheus(
         "disk",
     ),
 )
-ALERTS_FOR_STATE = _prometheus(
+ALERTS_FOR_STATE = _untyped(
     "ALERTS_FOR_STATE",
     "Since when the condition of an alert has held.",
     Unit.UNIX_SECONDS,
-    Kind.UNTYPED,
     labels=("alertname", "severity"),
 )
 
@@ -117,13 +113,9 @@ PROMETHEUS_ENGINE_QUERIES = _prometheus_gauge(
 PROMETHEUS_ENGINE_QUERIES_CONCURRENT_MAX = _prometheus_gauge(
     "prometheus_engine_queries_concurrent_max", "Queries that may run at the same time.", Unit.COUNT
 )
-PROMETHEUS_RULE_EVALUATIONS_TOTAL = _prometheus_total(
-    "prometheus_rule_evaluations_total", "Evaluations of rules.", labels=("rule_group",)
-)
-PROMETHEUS_RULE_GROUP_ITERATIONS_TOTAL = _prometheus_total(
-    "prometheus_rule_group_iterations_total",
-    "Times a group was due to be evaluated, missed ones included.",
-    labels=("rule_group",),
+PROMETHEUS_RULE_EVALUATIONS_TOTAL = _group_total("prometheus_rule_evaluations_total", "Evaluations of rules.")
+PROMETHEUS_RULE_GROUP_ITERATIONS_TOTAL = _group_total(
+    "prometheus_rule_group_iterations_total", "Times a group was due to be evaluated, missed ones included."
 )
 PROMETHEUS_RULE_GROUP_INTERVAL_SECONDS = _of_group(
     "prometheus_rule_group_interval_seconds", "How often a group is to be evaluated.", Unit.SECONDS
@@ -137,13 +129,12 @@ PROMETHEUS_RULE_GROUP_LAST_EVALUATION_TIMESTAMP_SECONDS = _of_group(
 PROMETHEUS_RULE_GROUP_LAST_EVALUATION_SAMPLES = _of_group(
     "prometheus_rule_group_last_evaluation_samples", "Samples that the last evaluation of a group wrote.", Unit.COUNT
 )
-PROMETHEUS_RULE_EVALUATION_FAILURES_TOTAL = _prometheus_total(
-    "prometheus_rule_evaluation_failures_total", "Evaluations of rules that failed.", labels=("rule_group",)
+PROMETHEUS_RULE_EVALUATION_FAILURES_TOTAL = _group_total(
+    "prometheus_rule_evaluation_failures_total", "Evaluations of rules that failed."
 )
-PROMETHEUS_RULE_GROUP_ITERATIONS_MISSED_TOTAL = _prometheus_total(
+PROMETHEUS_RULE_GROUP_ITERATIONS_MISSED_TOTAL = _group_total(
     "prometheus_rule_group_iterations_missed_total",
     "Evaluations of a group that were skipped because the one before took too long.",
-    labels=("rule_group",),
 )
 PROMETHEUS_TARGET_SCRAPES_EXCEEDED_SAMPLE_LIMIT_TOTAL = _prometheus_total(
     "prometheus_target_scrapes_exceeded_sample_limit_total",
@@ -239,18 +230,10 @@ PROCESS_CPU_SECONDS_TOTAL = _process(
 )
 PROCESS_OPEN_FDS = _process("process_open_fds", "File descriptors that are open.", Unit.COUNT, Kind.GAUGE)
 PROCESS_MAX_FDS = _process("process_max_fds", "File descriptors that may be open at most.", Unit.COUNT, Kind.GAUGE)
-PROCESS_RESIDENT_MEMORY_BYTES = _process(
-    "process_resident_memory_bytes", "Memory the process holds.", Unit.BYTES, Kind.GAUGE
-)
-PROCESS_VIRTUAL_MEMORY_BYTES = _process(
-    "process_virtual_memory_bytes", "Address space the process holds.", Unit.BYTES, Kind.GAUGE
-)
-PROCESS_VIRTUAL_MEMORY_MAX_BYTES = _process(
-    "process_virtual_memory_max_bytes",
-    "Address space the process may hold at most.",
-    Unit.BYTES,
-    Kind.GAUGE,
-    absent=Absent.PROCESS,
+PROCESS_RESIDENT_MEMORY_BYTES = _process_bytes("process_resident_memory_bytes", "Memory the process holds.")
+PROCESS_VIRTUAL_MEMORY_BYTES = _process_bytes("process_virtual_memory_bytes", "Address space the process holds.")
+PROCESS_VIRTUAL_MEMORY_MAX_BYTES = _process_bytes(
+    "process_virtual_memory_max_bytes", "Address space the process may hold at most.", absent=Absent.PROCESS
 )
 PROCESS_NETWORK_RECEIVE_BYTES_TOTAL = _process(
     "process_network_receive_bytes_total",

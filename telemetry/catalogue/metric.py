@@ -189,7 +189,7 @@ class Metric:
         return PROMETHEUS_EXPIRY_SECONDS if self.name.startswith("nomad_") else None
 
 
-# What many entries of a server have in common; each subsystem adds its own.
+# What many entries have in common; each subsystem adds its own.
 
 server_timer = partial(
     Metric, kind=Kind.SAMPLE, unit=Unit.MILLISECONDS, exporter=Role.SERVER, present=Presence.AFTER_FIRST_EVENT
@@ -198,3 +198,8 @@ server_event = partial(
     Metric, kind=Kind.COUNTER, unit=Unit.COUNT, exporter=Role.SERVER, present=Presence.AFTER_FIRST_EVENT
 )
 server_gauge = partial(Metric, kind=Kind.GAUGE, unit=Unit.COUNT, exporter=Role.SERVER, present=Presence.ALWAYS)
+exporter_gauge = partial(
+    Metric, kind=Kind.GAUGE, exporter=Role.EXPORTER, present=Presence.WHILE_READ, source="Outrider"
+)
+client_timer = partial(server_timer, exporter=Role.CLIENT)
+client_event = partial(server_event, exporter=Role.CLIENT)

@@ -12,6 +12,8 @@ _gauge = partial(_ours, kind=Kind.GAUGE)
 _total = partial(_ours, kind=Kind.COUNTER, unit=Unit.COUNT)
 _of_server = partial(_gauge, labels=("server",), exporter=Role.SERVER)
 _of_both = partial(_gauge, labels=("server",), exporter=Role.SERVER | Role.EXPORTER)
+_count = partial(_of_both, unit=Unit.COUNT)
+_index = partial(_of_both, unit=Unit.INDEX)
 _server_total = partial(_total, labels=("server",), exporter=Role.SERVER)
 _of_client = partial(_gauge, labels=("node",), exporter=Role.CLIENT)
 _durations = partial(_ours, kind=Kind.HISTOGRAM, unit=Unit.SECONDS, labels=("server",), exporter=Role.SERVER)
@@ -40,11 +42,10 @@ ACL_REPLICATION_AGE_SECONDS = _of_server(
     Unit.SECONDS,
 )
 RAFT_TERM = _of_both("outrider_raft_term", "The Raft term this server is in.", Unit.TERM)
-RAFT_VOTERS = _of_both("outrider_raft_voters", "Voters in the configuration as this server knows it.", Unit.COUNT)
-RAFT_VOTERS_HEALTHY = _of_both(
+RAFT_VOTERS = _count("outrider_raft_voters", "Voters in the configuration as this server knows it.")
+RAFT_VOTERS_HEALTHY = _count(
     "outrider_raft_voters_healthy",
     "On the leader, voters heard within the longest election timeout, itself included; elsewhere 1, and 1 for a leader heard. The exporter says of a leader whom its autopilot calls healthy.",
-    Unit.COUNT,
 )
 RAFT_LAST_CONTACT_SECONDS = _of_both(
     "outrider_raft_last_contact_seconds",
@@ -56,19 +57,16 @@ RAFT_TICK_LATENESS_SECONDS = _of_server(
     "How late the Raft thread woke at worst in the last 15 to 30 s; elections are lost when it nears their timeout.",
     Unit.SECONDS,
 )
-RAFT_LAST_INDEX = _of_both(
-    "outrider_raft_last_index", "Index of the last entry in this server's log; exact, unlike Nomad's.", Unit.INDEX
+RAFT_LAST_INDEX = _index(
+    "outrider_raft_last_index", "Index of the last entry in this server's log; exact, unlike Nomad's."
 )
-RAFT_COMMIT_INDEX = _of_both(
-    "outrider_raft_commit_index", "Index of the last entry that this server knows a quorum to have; exact.", Unit.INDEX
+RAFT_COMMIT_INDEX = _index(
+    "outrider_raft_commit_index", "Index of the last entry that this server knows a quorum to have; exact."
 )
-RAFT_APPLIED_INDEX = _of_both(
-    "outrider_raft_applied_index", "Index of the last entry in this server's state; exact.", Unit.INDEX
-)
-RAFT_LOG_ENTRIES = _of_both(
+RAFT_APPLIED_INDEX = _index("outrider_raft_applied_index", "Index of the last entry in this server's state; exact.")
+RAFT_LOG_ENTRIES = _count(
     "outrider_raft_log_entries",
     "Entries in this server's log that no snapshot covers yet; falls whenever one is written.",
-    Unit.COUNT,
 )
 RAFT_LOG_BYTES = _of_server(
     "outrider_raft_log_bytes",
@@ -91,14 +89,13 @@ EVALUATIONS_FAILED_TOTAL = _server_total(
     "outrider_evaluations_failed_total",
     "Evaluations this server gave up as leader, because they were delivered to workers too often.",
 )
-NODES = _of_both(
+NODES = _count(
     "outrider_nodes",
     "Registered clients by what this server's own state says of them; every combination is always there.",
-    Unit.COUNT,
     labels=("server", "status", "eligibility"),
 )
-NODES_DRAINING = _of_both(
-    "outrider_nodes_draining", "Registered clients that are being drained, by this server's own state.", Unit.COUNT
+NODES_DRAINING = _count(
+    "outrider_nodes_draining", "Registered clients that are being drained, by this server's own state."
 )
 WORKER_COUNT = _of_server("outrider_workers", "Scheduling workers of this server.", Unit.COUNT)
 WORKER_BUSY_COUNT = _of_server("outrider_workers_busy", "Scheduling workers that have an evaluation.", Unit.COUNT)

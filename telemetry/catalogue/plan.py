@@ -7,6 +7,7 @@ from telemetry.catalogue.metric import Absent, Presence, Unit, server_event, ser
 _APPLY_GO = "nomad/plan_apply.go"
 
 _timer = partial(server_timer, source=_APPLY_GO, dots=3)
+_of_nomad = partial(_timer, absent=Absent.PLANS)
 
 QUEUE_DEPTH = server_gauge(
     "nomad_nomad_plan_queue_depth",
@@ -24,17 +25,15 @@ APPLY = _timer("nomad_nomad_plan_apply", "Committing a plan, from its dispatch t
 WAIT_FOR_INDEX = _timer(
     "nomad_nomad_plan_wait_for_index", "Waiting until the leader's own state is as new as the plan's; on the leader."
 )
-RAFT_DISPATCH = _timer("nomad_nomad_plan_raft_dispatch", "Handing a plan to Raft; on the leader.", absent=Absent.PLANS)
-OPTIMISTIC_APPLY = _timer(
+RAFT_DISPATCH = _of_nomad("nomad_nomad_plan_raft_dispatch", "Handing a plan to Raft; on the leader.")
+OPTIMISTIC_APPLY = _of_nomad(
     "nomad_nomad_plan_optimistic_apply",
     "Applying a plan to a private snapshot, so that the next one can be checked meanwhile; on the leader.",
-    absent=Absent.PLANS,
 )
-OUTSTANDING_APPLY = _timer(
+OUTSTANDING_APPLY = _of_nomad(
     "nomad_nomad_plan_outstanding_apply",
     "Plans on their way through Raft whenever the next one is taken; on the leader.",
     unit=Unit.COUNT,
-    absent=Absent.PLANS,
 )
 NODE_REJECTED = server_event(
     "nomad_nomad_plan_node_rejected",
@@ -52,8 +51,6 @@ REJECTION_TRACKER_NODE_SCORE = server_gauge(
     key="nomad.nomad.plan.rejection_tracker.node_score",
     absent=Absent.PLANS,
 )
-SIGN_IDENTITIES = _timer(
-    "nomad_nomad_plan_sign_identities",
-    "Signing the identities of a plan's workloads; on the leader.",
-    absent=Absent.PLANS,
+SIGN_IDENTITIES = _of_nomad(
+    "nomad_nomad_plan_sign_identities", "Signing the identities of a plan's workloads; on the leader."
 )

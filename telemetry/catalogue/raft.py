@@ -24,7 +24,9 @@ _REPLICATION_GO = "hashicorp/raft replication.go"
 _raft = partial(Metric, exporter=Role.SERVER, source=_RAFT_GO)
 _event = partial(server_event, source=_RAFT_GO)
 _timer = partial(server_timer, source=_RAFT_GO)
+_fsm = partial(_timer, source="hashicorp/raft fsm.go")
 _of_leader = partial(_timer, present=Presence.LEADER_ONLY)
+_to_follower = partial(_of_leader, labels=("peer_id",), source=_REPLICATION_GO)
 _of_follower = partial(_timer, present=Presence.FOLLOWER_ONLY)
 _gauge = partial(server_gauge, source=_RAFT_GO)
 _snapshot = partial(server_timer, source="hashicorp/raft snapshot.go")
@@ -95,11 +97,9 @@ COMMIT_TIME = _of_leader(
 COMMIT_NUM_LOGS = _gauge(
     "nomad_raft_commitNumLogs", "Entries that the last step of the commit index covered.", present=Presence.LEADER_ONLY
 )
-REPLICATION_APPEND_ENTRIES_RPC = _of_leader(
+REPLICATION_APPEND_ENTRIES_RPC = _to_follower(
     "nomad_raft_replication_appendEntries_rpc",
     "A call that carries entries to one follower, from sending to its answer.",
-    labels=("peer_id",),
-    source=_REPLICATION_GO,
 )
 REPLICATION_APPEND_ENTRIES_LOGS = _event(
     "nomad_raft_replication_appendEntries_logs",
@@ -108,11 +108,8 @@ REPLICATION_APPEND_ENTRIES_LOGS = _event(
     labels=("peer_id",),
     source=_REPLICATION_GO,
 )
-REPLICATION_HEARTBEAT = _of_leader(
-    "nomad_raft_replication_heartbeat",
-    "A heartbeat to one follower, from sending to its answer.",
-    labels=("peer_id",),
-    source=_REPLICATION_GO,
+REPLICATION_HEARTBEAT = _to_follower(
+    "nomad_raft_replication_heartbeat", "A heartbeat to one follower, from sending to its answer."
 )
 
 # What a follower does.
@@ -144,9 +141,7 @@ LAST_INDEX = _gauge(
     "it every 10 s.",
     unit=Unit.INDEX,
 )
-FSM_APPLY = _timer(
-    "nomad_raft_fsm_apply", "Applying a batch of committed entries to the state.", source="hashicorp/raft fsm.go"
-)
+FSM_APPLY = _fsm("nomad_raft_fsm_apply", "Applying a batch of committed entries to the state.")
 FSM_ENQUEUE = _timer("nomad_raft_fsm_enqueue", "Waiting for room in the queue of committed entries.")
 THREAD_MAIN_SATURATION = _timer(
     "nomad_raft_thread_main_saturation",
@@ -154,12 +149,11 @@ THREAD_MAIN_SATURATION = _timer(
     unit=Unit.RATIO,
     present=Presence.ALWAYS,
 )
-THREAD_FSM_SATURATION = _timer(
+THREAD_FSM_SATURATION = _fsm(
     "nomad_raft_thread_fsm_saturation",
     "Share of the last second in which the thread that applies entries was busy; a Nomad without a leader, which has "
     "nothing to apply, stops saying it.",
     unit=Unit.RATIO,
-    source="hashicorp/raft fsm.go",
 )
 
 # Snapshots. Each series is there for 60 s after one was taken, restored or received.
@@ -174,16 +168,8 @@ COMPACT_LOGS = _snapshot(
 SNAPSHOT_PERSIST = _snapshot(
     "nomad_raft_snapshot_persist", "Encoding the state and writing it to the file of a snapshot; also when it failed."
 )
-FSM_SNAPSHOT = _timer(
-    "nomad_raft_fsm_snapshot",
-    "Freezing the state for a snapshot; nothing is applied meanwhile.",
-    source="hashicorp/raft fsm.go",
-)
-FSM_RESTORE = _timer(
-    "nomad_raft_fsm_restore",
-    "Loading the state from a snapshot, at the start or from the leader.",
-    source="hashicorp/raft fsm.go",
-)
+FSM_SNAPSHOT = _fsm("nomad_raft_fsm_snapshot", "Freezing the state for a snapshot; nothing is applied meanwhile.")
+FSM_RESTORE = _fsm("nomad_raft_fsm_restore", "Loading the state from a snapshot, at the start or from the leader.")
 FSM_LAST_RESTORE_DURATION = _gauge(
     "nomad_raft_fsm_lastRestoreDuration",
     "How long the last load from a snapshot took, in whole milliseconds; set once, so gone 60 s after it.",

@@ -2,7 +2,7 @@
 
 from functools import partial
 
-from telemetry.catalogue.metric import Kind, Metric, Presence, Role, Unit
+from telemetry.catalogue.metric import Kind, Metric, Presence, Role, Unit, client_event
 
 _own = partial(
     Metric, kind=Kind.GAUGE, exporter=Role.CLIENT, present=Presence.WHEN_CONFIGURED, labels=("node",), source="agent/vault/api.py"
@@ -16,13 +16,9 @@ FAILING = _own(
     "Tokens and secrets of this client's tasks whose last login, read or renewal failed and is being tried again.",
     Unit.COUNT,
 )
-RENEW_TOKEN = Metric(
+RENEW_TOKEN = client_event(
     "nomad_client_vault_renew_token_{}",
     "Renewals of a task's token that got no answer (`error`), or that Vault refused (`failure`).",
-    Unit.COUNT,
-    Kind.COUNTER,
-    exporter=Role.CLIENT,
-    present=Presence.AFTER_FIRST_EVENT,
     source="client/vaultclient/vaultclient.go",
     dots=3,
     expansions=("error", "failure"),

@@ -6,61 +6,55 @@ the slowest scrape has seen it.
 
 from functools import partial
 
-from telemetry.catalogue.metric import Kind, Metric, Presence, Role, Unit
+from telemetry.catalogue.metric import Presence, Unit, exporter_gauge
 
-_known = partial(Metric, kind=Kind.GAUGE, exporter=Role.EXPORTER, present=Presence.WHILE_READ, source="Outrider")
+_verdict = partial(exporter_gauge, unit=Unit.BOOLEAN)
 
-QUORUM_LOST = _known(
+QUORUM_LOST = _verdict(
     "outrider_verdict_quorum_lost",
     "1 once a majority of the servers is gone and no agent reports a leader, until there is a leader again.",
-    Unit.BOOLEAN,
 )
-NO_LEADER = _known(
+NO_LEADER = _verdict(
     "outrider_verdict_no_leader",
     "1 once a majority of the servers runs without a leader for longer than a failover, until there is a leader again.",
-    Unit.BOOLEAN,
 )
-UNKNOWN = _known(
+UNKNOWN = _verdict(
     "outrider_verdict_unknown",
     "1 while the exporter cannot tell whether there is a leader: either it is cut off, or every agent is down.",
-    Unit.BOOLEAN,
     present=Presence.ALWAYS,
 )
-FAILURES_TOLERATED = _known(
+FAILURES_TOLERATED = exporter_gauge(
     "outrider_verdict_failures_tolerated",
     "Servers that can fail now without a loss of the quorum; absent while no server reports a leader.",
     Unit.COUNT,
 )
-QUORUM_AT_RISK = _known(
+QUORUM_AT_RISK = _verdict(
     "outrider_verdict_quorum_at_risk",
     "1 once a region of three or more servers has tolerated no failure for longer than a restart.",
-    Unit.BOOLEAN,
 )
-SERVER_DOWN = _known(
+SERVER_DOWN = _verdict(
     "outrider_verdict_server_down",
     "1 once this server has been gone for longer than a restart; absent if only the exporter cannot reach it.",
-    Unit.BOOLEAN,
     labels=("server",),
 )
-SERVERS_SILENT = _known(
+SERVERS_SILENT = exporter_gauge(
     "outrider_verdict_servers_silent",
     "Servers that do not answer the exporter now. `servers` lists their names, for the text of a page.",
     Unit.COUNT,
     labels=("servers",),
     present=Presence.ALWAYS,
 )
-CLIENT_DOWN = _known(
+CLIENT_DOWN = _verdict(
     "outrider_verdict_client_down",
     "1 while Nomad lists this client as down or disconnected, even if its agent runs. Then 0 for a few minutes, and absent.",
-    Unit.BOOLEAN,
     labels=("client", "node_id"),
 )
-CLIENTS = _known(
+CLIENTS = exporter_gauge(
     "outrider_verdict_clients",
     "Clients that Nomad lists, without those that ended while ineligible or were replaced by one of the same name.",
     Unit.COUNT,
 )
-CLIENTS_DOWN = _known(
+CLIENTS_DOWN = exporter_gauge(
     "outrider_verdict_clients_down", "Clients that Nomad lists as down or disconnected, of those counted.", Unit.COUNT
 )
 
@@ -69,20 +63,20 @@ CLIENTS_DOWN = _known(
 SUBJECTS = ("namespace", "job", "task_group", "agent", "zone", "server", "client", "node_id", "driver", "plugin")
 """The labels that say what a record is about. The rules rename `agent` to `instance`, and `zone` to `datacenter`."""
 
-ALERT = _known(
+ALERT = exporter_gauge(
     "outrider_alert",
     "One series for each alert that `outrider serve` has opened. The value is when it last found the alert true. The labels"
     " are fixed when the alert opens: `cause` explains it, and `argument` is the task, run or client for its command.",
     Unit.UNIX_SECONDS,
     labels=("alert", *SUBJECTS, "incident", "together", "team", "severity", "runbook", "cause", "argument"),
 )
-ALERT_JUDGED = _known(
+ALERT_JUDGED = exporter_gauge(
     "outrider_alert_judged_seconds",
     "When `outrider serve` last judged this alert; absent while it cannot. An `outrider_alert` with an earlier time has ended.",
     Unit.UNIX_SECONDS,
     labels=("alert",),
 )
-ALERT_SETTING = _known(
+ALERT_SETTING = exporter_gauge(
     "outrider_alert_setting",
     "A value under `rules` in outrider.yaml with which `outrider serve` judges an alert; absent for a default.",
     Unit.NONE,

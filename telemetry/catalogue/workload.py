@@ -4,7 +4,7 @@ Children of a periodic or parameterized job count under their parent. Series of 
 in its `meta`, so that alerts reach the owner's team.
 """
 
-from telemetry.catalogue.metric import Kind, Metric, Presence, Role, Unit
+from telemetry.catalogue.metric import Metric, Unit, exporter_gauge
 
 _JOB = ("namespace", "job")
 _GROUP = (*_JOB, "task_group")
@@ -12,68 +12,57 @@ OWNER = ("team", "severity", "runbook")
 """Labels that the owner of a job may choose; absent where nobody chose."""
 
 
-def _exporter_gauge(name: str, unit: Unit, meaning: str, *labels: str) -> Metric:
-    return Metric(
-        name=name,
-        kind=Kind.GAUGE,
-        unit=unit,
-        labels=labels,
-        exporter=Role.EXPORTER,
-        present=Presence.WHILE_READ,
-        meaning=meaning,
-        source="Outrider",
-    )
+def _gauge(name: str, unit: Unit, meaning: str, *labels: str) -> Metric:
+    return exporter_gauge(name, meaning, unit, labels=labels)
 
 
 def _trouble(name: str, unit: Unit, meaning: str, *labels: str) -> Metric:
-    return _exporter_gauge(name, unit, meaning, *labels, *OWNER)
+    return _gauge(name, unit, meaning, *labels, *OWNER)
 
 
 # Always there, for each task group of a service or system job.
 
-WANTED = _exporter_gauge("outrider_job_wanted", Unit.COUNT, "Allocations that the job asks for.", *_GROUP)
-RUNNING = _exporter_gauge("outrider_job_running", Unit.COUNT, "Allocations whose main tasks all run.", *_GROUP)
-PENDING = _exporter_gauge(
-    "outrider_job_pending", Unit.COUNT, "Allocations that are placed and do not run yet.", *_GROUP
-)
-LEFT_OUT = _exporter_gauge(
+WANTED = _gauge("outrider_job_wanted", Unit.COUNT, "Allocations that the job asks for.", *_GROUP)
+RUNNING = _gauge("outrider_job_running", Unit.COUNT, "Allocations whose main tasks all run.", *_GROUP)
+PENDING = _gauge("outrider_job_pending", Unit.COUNT, "Allocations that are placed and do not run yet.", *_GROUP)
+LEFT_OUT = _gauge(
     "outrider_jobs_left_out", Unit.COUNT, "Jobs without series, because there are more than the exporter follows."
 )
 
 # What the exporter can see.
 
-NAMESPACE_SEEN = _exporter_gauge(
+NAMESPACE_SEEN = _gauge(
     "outrider_namespace_seen_seconds",
     Unit.UNIX_SECONDS,
     "The time of the last judgement, while the exporter has a current and complete view of the jobs of the namespace.",
     "namespace",
 )
-BLIND = _exporter_gauge(
+BLIND = _gauge(
     "outrider_jobs_blind",
     Unit.BOOLEAN,
     "1 while the exporter cannot see what it should; absent otherwise. `reason` is starting, denied, unreachable,"
     " no leader, unreadable, too many jobs, checks or consul.",
     "reason",
 )
-HISTORY_FAILING = _exporter_gauge(
+HISTORY_FAILING = _gauge(
     "outrider_history_failing",
     Unit.BOOLEAN,
     "1 while `outrider serve` cannot keep the history for `outrider why`; absent otherwise. `reason` is unwritable, slow,"
     " damaged or logs denied.",
     "reason",
 )
-PARTIAL = _exporter_gauge(
+PARTIAL = _gauge(
     "outrider_jobs_partial",
     Unit.COUNT,
     "Namespaces that are watched, while the token allows only some of them; absent otherwise.",
 )
-SERVICES_UNWATCHED = _exporter_gauge(
+SERVICES_UNWATCHED = _gauge(
     "outrider_services_unwatched",
     Unit.COUNT,
     "Services with checks whose results the exporter does not have. `reason` is no consul or unreadable.",
     "reason",
 )
-SERVICE_UNWATCHED = _exporter_gauge(
+SERVICE_UNWATCHED = _gauge(
     "outrider_job_service_unwatched",
     Unit.BOOLEAN,
     "1 for each of the first 100 services that `outrider_services_unwatched` counts.",
@@ -81,7 +70,7 @@ SERVICE_UNWATCHED = _exporter_gauge(
     "service",
     "reason",
 )
-CHECKS_ROUND_SECONDS = _exporter_gauge(
+CHECKS_ROUND_SECONDS = _gauge(
     "outrider_checks_round_seconds",
     Unit.SECONDS,
     "Time between two reads of Nomad's checks of a healthy group; absent if no group has such checks.",
@@ -89,14 +78,14 @@ CHECKS_ROUND_SECONDS = _exporter_gauge(
 
 # While there is something to say.
 
-NAME = _exporter_gauge(
+NAME = _gauge(
     "outrider_job_name",
     Unit.BOOLEAN,
     "1 for a job whose `name` differs from its ID. Nomad's clients label the series of tasks with the name.",
     *_JOB,
     "name",
 )
-SETTING_REFUSED = _exporter_gauge(
+SETTING_REFUSED = _gauge(
     "outrider_job_setting_refused",
     Unit.BOOLEAN,
     "1 for a job with a schedule, or settings in its `meta`, that cannot be understood; `problem` says what to write.",
@@ -104,7 +93,7 @@ SETTING_REFUSED = _exporter_gauge(
     "problem",
 )
 
-CHANGE_DEADLINE = _exporter_gauge(
+CHANGE_DEADLINE = _gauge(
     "outrider_job_change_deadline_seconds",
     Unit.UNIX_SECONDS,
     "When a deployment, drain or replacement that is under way has to be done.",
@@ -196,7 +185,7 @@ PENDING_SECONDS = _trouble(
     "How long the oldest allocation that has not started yet has been placed.",
     *_GROUP,
 )
-WITHOUT_SECRETS = _exporter_gauge(
+WITHOUT_SECRETS = _gauge(
     "outrider_job_without_secrets",
     Unit.BOOLEAN,
     "1 while a task of the job waits for a secret from Vault, or is not running because it got none.",
@@ -231,13 +220,13 @@ RUNS_FAILED = _trouble(
     "task_group",
     "reason",
 )
-RUN_START = _exporter_gauge(
+RUN_START = _gauge(
     "outrider_job_run_start_seconds", Unit.UNIX_SECONDS, "When the last run of a batch job was started.", *_JOB
 )
-RUN_DURATION = _exporter_gauge(
+RUN_DURATION = _gauge(
     "outrider_job_run_duration_seconds", Unit.SECONDS, "How long the last finished run of a batch job took.", *_JOB
 )
-RUN_USUAL = _exporter_gauge(
+RUN_USUAL = _gauge(
     "outrider_job_run_usual_seconds", Unit.SECONDS, "The longest of the last ten successful runs, from three on.", *_JOB
 )
 RUN_SECONDS = _trouble(
