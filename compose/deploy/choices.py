@@ -9,6 +9,7 @@ from compose.deploy.cluster import Body
 from compose.deploy.document import Document
 from compose.deploy.errors import DeployError
 from compose.settings.deploy import DeploySettings, Driver
+from telemetry.nomad.bodies import Node
 from telemetry.shared.nomad_version import is_older
 
 VOLUME = "outrider"
@@ -85,24 +86,23 @@ def add_receivers(document: Document, secrets: Collection[str], names: Collectio
         document.put("alertmanager_version", value=_ALERTMANAGERS[driver])
 
 
-def candidates(nodes: Sequence[Body], servers: Collection[str], driver: str, client: str) -> list[tuple[Body, Driver]]:
+def candidates(nodes: Sequence[Node], servers: Collection[str], driver: str, client: str) -> list[tuple[Node, Driver]]:
     """Return the clients that can run the job, each with its driver, the best first. Raises DeployError if none can.
 
     Empty *driver* and *client* allow any. A client that is also a server comes last: its loss would stop the monitoring.
     """
     drivers = [Driver(driver)] if driver else list(Driver)
-    named = [node for node in nodes if client in {"", node["Name"]}]
+    named = [node for node in nodes if client in {"", node.Name}]
     if client and not named:
-        known = ", ".join(sorted({node["Name"] for node in nodes})[:10]) or "none"
+        known = ", ".join(sorted({node.Name for node in nodes})[:10]) or "none"
         raise DeployError(
             f"client {client!r} was not found; pass an existing client to --client (known clients: {known})"
         )
     found = [
         (node, each)
         for each in drivers
-        for node in sorted(named, key=lambda node: (node["Name"] in servers, node["Name"]))
-        if (node["Status"], node["SchedulingEligibility"]) == ("ready", "eligible")
-        and ((node.get("Drivers") or {}).get(each.value) or {}).get("Healthy")
+        for node in sorted(named, key=lambda node: (node.Name in servers, node.Name))
+        if node.takes_work and (state := (node.Drivers or {}).get(each.value)) and state.Healthy
     ]
     if not found:
         who = f"client {client} is not" if client else "no client is"

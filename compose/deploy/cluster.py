@@ -7,7 +7,7 @@ from typing import Any
 from compose.deploy.errors import DeployError
 from compose.deploy.job import GROUP, JOB, MARK, variable_paths
 from telemetry.apis.nomad_api import ApiError, ApiFailure, NomadApi, Params
-from telemetry.nomad.bodies import Gossip, typed
+from telemetry.nomad.bodies import Gossip, Node, typed
 from telemetry.nomad.reader import stderr_of
 from telemetry.nomad.refusals import MANAGEMENT_TOKEN, explained, is_refusal
 
@@ -106,6 +106,10 @@ class Cluster:
     def servers(self) -> frozenset[str]:
         """Return the names of the servers."""
         return frozenset(each.agent for each in typed(self.get("/v1/agent/members"), Gossip).servers())
+
+    def clients(self) -> list[Node]:
+        """Return the clients."""
+        return typed(self.get("/v1/nodes"), list[Node])
 
     def parsed(self, text: str, revision: str) -> Body:
         """Return the job in *text*, as the cluster reads it."""

@@ -43,8 +43,8 @@ def plan(cluster: Cluster, settings: Settings, file: str, secrets: Mapping[str, 
     driver = Document(settings.source).text_at("deploy", "driver")
     client = settings.deploy.client or _earlier_client(cluster, deployed)
     refusals = []
-    for stub, its_driver in choices.candidates(cluster.get("/v1/nodes"), servers, driver, client)[:_TRIALS_MAX]:
-        node = cluster.get(f"/v1/node/{stub['ID']}")
+    for stub, its_driver in choices.candidates(cluster.clients(), servers, driver, client)[:_TRIALS_MAX]:
+        node = cluster.get(f"/v1/node/{stub.ID}")
         chosen = parse_settings(_settled(settings, node, its_driver, deployed, secrets), file)
         wish = _wish(chosen, node, deployed)
         items = uploads(wish.inside, secrets, deployed)
