@@ -42,7 +42,7 @@ _REMEDIES = {
         " results of Nomad's health checks."
     ),
     "consul": "Check Consul's address and token in outrider.yaml. The exporter cannot read Consul's health checks.",
-    "older release": "Upgrade and restart `outrider serve`. It is older than the rules, and decides no alerts.",
+    "older release": "Upgrade and restart `outrider serve`. It decides no alerts about jobs. If it is up to date, read its log.",
 }
 """For each `reason` of `outrider_jobs_blind`, and for a process that judges nothing."""
 _REMEDY = (
@@ -51,6 +51,7 @@ _REMEDY = (
     + "Reason: {{ . }}.{{ else }}Check why the exporter is restarting.{{ end }}"
 )
 
+_JUDGES_JOBS = 'outrider_alert_judged_seconds{alert=~"NomadJob.+"}'
 _SERVERS_GONE = '(avg by (cluster, region) (up{role="server"}) <= 0.5 or outrider_verdict_quorum_lost == 1)'
 QUORUM_HOLDS = f"""(
   {judged(alerts.QUORUM_LOST, "$window")} unless on (cluster, region) outrider_alert{{alert=~"NomadQuorumLost|NomadNoLeader"}}
@@ -107,7 +108,7 @@ _UNWATCHED = f"""
 (outrider_jobs_blind and on ({_EXPORTER}) present_over_time(outrider_jobs_blind{{reason!="no leader"}}[$restart]))
 or label_replace(outrider_exporter_source_denied{{source="workload"}} == 1, "reason", "denied", "", "")
 or label_replace(
-  0 * outrider_jobs_left_out unless on ({_EXPORTER}) (outrider_alert_judged_seconds or outrider_jobs_blind),
+  0 * outrider_jobs_left_out unless on ({_EXPORTER}) ({_JUDGES_JOBS} or outrider_jobs_blind),
   "reason", "older release", "", ""
 )
 or (up{{role="exporter"}} == 0 and max_over_time(up{{role="exporter"}}[$gap]) == 1)
@@ -157,7 +158,7 @@ BLIND = AlertSpec(
     group by (cluster, region) (present_over_time(up{{role="exporter"}}[$memory]))
     unless on (cluster, region) (
       outrider_jobs_left_out
-      and on ({_EXPORTER}) outrider_alert_judged_seconds
+      and on ({_EXPORTER}) {_JUDGES_JOBS}
       unless on ({_EXPORTER}) outrider_jobs_blind{{reason=~"{SEES_NO_JOB}"}}
     )
     unless on (cluster, region) (

@@ -46,7 +46,7 @@ log = logging.getLogger("outrider.exporter")
     type=Duration(),
     default="30s",
     show_default=True,
-    help="Minimum interval for refreshing each list from the Nomad API, such as the node list or the job list.",
+    help="Minimum interval for refreshing each list from the Nomad API, such as the job list. Nodes are read more often.",
 )
 @click.option(
     "--timeout",
@@ -65,7 +65,7 @@ log = logging.getLogger("outrider.exporter")
 @click.option(
     "--state-file",
     type=click.Path(path_type=Path, dir_okay=False),
-    help="File in which the exporter records which task groups and checks have been healthy. Without --state-file,"
+    help="File in which the exporter stores its open alerts and what has been healthy. Without --state-file,"
     " the exporter can miss an outage after a restart.",
 )
 @click.option(

@@ -4,7 +4,7 @@ Only alerts that notify count: Watchdog and what is merely informing are left ou
 """
 
 import threading
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -14,9 +14,12 @@ import msgspec
 import requests
 
 from alert_rules.alertmanager import WATCHDOG
+from alert_rules.alerts import silenced_by
+from alert_rules.recording.series import BY_METRICS
 from alert_rules.settings import Severity
 from compose.drill.judge import Trace
 from compose.local.receiver import Record
+from telemetry.judging.alerts import BY_NAME as JUDGED
 from telemetry.shared.clock import Clock
 
 POLL_SECONDS = 0.3
@@ -51,6 +54,22 @@ def active_alerts(url: str, session: requests.Session) -> list[ActiveAlert] | No
         return msgspec.json.decode(answer.content, type=_Answer).data.alerts if answer.ok else None
     except (requests.RequestException, msgspec.MsgspecError, UnicodeDecodeError):
         return None
+
+
+def is_any_waiting(url: str, session: requests.Session, active: Sequence[ActiveAlert]) -> bool:
+    """Tell whether `serve` or a fall-back waits with an alert that no firing alert explains. Such rules have no `for`."""
+    firing = [alert.labels for alert in active if alert.state == "firing"]
+    if any(labels.get("severity") == "critical" for labels in firing):
+        return False
+    names = {labels.get("alertname") for labels in firing}
+    free = [name for name in JUDGED if names.isdisjoint((name, *silenced_by(name)))]
+    conditions = (f"{metric.name} == 1" for alert, metric in BY_METRICS.items() if alert.name in free)
+    query = " or ".join([f'outrider_alert_pending{{alert=~"{"|".join(free)}"}}', *conditions])
+    try:
+        answer = session.get(f"{url}/api/v1/query", params={"query": query}, timeout=_ASK_TIMEOUT_SECONDS)
+        return answer.ok and bool(answer.json()["data"].get("result"))
+    except requests.RequestException:
+        return True
 
 
 class RecordTail:
@@ -239,12 +258,13 @@ class Observer:
     def _poll(self) -> None:
         alerts = active_alerts(self._url, self._session)
         now = self._clock.wall()
+        is_waiting = alerts is None or is_any_waiting(self._url, self._session, alerts)
         records = self._records()
         with self._lock:
             states = {alert.state for alert in alerts or () if counts(alert.labels)}
             if alerts is None or states:
                 self._active_at = now
-            if alerts is None or "pending" in states:
+            if is_waiting or "pending" in states:
                 self._pending_at = now
             self._traces.polled(now, alerts or ())
             for record in records:

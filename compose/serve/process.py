@@ -67,7 +67,7 @@ def listening(listen: str, make: Callable[[tuple[str, int]], T], flag: str = "--
     try:
         return make(address)
     except OSError as error:
-        question = ". Is Outrider already running there?" if error.errno == errno.EADDRINUSE else ""
+        question = ". Or is `outrider serve` already running?" if error.errno == errno.EADDRINUSE else ""
         raise click.ClickException(
             f"cannot listen on {listen}: {error.strerror}; choose another address with {flag}{question}"
         ) from None

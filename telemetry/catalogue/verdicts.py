@@ -76,6 +76,12 @@ ALERT_JUDGED = exporter_gauge(
     Unit.UNIX_SECONDS,
     labels=("alert",),
 )
+ALERT_PENDING = exporter_gauge(
+    "outrider_alert_pending",
+    "Subjects for which `outrider serve` waits out the `for` of this alert; absent at 0. Prometheus does not list them.",
+    Unit.COUNT,
+    labels=("alert",),
+)
 ALERT_SETTING = exporter_gauge(
     "outrider_alert_setting",
     "A value under `rules` in outrider.yaml with which `outrider serve` judges an alert; absent for a default.",

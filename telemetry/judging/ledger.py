@@ -204,6 +204,8 @@ class Ledger:
             for subject, stamp in book.found_at.items():
                 if subject in book.open or now - stamp <= hold_seconds:
                     yield Sampled(series.ALERT, stamp, (book.open.get(subject) or book.ended[subject]).labels)
+            if waiting := book.pending.keys() - book.unproven:
+                yield Sampled(series.ALERT_PENDING, len(waiting), (name,))
             if book.complete_at is not None and now - book.judged_at <= GAP_SECONDS:
                 yield Sampled(series.ALERT_JUDGED, book.complete_at, (name,))
         for labels, value in self.thresholds.chosen.items():

@@ -442,7 +442,7 @@ class Node(msgspec.Struct, frozen=True):
     """A client as the list has it."""
 
     Status: str
-    SchedulingEligibility: str = "eligible"
+    SchedulingEligibility: str
     Drain: bool = False
     ID: str = ""
     Name: str = ""

@@ -3266,7 +3266,7 @@ groups:
             or label_replace(
               0 * outrider_jobs_left_out{cluster="demo"}
               unless on (cluster, region, instance) (
-                outrider_alert_judged_seconds{cluster="demo"}
+                outrider_alert_judged_seconds{cluster="demo", alert=~"NomadJob.+"}
                 or outrider_jobs_blind{cluster="demo"}
               ),
               "reason", "older release", "", ""
@@ -3305,10 +3305,10 @@ groups:
         }}Check the exporter''s token. Also check that the Nomad servers can reach the clients. The exporter cannot read the
         results of Nomad''s health checks. {{ end }}{{ if eq . "consul" }}Check Consul''s address and token in outrider.yaml.
         The exporter cannot read Consul''s health checks. {{ end }}{{ if eq . "older release" }}Upgrade and restart `outrider
-        serve`. It is older than the rules, and decides no alerts. {{ end }}Reason: {{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll
-        "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}.{{ else }}Check why the exporter is restarting.{{ end }} If a job goes
-        down now, you may not be paged. Job alerts that are already firing do not resolve. `outrider why` shows an overview
-        of the cluster''s problems.'
+        serve`. It decides no alerts about jobs. If it is up to date, read its log. {{ end }}Reason: {{ if match "[^ -_a-~]"
+        . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}.{{ else }}Check why the exporter is restarting.{{
+        end }} If a job goes down now, you may not be paged. Job alerts that are already firing do not resolve. `outrider
+        why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderJobsUnwatched.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -3323,7 +3323,7 @@ groups:
       group by (cluster, region) (present_over_time(up{cluster="demo", role="exporter"}[1d]))
       unless on (cluster, region) (
         outrider_jobs_left_out{cluster="demo"}
-        and on (cluster, region, instance) outrider_alert_judged_seconds{cluster="demo"}
+        and on (cluster, region, instance) outrider_alert_judged_seconds{cluster="demo", alert=~"NomadJob.+"}
         unless on (cluster, region, instance) outrider_jobs_blind{cluster="demo", reason=~"starting|denied|unreachable|no leader|unreadable"}
       )
       unless on (cluster, region) (

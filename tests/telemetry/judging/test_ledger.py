@@ -4,7 +4,7 @@ from random import Random
 
 import pytest
 
-from telemetry.catalogue.verdicts import ALERT, ALERT_JUDGED
+from telemetry.catalogue.verdicts import ALERT, ALERT_JUDGED, ALERT_PENDING
 from telemetry.judging.alerts import AT_RISK, BROKER_PAUSED, JOB_DOWN, MEMORY_SECONDS, QUORUM_LOST, Thresholds
 from telemetry.judging.ledger import Ledger
 from telemetry.judging.records import Finding, Record
@@ -52,7 +52,7 @@ def test_an_outage_that_began_unseen_is_taken_over_from_the_fall_back():
     ledger = Ledger([Record(AT_RISK.name, (), 1, 4, "4", ended_at=2)])
 
     judged(ledger, AT_RISK, range(100, 140), Finding())
-    assert {} == values(ledger, 139)
+    assert {ALERT_PENDING: 1} == values(ledger, 139)
 
     assert [""] == judged(ledger, AT_RISK, [140], Finding())
     assert {ALERT: 140, ALERT_JUDGED: 140} == values(ledger, 140)
