@@ -186,7 +186,7 @@ def node_counts(items: Iterable[Any]) -> NodeCounts:
     """Return how many clients there are of each kind, from the items of /v1/nodes."""
     counts: Counter[tuple[str, str]] = Counter()
     draining = 0
-    nodes = [typed(item, Node) for item in items]
+    nodes: list[Node] = [typed(item, _JudgedNode) for item in items]
     for node in nodes:
         counts[_known(node.Status, NODE_STATUSES), _known(node.SchedulingEligibility, ELIGIBILITIES)] += 1
         draining += node.Drain
@@ -442,7 +442,7 @@ class Node(msgspec.Struct, frozen=True):
     """A client as the list has it."""
 
     Status: str
-    SchedulingEligibility: str
+    SchedulingEligibility: str = "eligible"
     Drain: bool = False
     ID: str = ""
     Name: str = ""
@@ -469,6 +469,12 @@ class Node(msgspec.Struct, frozen=True):
     def client(self) -> Client:
         """Its labels."""
         return Client(self.Name[:NAME_LETTERS_MAX], self.ID[:NAME_LETTERS_MAX])
+
+
+class _JudgedNode(Node, frozen=True):
+    """Without this field, a drained client would count as lost."""
+
+    SchedulingEligibility: str
 
 
 class NodeDetails(msgspec.Struct, frozen=True):
@@ -502,6 +508,6 @@ class _Count(msgspec.Struct, frozen=True):
     Count: _COUNTED
 
 
-for _kind in (_AnySelf, _Self, Health, Gossip, Node, NodeDetails, _WithStatus, _Plugin, _Volume, _Count):
+for _kind in (_AnySelf, _Self, Health, Gossip, Node, _JudgedNode, NodeDetails, _WithStatus, _Plugin, _Volume, _Count):
     # msgspec studies a type at its first use, and the process crashes when two threads do so at once.
     msgspec.json.Decoder(_kind)
