@@ -113,7 +113,7 @@ def _routes(settings: RuleSettings, receiver: Receiver, prefix: str) -> Iterator
             continue
         matchers = [one_of("severity", (each.value for each in severities)), *_scope(settings, receiver)]
         route: dict[str, Any] = {"receiver": _target(receiver, prefix), "matchers": matchers, "continue": True}
-        if _incident(receiver):
+        if _keys_incidents(receiver):
             route["group_by"] = ["alertname", *equal_labels(settings), INCIDENT]
         # group_wait gives a cause the time to inhibit its consequences, and these pages have no cause among the alerts.
         at_once = {"matchers": [one_of("alertname", _AT_ONCE)], "group_wait": "0s"}
@@ -132,19 +132,20 @@ def _job_routes(settings: RuleSettings, receiver: Receiver) -> Iterator[dict[str
     if not receiver.teams:
         # Without the incident, which differs between jobs. A new incident has new labels, so it is still notified.
         yield {"matchers": [equal("together", "yes")], "group_by": region, "group_interval": _interval(settings)}
+    # Prometheus repeats an ended alert for 15 minutes. In the group of the next incident, each repeat would notify.
     yield {
         "matchers": ['exported_job!=""'],
-        "group_by": [*region, *JOB_LABELS, *_incident(receiver)],
+        "group_by": [*region, *JOB_LABELS, INCIDENT],
         "group_interval": _interval(settings),
     }
 
 
-def _incident(receiver: Receiver) -> list[str]:
-    """Return the label `incident` if *receiver* keys its incidents on the group: it would add a new outage to an old one.
+def _keys_incidents(receiver: Receiver) -> bool:
+    """Say whether *receiver* keys its incidents on the group: it would add a new outage to an old one.
 
-    Chat and e-mail get one group, so that the end of an outage never arrives after the start of the next.
+    Chat and e-mail get one group for the cluster, so that the end of an outage never arrives after the start of the next.
     """
-    return [INCIDENT] if isinstance(receiver.channel, PagerDuty | Opsgenie | Webhook | Raw | Existing) else []
+    return isinstance(receiver.channel, PagerDuty | Opsgenie | Webhook | Raw | Existing)
 
 
 def _interval(settings: RuleSettings) -> str:

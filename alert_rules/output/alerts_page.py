@@ -39,7 +39,8 @@ Each threshold below is a setting under `rules.ALERT` in outrider.yaml.
 
 **Incidents.** Alertmanager sends no "resolved" for an alert that is silenced, muted or inhibited. If that alert fires
 again within `repeat_interval`, Alertmanager can take it for a repeat and send nothing. So `outrider serve` gives the second
-incident of a subject the label `incident="2"`, and the third `incident="3"`. Other alerts and the fall-back have no such
+incident of a subject the label `incident="2"`, and the third `incident="3"`. A job that pages again within two minutes keeps its number.
+Other alerts and the fall-back have no such
 label. They can be taken for a repeat if they ended over 15 minutes before the silence did, or returned during it.
 
 **Restarts of Prometheus.** An alert of `serve` and an open page of the fall-back fire again at the first evaluation. If the

@@ -7,7 +7,7 @@ from alert_rules.settings import RuleSettings
 _TEXT = f"""\
 ## Promises
 
-With `outrider serve`, the default settings, and scrapes every 5 s:
+With `outrider serve`, the default settings, and a Prometheus that scrapes every 5 s. [Other stacks](../compose/BACKENDS.md) are slower.
 
 | page | you are paged when | within | it ends when |
 |---|---|---|---|
@@ -45,9 +45,10 @@ Each page names what broke, and keeps its team and severity. It stays open throu
    can then become a warning, or be resolved and sent again.
 8. **Two processes must reach each other,** or one outage can page twice. Their clocks, and those of Nomad's agents, must
    agree within a few seconds.
-9. **Without `serve`,** jobs and the keyring are not watched, and outages are not numbered. If a page ends during a
-   silence, the next one can wait for `repeat_interval`.
-10. **Slower scrapes and other back ends take longer:** see [BACKENDS.md](../compose/BACKENDS.md).
+9. **If a silence or restart hides the end of a page,** the next one counts as a repeat in two cases: a job pages again
+   within two minutes, or `serve` did not see the cluster's outage begin.
+10. **Without `serve`,** jobs and the keyring are not watched. For 6 minutes after an election, a firewall can then look
+    like lost clients.
 """
 
 

@@ -92,7 +92,7 @@ that they resolve first. If a warning ends over 15 minutes before its cause, no 
 ## The label `incident`
 
 `serve` numbers the [incidents](ALERTS.md#all-alerts) of a subject. In your own routes, add `incident` to `group_by` for
-receivers that key their incidents on the group, such as PagerDuty. Leave it out for chat and e-mail, so that the end of
+receivers that key their incidents on the group, such as PagerDuty. For chat and e-mail, add it only for jobs, so that the end of
 one outage never arrives after the start of the next.
 
 ## Recorded series

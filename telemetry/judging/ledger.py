@@ -22,6 +22,8 @@ log = logging.getLogger(__name__)
 
 GAP_SECONDS = 10.0
 """A longer time between two judgements is blindness. The fall-back rules take over a little later."""
+RELAPSE_SECONDS = 120.0
+"""A job that fails again this soon keeps its number. Under a new one, the page could arrive before the last "resolved"."""
 ENDED_MAX = 10_000
 """Ended records of one alert that are remembered for their incident numbers."""
 
@@ -104,11 +106,11 @@ class _Book:
 
     def _open(self, findings: list[Finding], now: float) -> None:
         """Alertmanager drops the end of a silenced alert, and takes the same labels for a repeat. So incidents are numbered."""
-        shared = slice(len(JOB))
+        shared, relapse = slice(len(JOB)), RELAPSE_SECONDS if "job" in self.alert.subject else 0.0
         latest = {each.subject[shared]: each for each in (*self.ended.values(), *self.open.values())}
         for each in findings:
             last = latest.get(each.subject[shared])
-            number = 1 if last is None else last.number + bool(last.ended_at)
+            number = 1 if last is None else last.number + (0 < last.ended_at <= now - relapse)
             # The fall-back may have reported it already, and has no numbers.
             is_taken_over = not self.pending.pop(each.subject).is_start_seen and self.alert.has_fallback
             incident, cause = "" if number == 1 or is_taken_over else str(number), each.cause[:CAUSE_LETTERS_MAX]

@@ -200,10 +200,10 @@ def test_every_cause_silences_its_consequences_in_its_own_region():
 
 @pytest.mark.parametrize("kind", ["pagerduty", "opsgenie", "webhook", "raw", "slack", "email"])
 def test_only_receivers_that_key_incidents_on_the_group_get_one_for_each_incident(kind):
-    """In a chat, the end of one outage could otherwise arrive after the start of the next."""
+    """In a chat, the end of one outage could otherwise arrive after the start of the next. Jobs have one everywhere."""
     route = alertmanager_config(SET_UPS[kind][0])["route"]
 
-    assert (0 if kind in {"slack", "email"} else 2) == str(route["routes"][1]).count("'incident'")
+    assert (1 if kind in {"slack", "email"} else 2) == str(route["routes"][1]).count("'incident'")
     assert "incident" not in route["group_by"]
 
 

@@ -203,7 +203,8 @@ class _Case:
 
     def _missed(self) -> Iterator[Violation]:
         for outage, deadline in self._musts():
-            current = [page.opened for page in self.pages if page.closed > deadline or page.opened > outage.start]
+            until = min(deadline, outage.end)  # On a slower stack, the deadline can lie after the end.
+            current = [page.opened for page in self.pages if page.closed > until or page.opened > outage.start]
             if not current or current[0] > deadline:
                 late = f"it came at {current[0]:.0f} s" if current and current[0] < outage.end else "none came"
                 what = f"down from {outage.start:.0f} s; a page was due by {deadline:.0f} s, and {late}"

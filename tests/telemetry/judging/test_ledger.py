@@ -35,15 +35,17 @@ def test_a_finding_must_last_for_the_chosen_time():
 
 
 def test_each_outage_within_a_day_gets_the_next_number_also_after_a_restart():
-    """The groups of a job share it."""
+    """The groups of a job share it, and a quick relapse keeps it."""
     ledger = Ledger()
     judged(ledger, JOB_DOWN, [1], Finding(WEB))
     judged(ledger, JOB_DOWN, [2])
     ledger = Ledger(ledger.records())
 
-    assert ["2"] == judged(ledger, JOB_DOWN, [3], Finding(DB))
-    assert ["2", "2"] == judged(ledger, JOB_DOWN, [4], Finding(DB), Finding(WEB))
-    judged(ledger, JOB_DOWN, [5, 6 + MEMORY_SECONDS])
+    assert ["2"] == judged(ledger, JOB_DOWN, [122], Finding(DB))
+    assert ["2", "2"] == judged(ledger, JOB_DOWN, [123], Finding(DB), Finding(WEB))
+    judged(ledger, JOB_DOWN, [124])
+    assert ["2"] == judged(ledger, JOB_DOWN, [243], Finding(WEB))
+    judged(ledger, JOB_DOWN, [244, 245 + MEMORY_SECONDS])
     assert [] == ledger.records()
 
 
@@ -87,7 +89,7 @@ def test_two_processes_give_each_outage_one_new_identity(seed):
     away, back_at, began, until, outages = 0, 0, None, 0, []
     for now in range(1_000, 3_000):
         if now >= until:
-            began, until = None if began else now, now + draw.choice((8, 20, 100))
+            began, until = None if began else now, now + draw.choice((8, 20, 100)) + 120 * bool(began)
             outages += [set()] if began else []
         if now > back_at + 5 and draw.random() < 0.05:
             away, back_at = draw.randrange(2), now + draw.choice((15, 150))

@@ -79,6 +79,13 @@ OUTAGE = (life(0, 100, crashed=True), life(200))
 TRUE_PAGE = (page(142), over(240))
 
 
+def test_a_page_that_was_open_for_the_whole_outage_is_not_missed_on_a_slower_stack():
+    """Its deadline lies after the end of the page."""
+    whole = record(OUTAGE, (page(90), over(240)))
+
+    assert MISSED not in [each.promise for each in judge(replace(whole, slower=100)).violations]
+
+
 def test_a_true_page_is_counted():
     """A page 42 s into an outage, resolved after 40 s of service, is no violation and is the proof."""
     judgement = judge(record(OUTAGE, TRUE_PAGE))
