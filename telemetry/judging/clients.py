@@ -22,6 +22,8 @@ AHEAD_SECONDS = 300.0
 """How long before a loss an autoscaler may start the replacement."""
 YOUNGER_SECONDS = 10.0
 """How much later than a lost client its replacement must have joined. Clients that start together replace nobody."""
+FIRST_AGE_SECONDS = 8.0
+"""The assumed age of the clients in the first list. They are usually old, but a new cluster may still be starting."""
 CLIENTS_MAX = 1_000
 """Clients that get their own warning, so that no cluster can make series without bound."""
 
@@ -77,9 +79,10 @@ class Clients:
 
     def _take(self, nodes: NodeCounts, now: float) -> None:
         down, before = {node_id for _, node_id in nodes.down}, self.known
+        joined_at = now if before or self._nodes else now - FIRST_AGE_SECONDS
         self._nodes, self.known, self._ready = nodes, {}, {}
         for client in nodes.clients:
-            known = before.get(client.node_id) or KnownClient(now, lost_at=0.0)
+            known = before.get(client.node_id) or KnownClient(joined_at, lost_at=0.0)
             if client.node_id not in down:
                 known = KnownClient(known.joined_at)
             elif known.lost_at is None:

@@ -57,6 +57,15 @@ def test_clients_that_started_just_before_replace_the_lost_ones(region, ahead, p
     assert ([], pages, []) == alerts_of(region)
 
 
+def test_clients_that_start_together_replace_nobody():
+    """Those that were there before the monitoring can be replaced right after its start."""
+    forming, running = Region().listed("").wait().listed("a b").wait(4), Region().listed("a b").wait(4)
+
+    assert [True, False] == [
+        alerts_of(each.listed("c d").wait().listed("a b", "down").wait())[1] for each in (forming, running)
+    ]
+
+
 def test_a_new_client_replaces_one_lost_client_for_good(region):
     """Also when it is drained later."""
     region.listed("a b c", "down").wait(5)
