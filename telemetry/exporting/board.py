@@ -190,9 +190,7 @@ class Board:
         with self._lock:
             if server in self._servers:
                 self._cluster[source] = _Reading(server, found, now)
-                # A follower may have just started, with an old or empty list.
-                view, index = self._servers[server].view, self._nodes[0].index if self._nodes else 0
-                if isinstance(found, NodeCounts) and view.has_leader and (view.leads or found.index >= index):
+                if isinstance(found, NodeCounts) and found.is_current:
                     self._nodes = found, now
 
     def forget(self, source: Source) -> None:

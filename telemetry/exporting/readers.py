@@ -1,7 +1,7 @@
 """Readers of an API: one for each server, and two for what any server can say. Each belongs to one thread.
 
 A reader's `step()` reads what is due, puts it on the board and returns for how many seconds there is nothing to do.
-All reads but autopilot's are stale: a server without a leader answers them at once and from its own state, where any
+All reads but those of autopilot and the nodes are stale: a server without a leader answers them at once and from its own state, where any
 other read would hang for 5 s. Source: measured on Nomad 2.0.5.
 """
 
@@ -220,7 +220,7 @@ class ListsReader(_ClusterReader):
     def __init__(self, settings: ExporterSettings, reading: Reading, sources: Iterable[Source] = LISTS) -> None:
         super().__init__(settings, reading, LIST_TIMEOUT_SECONDS)
         self._due = dict.fromkeys(sources, 0.0)
-        self._known: dict[Source, tuple[str, int, Found]] = {}
+        self._known: dict[Source, tuple[str, tuple[int, bool], Found]] = {}
 
     def step(self) -> float:
         """Read what is due."""
@@ -245,14 +245,17 @@ class ListsReader(_ClusterReader):
         if source in _CSI:
             return _understand(source, api.pages(source.path, {**_CSI[source], "stale": ""}, per_page=PAGE_ITEMS))
         params = {} if source is Source.NODES else _ALL_NAMESPACES
-        index = api.get(source.path, {**params, "per_page": 1}, stale=True).index
+        # A restarted server knows its leader at once, but lists the clients of the past while it replays its log.
+        is_current = source is Source.NODES and self._reading.board.knows_leader()
+        params = params if is_current else {**params, "stale": ""}
+        index = api.get(source.path, {**params, "per_page": 1}).index
         known = self._known.get(source)
-        if known is not None and index and known[:2] == (name, index):
+        if known is not None and index and known[:2] == (name, (index, is_current)):
             return known[2]
         decode = json.loads if source is Source.NODES else bodies.decode_statuses
-        found = _understand(source, api.pages(source.path, {**params, "stale": ""}, per_page=PAGE_ITEMS, decode=decode))
-        found = replace(found, index=index) if isinstance(found, bodies.NodeCounts) else found
-        self._known[source] = (name, index, found)
+        found = _understand(source, api.pages(source.path, params, per_page=PAGE_ITEMS, decode=decode))
+        found = replace(found, is_current=is_current) if isinstance(found, bodies.NodeCounts) else found
+        self._known[source] = (name, (index, is_current), found)
         return found
 
 

@@ -1,5 +1,6 @@
 """Judges clients and zones by Nomad's list of nodes. A client that Nomad lists as ready is not down."""
 
+import logging
 from bisect import bisect_left
 from collections.abc import Collection, Mapping
 
@@ -11,6 +12,8 @@ from telemetry.judging.ledger import GAP_SECONDS, Ledger
 from telemetry.judging.records import Finding, Subject, listed
 from telemetry.judging.servers import Servers
 from telemetry.nomad.bodies import ListedClient, NodeCounts
+
+log = logging.getLogger(__name__)
 
 HEARTBEAT_SECONDS = 20.0
 """The least time from a client's last heartbeat until Nomad marks it down."""
@@ -108,6 +111,7 @@ class Clients:
             free = (new for _, new in pool[first:] if new not in used_at or used_at[new] < lost_at - OUTAGE_SECONDS)
             if not known.replaced_by and (found := next(free, "")):
                 self.known[client.node_id], used_at[found] = replace(known, replaced_by=found), lost_at
+                log.info("a lost client counts as replaced, and raises no alert client=%r by=%s", client.name, found)
 
     def _zones(self, now: float) -> list[Finding]:
         found = []

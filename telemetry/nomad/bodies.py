@@ -126,8 +126,8 @@ class NodeCounts:
     unhealthy_drivers: tuple[tuple[str, str, str, str], ...] = ()
     """Name and ID of a client, its driver, and the driver's message."""
     clients: tuple[ListedClient, ...] = ()
-    index: int = 0
-    """The Raft index of the list."""
+    is_current: bool = False
+    """Whether the list is the leader's."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -186,7 +186,7 @@ def node_counts(items: Iterable[Any]) -> NodeCounts:
     """Return how many clients there are of each kind, from the items of /v1/nodes."""
     counts: Counter[tuple[str, str]] = Counter()
     draining = 0
-    nodes: list[Node] = [typed(item, _JudgedNode) for item in items]
+    nodes: list[Node] = [item if isinstance(item, Node) else typed(item, _JudgedNode) for item in items]
     for node in nodes:
         counts[_known(node.Status, NODE_STATUSES), _known(node.SchedulingEligibility, ELIGIBILITIES)] += 1
         draining += node.Drain

@@ -439,3 +439,11 @@ def test_an_expired_certificate_is_told_of_and_so_is_a_renewed_one(make, tmp_pat
     assert {"s1": pytest.approx(-DAY_SECONDS, abs=60)} == expired
     assert {"s1": pytest.approx(3 * DAY_SECONDS, abs=120)} == world.of(exporter.CERT_EXPIRATION_SECONDS)
     assert {"s1": pytest.approx(AUTHORITY_DAYS * DAY_SECONDS, abs=120)} == world.of(exporter.CA_EXPIRATION_SECONDS)
+
+
+def test_the_nodes_come_from_the_leader_while_there_is_one(make):
+    """A restarted server would list clients as down that were down when it wrote its log."""
+    world = make(FakeNomad("s1", leads=True)).read_all()
+    asked = [str(each) for each in world.servers[0].seen if "/v1/nodes" in str(each)]
+
+    assert [False, False] == ["stale" in each for each in asked]
