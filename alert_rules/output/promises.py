@@ -15,22 +15,23 @@ With `outrider serve`, the default settings, and a Prometheus that scrapes every
 | NomadNoLeader | Most servers run, but elect no leader. | {{NomadNoLeader:g}} s | There is a leader. |
 | NomadTwoLeaders | Two servers lead at once. | {{NomadTwoLeaders:g}} s | Only one leads. |
 | NomadZoneDown | All servers and clients of a datacenter are gone. | {{NomadZoneDown:g}} s | One is back. |
-| NomadManyClientsDown | Nomad lost 20 % of its clients, at least two, at most ten minutes apart. Drained clients do not count. | 20 s after Nomad marks them | Enough are back, replaced or purged. |
+| NomadManyClientsDown | Nomad lost at least two clients and 20 % in one outage. Drained and replaced clients do not count. | 20 s after Nomad marks them | Enough are back, replaced or purged. |
 | NomadKeyringBroken | A server is missing a root key. | {{NomadKeyringBroken:g}} s | It has the key. |
-| NomadJobDown | A service group that worked for 10 s has not served for 30 s. | 60 s, plus a failing check's interval | It has served for 30 s, or is stopped, removed or scaled to zero. |
+| NomadJobDown | A service group had served for 10 s, and has now been down for 30 s. | 60 s, plus a failing check's interval | It has served for 30 s, or is stopped, removed or scaled to zero. |
 | NomadCertificateAlmostExpired | A certificate is about to expire. | {{NomadCertificateAlmostExpired:g}} s | It is renewed. |
 | OutriderBlind | Outrider cannot read the jobs. | 16 minutes; a warning in {{OutriderJobsUnwatched:g}} s | It can read them. |
 
-A group serves while one allocation runs all its main tasks, and each service that has ever passed its checks passes
-somewhere. When a deployment or drain replaces a healthy group, the 30 s start at the replacement's first failure or
+A group serves while one allocation runs all its main tasks, and each service passes its checks on some allocation.
+Checks that never passed are ignored. When a deployment or drain replaces a healthy group, the 30 s start at the replacement's first failure or
 `healthy_deadline`.
 
-Each page names what broke, and keeps its team and severity. It stays open through restarts and a day of blindness.
+Each page names what broke, and keeps its team and severity. It stays open while Outrider restarts or cannot see, for up
+to a day. "Resolved" arrives within 100 s.
 
 ### Limits
 
-1. **Blindness delays a page.** Add the time without Prometheus or Alertmanager, and up to 65 s. For jobs, also add the
-   time without `serve`, its token or a leader, and 15 s. Only the dead man's switch reports a dead Prometheus or Alertmanager.
+1. **A page waits while Prometheus or Alertmanager is down,** and up to 65 s longer. A page about a job also waits while
+   `serve`, its token or a leader is missing, and 15 s longer. Only the dead man's switch reports a dead Prometheus or Alertmanager.
 2. **Alertmanager keeps alerts only in memory.** It can resolve a page after 3 minutes without Prometheus, and for a minute after a restart
    without `{START_DELAY}`. A "resolved" is lost if it is under way when both programs stop.
 3. **Outrider knows what Nomad reports.** Nomad marks a lost client after 10 to 30 s, later with over 500 clients, and
@@ -39,16 +40,16 @@ Each page names what broke, and keeps its team and severity. It stays open throu
    75 groups that have Nomad checks, raise `-checks-per-second`.
 5. **Nomad's own actions can end a page:** garbage collection of lost clients or of a job that `auto_revert` stopped, and
    a revert that removes the group, scales it to zero or turns its alerts off.
-6. **A replacement is counted, not measured.** Any client that joins the same node pool replaces one lost client, from
-   5 minutes before the loss.
+6. **A scale-out can hide a loss.** Each client that joins a node pool replaces one older, lost client, which then raises
+   no alert. That includes clients that joined up to 5 minutes before the loss, whatever their size.
 7. **Without its state, `serve` [starts from what Nomad shows](../compose/exporter/EXPORTER.md#state).** An open page
    can then become a warning, or be resolved and sent again.
-8. **Two processes must reach each other,** or one outage can page twice. Their clocks, and those of Nomad's agents, must
+8. **Two `serve` processes must reach each other,** or one outage can page twice. Their clocks, and those of Nomad's agents, must
    agree within a few seconds.
-9. **If a silence or restart hides the end of a page,** the next one counts as a repeat in two cases: a job pages again
+9. **If a silence or restart hides the end of a page,** the next page can wait for `repeat_interval` in two cases: a job pages again
    within two minutes, or `serve` did not see the cluster's outage begin.
-10. **Without `serve`,** jobs and the keyring are not watched. For 6 minutes after an election, a firewall can then look
-    like lost clients.
+10. **Without `serve`,** jobs and the keyring are not watched. For 6 minutes after an election, clients that Prometheus
+    cannot scrape then count as lost.
 """
 
 

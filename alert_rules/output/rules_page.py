@@ -68,6 +68,7 @@ rule, without `for`, says: **a record is open unless a newer judgement lacks it.
 |---|---|
 | `last_over_time(...[1d])` | The alert stays open for a day while no process can judge it. |
 | `offset 12s` | Two processes are scraped at different moments. A record that ended during a restart of Prometheus fires once more, so that its "resolved" is sent. |
+| `idelta(...) > 0` | A record that its process still confirms stays open, even if remote write holds up its samples. |
 | `topk by (...)` | Two processes give one alert. |
 | `__name__` | It carries the cause to the description. The ruler drops it from the alert. |
 
