@@ -111,7 +111,7 @@ or label_replace(
   0 * outrider_jobs_left_out unless on ({_EXPORTER}) ({_JUDGES_JOBS} or outrider_jobs_blind),
   "reason", "older release", "", ""
 )
-or (up{{role="exporter"}} == 0 and max_over_time(up{{role="exporter"}}[$gap]) == 1)
+or up{{role="exporter"}} < max_over_time(up{{role="exporter"}}[$gap])
 """
 
 JOBS_UNWATCHED = AlertSpec(

@@ -3271,10 +3271,7 @@ groups:
               ),
               "reason", "older release", "", ""
             )
-            or (
-              up{cluster="demo", role="exporter"} == 0
-              and max_over_time(up{cluster="demo", role="exporter"}[1m]) == 1
-            ),
+            or up{cluster="demo", role="exporter"} < max_over_time(up{cluster="demo", role="exporter"}[1m]),
             "__name__", " / ", "reason"
           )
         )
