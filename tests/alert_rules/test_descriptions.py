@@ -64,7 +64,7 @@ TEXTS = {
     "an older serve": (
         "OutriderJobsUnwatched",
         {'outrider_jobs_left_out{instance="e"}': "0x20"},
-        "older than the rules",
+        "Upgrade and restart",
     ),
     "blind for long": ("OutriderBlind", UP | DENIED, "`outrider check` … 15m"),
 }
