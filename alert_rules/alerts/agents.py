@@ -47,7 +47,7 @@ MISSING = AlertSpec(
             f"""
             group by (cluster, region) (
               max_over_time(outrider:servers_up[1m])
-              < max by (cluster, region) (outrider_raft_voters_healthy{{role="exporter"}})
+              < max by (cluster, region) ({current('outrider_raft_voters_healthy{role="exporter"}')})
               or (outrider:servers_up == 0 and on (cluster, region) {QUORUM_HOLDS})
             )
             or 0 * outrider:servers_expected

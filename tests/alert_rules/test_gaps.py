@@ -21,6 +21,7 @@ ALWAYS = {
     "a follower is dead (nomad, away 330 s)",
     "clients are removed (nomad, away 30 s)",
     "quorum lost meanwhile (nomad, away 30 s)",
+    "quorum lost meanwhile (exporter, away 30 s)",
     "leader lost for hours (nomad, away 390 s)",
     "the servers are back without a leader (nomad, away 30 s)",
     "the leader restarts, and the exporter stays away (exporter, away 30 s)",

@@ -1664,7 +1664,10 @@ groups:
     expr: |-
       group by (cluster, region) (
         max_over_time(outrider:servers_up{cluster="demo"}[1m])
-          < max by (cluster, region) (outrider_raft_voters_healthy{cluster="demo", role="exporter"})
+          < max by (cluster, region) (
+            outrider_raft_voters_healthy{cluster="demo", role="exporter"}
+            and present_over_time(outrider_raft_voters_healthy{cluster="demo", role="exporter"}[22s])
+          )
         or (
           outrider:servers_up{cluster="demo"} == 0
           and on (cluster, region) (
