@@ -1,4 +1,4 @@
-"""What was read last, of whom and when: written by the readers' threads, read by the judges and by scrapes.
+"""The latest answers from Nomad, each with its source and time. Reader threads write them; judges and scrapes read them.
 
 Holds no clock: every moment is handed in, in seconds of one monotonic clock. Records have Unix times, called *wall*.
 """

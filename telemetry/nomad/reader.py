@@ -37,7 +37,7 @@ class Unread(NamedTuple):
 
 
 class Reader:
-    """Asks the agent of *api*, or else one of *others*, and stays with the one that answers. Safe in several threads."""
+    """Reads from *api*, fails over to *others*, and keeps using the agent that answered. Thread-safe."""
 
     def __init__(self, api: ApiSettings, *others: ApiSettings) -> None:
         self.api = api
