@@ -10,7 +10,7 @@ from alert_rules.budget import Context, Onset
 from alert_rules.dialect import INCIDENT
 from alert_rules.groups import Group
 from alert_rules.matchers import quoted
-from alert_rules.recording.series import BY_METRICS, DISPROVED, FALLBACK, subject_of
+from alert_rules.recording.series import BY_METRICS, DISPROVED, FALLBACK, labels_of, subject_of
 from alert_rules.rule_types import Recorded
 from telemetry.catalogue.workload import OWNER
 from telemetry.judging.alerts import Alert
@@ -69,11 +69,12 @@ def record_rule(alert: Alert, defaults: Mapping[str, str]) -> str:
 
     The owner's labels get their *defaults* before `topk`: two series with equal final labels would fail the whole rule.
     """
-    records, identity = open_records(alert), [*subject_of(alert), INCIDENT]
+    records, identity = open_records(alert), [*labels_of(alert), INCIDENT]
+    if "datacenter" in identity:
+        # Two processes may differ only in these labels, so they are merged before the labels are overwritten.
+        records = f"max without (instance, datacenter) {records}"
     for theirs, ours in (("agent", "instance"), ("zone", "datacenter")):
-        if theirs in alert.subject:
-            # Two processes differ only in `instance`, so they are merged before a label is overwritten.
-            records = f"max by (cluster, region, {theirs}, {INCIDENT}, argument, cause) {records}"
+        if ours in identity:
             records = f'label_replace({records}, "{ours}", "$1", "{theirs}", "(.*)")'
     if "job" in alert.subject:
         identity += ["together", *OWNER]
@@ -112,7 +113,7 @@ class Fallback:
 
     def recorded(self, alert: Alert, group: Group, hold_seconds: float, *, yields: bool) -> Iterator[Recorded]:
         """Yield the rules behind the fall-back. Their series end with a 0, because a staleness marker can get lost."""
-        subject, condition = ", ".join(subject_of(alert)), BY_METRICS[alert]
+        subject, condition = ", ".join(labels_of(alert)), BY_METRICS[alert]
 
         def flag(expr: str, name: str) -> str:
             zero = f"({name} == 1)" if alert.subject else "outrider:servers_expected"
@@ -141,9 +142,9 @@ class Fallback:
 
     def operand(self, alert: Alert, hold_seconds: float) -> str:
         """Return what follows the records in the alert's expression. `group` drops the name, which would pass for a cause."""
-        subject = ", ".join(subject_of(alert))
+        subject, labels = ", ".join(subject_of(alert)), ", ".join(labels_of(alert))
         due = f"{FALLBACK[alert].name} == 1" if alert in FALLBACK else self._held(alert, hold_seconds)
-        return f" or on ({subject}) group by ({subject}) ({due} unless on (cluster, region) {self._judged(alert)})"
+        return f" or on ({subject}) group by ({labels}) ({due} unless on (cluster, region) {self._judged(alert)})"
 
     def _held(self, alert: Alert, hold_seconds: float) -> str:
         name, seconds = BY_METRICS[alert].name, hold_seconds + self.wait_seconds

@@ -217,6 +217,7 @@ class AlertSpec:
         expr = self.expr_with_both if self.expr_with_both and settings.has_servers_and_clients else self.expr
         severity, labels = choice.severity or self.severity, {**settings.alert_labels, **choice.labels}
         if self.judged:
+            labels = {"role": self.judged.role, **labels} if self.judged.role else labels
             expr = records.record_rule(self.judged, {"severity": severity.value, **labels})
             expr += self.fallback.operand(self.judged, hold_seconds) if self.fallback else ""
         return AlertRule(

@@ -36,7 +36,8 @@ to a day. "Resolved" arrives within 100 s.
    without `{START_DELAY}`. If Prometheus restarts during that delay, a list of jobs can omit some that
    are still down, for up to a minute. A "resolved" is lost if it is under way when both programs stop.
 3. **Outrider knows what Nomad reports.** Nomad marks a lost client after 10 to 30 s, later with over 500 clients, and
-   after 5 minutes if a leader is elected meanwhile. Allocations on a disconnected client neither open nor end a page.
+   after 5 minutes if a leader is elected meanwhile. `serve` then checks up to 500 clients itself within 30 s, or 100 s
+   behind a firewall; the pages about their jobs wait for Nomad. Allocations on a disconnected client neither open nor end a page.
 4. **Nomad keeps no history of checks.** A check that changes during blindness counts from the next read. With more than
    75 groups that have Nomad checks, raise `-checks-per-second`.
 5. **Nomad's own actions can end a page:** garbage collection of lost clients or of a job that `auto_revert` stopped, and

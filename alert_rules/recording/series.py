@@ -387,11 +387,16 @@ def subject_of(alert: alerts.Alert) -> tuple[str, ...]:
     return (*_REGION, *(renamed.get(name, name) for name in alert.subject))
 
 
+def labels_of(alert: alerts.Alert) -> tuple[str, ...]:
+    """Return those labels, and the ones by which operators route the alerts about an agent."""
+    return (*subject_of(alert), *(("datacenter",) if "agent" in alert.subject else ()))
+
+
 def _for_each(suffix: str, meaning: str, *given: alerts.Alert, unit: Unit = Unit.BOOLEAN) -> dict[alerts.Alert, Metric]:
     """Return a series for each alert, such as `outrider:no_leader_SUFFIX` for NomadNoLeader."""
     names = {alert: "_".join(re.findall("[A-Z][a-z]+", alert.name)[1:]).lower() for alert in given}
     return {
-        alert: _sometimes(f"outrider:{name}_{suffix}", meaning.format(alert.name), unit=unit, labels=subject_of(alert))
+        alert: _sometimes(f"outrider:{name}_{suffix}", meaning.format(alert.name), unit=unit, labels=labels_of(alert))
         for alert, name in names.items()
     }
 

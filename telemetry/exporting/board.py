@@ -178,6 +178,16 @@ class Board:
         with self._lock:
             self._client_judge.reached = reached
 
+    def doubted(self) -> list[str]:
+        """Return the IDs of the clients that have not answered after the last election, while the region has a leader."""
+        with self._lock:
+            return [] if self._server_judge.tolerated is None else list(self._client_judge.doubted)
+
+    def doubted_probed(self, reached: dict[str, bool | None], wall: float, *, has_route: bool) -> None:
+        """Take down which of those clients answer."""
+        with self._lock:
+            self._client_judge.asked(reached, wall, has_route=has_route)
+
     def certified(self, server: str, expiry: Expiry | None) -> None:
         """Take down when the certificate of *server* expires, None when it showed none."""
         with self._lock:

@@ -14,7 +14,7 @@ from telemetry.exporting.job_reader import JobsReader
 from telemetry.exporting.journal import Journal
 from telemetry.exporting.judges import ClusterJudge, JobsJudge
 from telemetry.exporting.peers import PeerReader
-from telemetry.exporting.probes import ClientsProbe, ServerProbe, ZonesProbe
+from telemetry.exporting.probes import ClientsProbe, ElectionProbe, ServerProbe, ZonesProbe
 from telemetry.exporting.readers import AutopilotReader, ListsReader, Reading, ServerReader
 from telemetry.exporting.settings import ExporterSettings
 from telemetry.exporting.source import LISTS, Source
@@ -61,6 +61,7 @@ class Poller:
             ("probe of clients", ClientsProbe(settings, reading)),
             ("autopilot", AutopilotReader(settings, reading)),
             ("probe of zones", ZonesProbe(settings, reading)),
+            ("probe after elections", ElectionProbe(settings, reading)),
             ("nodes", ListsReader(settings, reading, [Source.NODES])),
             ("lists", ListsReader(settings, reading, [each for each in LISTS if each is not Source.NODES])),
             ("jobs", JobsReader(settings, reading)),

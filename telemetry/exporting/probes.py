@@ -22,6 +22,8 @@ PROBE_SECONDS = 1.0
 _DENIALS = {HTTPStatus.BAD_REQUEST, HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN}
 """Nomad answers 400 to plain HTTP on a TLS port."""
 _HEALTH = "/v1/agent/health"
+_AT_ONCE = 32
+"""Clients that are asked at a time. A server accepts 100 connections from one host."""
 
 
 class ServerProbe:
@@ -156,10 +158,27 @@ class ZonesProbe:
                 return None
             if _answers(api, "/v1/client/stats", {"node_id": node_id}):
                 return True
-        if not address:
-            return None
-        with _client_api(self._settings, address) as api:
-            return _answers(api, _HEALTH, accept={HTTPStatus.INTERNAL_SERVER_ERROR})
+        return _is_alive(self._settings, address) if address else None
+
+
+class ElectionProbe(ZonesProbe):
+    """Asks in the same way for each client that has not answered after the last election."""
+
+    def step(self) -> float:
+        """Ask once."""
+        board, began = self._reading.board, self._reading.clock.wall()
+        if (clients := board.doubted()) and (server := _answering_server(self._settings, self._reading)):
+            with ThreadPoolExecutor(_AT_ONCE) as pool:
+                reached = dict(zip(clients, pool.map(partial(self._is_reached, server), clients), strict=True))
+                others = filter(None, board.client_addresses.values()) if False in reached.values() else ()
+                has_route = any(pool.map(partial(_is_alive, self._settings), others))
+            board.doubted_probed(reached, began, has_route=has_route)
+        return max(PROBE_SECONDS, len(clients) / _AT_ONCE)
+
+
+def _is_alive(settings: ExporterSettings, address: str) -> bool:
+    with _client_api(settings, address) as api:
+        return _answers(api, _HEALTH, accept={HTTPStatus.INTERNAL_SERVER_ERROR})
 
 
 def _answering_server(settings: ExporterSettings, reading: Reading) -> Target | None:

@@ -26,6 +26,8 @@ class Alert:
     """The thresholds, by their names in outrider.yaml."""
     has_fallback: bool = False
     """Whether a rule on Nomad's metrics reports it while no process can judge it."""
+    role: str = ""
+    """The label `role` of an alert about one agent."""
 
 
 QUORUM_LOST = Alert("NomadQuorumLost", has_fallback=True)
@@ -33,12 +35,12 @@ NO_LEADER = Alert("NomadNoLeader", (), 5.0, {"contact": 4.0}, has_fallback=True)
 TWO_LEADERS = Alert("NomadTwoLeaders", (), 20.0, has_fallback=True)
 AT_RISK = Alert("NomadQuorumAtRisk", (), 40.0, {"removal": 75.0}, has_fallback=True)
 SHRUNK = Alert("NomadClusterShrunk", (), 45.0, has_fallback=True)
-SERVER_DOWN = Alert("NomadServerDown", ("agent",), 130.0, has_fallback=True)
+SERVER_DOWN = Alert("NomadServerDown", ("agent",), 130.0, has_fallback=True, role="server")
 SERVER_UNHEALTHY = Alert("NomadServerUnhealthy", (), 215.0, has_fallback=True)
 
 ZONE_DOWN = Alert("NomadZoneDown", ("zone",), 15.0, has_fallback=True)
 MANY_CLIENTS_DOWN = Alert("NomadManyClientsDown", (), 20.0, {"clients": 2.0, "share": 0.2}, has_fallback=True)
-CLIENT_DOWN = Alert("NomadClientDown", ("agent",), 25.0, has_fallback=True)
+CLIENT_DOWN = Alert("NomadClientDown", ("agent",), 25.0, has_fallback=True, role="client")
 DRAIN_STUCK = Alert("NomadDrainStuck", ("client",), 3_600.0, has_fallback=True)
 DRIVER_UNHEALTHY = Alert("NomadDriverUnhealthy", ("client", "node_id", "driver"), 75.0)
 

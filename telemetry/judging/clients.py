@@ -1,4 +1,8 @@
-"""Judges clients and zones by Nomad's list of nodes. A client that Nomad lists as ready is not down."""
+"""Judges clients and zones by Nomad's list of nodes. A client that Nomad lists as ready is not down.
+
+The exception is an election, after which Nomad lists dead clients as ready for five minutes. So each client is then in doubt
+until it answers a server or this process.
+"""
 
 import logging
 from bisect import bisect_left
@@ -27,6 +31,10 @@ YOUNGER_SECONDS = 10.0
 """How much later than a lost client its replacement must have joined. Clients that start together replace nobody."""
 FIRST_AGE_SECONDS = 8.0
 """The assumed age of the clients in the first list. They are usually old, but a new cluster may still be starting."""
+RECONNECT_SECONDS = 90.0
+"""The wait for a client in doubt if a firewall may hide it: a client can take 40 s to give up a server that hangs."""
+DOUBTED_MAX = 500
+"""Clients that are asked after an election."""
 CLIENTS_MAX = 1_000
 """Clients that get their own warning, so that no cluster can make series without bound."""
 
@@ -38,6 +46,8 @@ class KnownClient(msgspec.Struct, frozen=True, omit_defaults=True):
     lost_at: float | None = None
     """0 for a client that was down when it was first seen."""
     replaced_by: str = ""
+    is_unreachable: bool = False
+    """Whether it counts as lost although Nomad lists it as ready."""
 
 
 class Clients:
@@ -50,6 +60,10 @@ class Clients:
         """The host of each client that outrider.yaml lists, by the name of its target."""
         self.reached: Mapping[str, bool] = {}
         """For each dark zone, whether one of its ready clients answers this process or a server."""
+        self.doubted = {node_id: 0.0 for node_id, each in self.known.items() if each.is_unreachable}
+        """The time of the election, for each client that has not answered after it."""
+        self._unreachable = set(self.doubted)
+        self._term = 0
         self._ledger = ledger
         self._servers = servers
         self._nodes: NodeCounts | None = None
@@ -60,11 +74,23 @@ class Clients:
         """Return the ready clients of each dark zone. If the zone had the leader, Nomad lists them so for five minutes."""
         return {zone: self._ready.get(zone, []) for zone in self._servers.dark_zones()}
 
+    def asked(self, reached: Mapping[str, bool | None], now: float, *, has_route: bool) -> None:
+        """Take in which clients in doubt have answered. *has_route* says that another client answers this process."""
+        wait = HEARTBEAT_SECONDS if has_route else RECONNECT_SECONDS
+        self.doubted = {node_id: since for node_id, since in self.doubted.items() if not reached.get(node_id)}
+        self._unreachable |= {
+            each for each, since in self.doubted.items() if reached.get(each) is False and now - since >= wait
+        }
+        self._nodes = None
+
     def judge(self, nodes: NodeCounts | None, now: float) -> None:
         """Take in Nomad's list; None if there is no current one."""
         if nodes is None:
             self._ledger.judge(dict.fromkeys((alerts.ZONE_DOWN, alerts.MANY_CLIENTS_DOWN, alerts.CLIENT_DOWN)), now)
             return
+        if self._term not in {0, self._servers.term}:
+            self.doubted |= dict.fromkeys(nodes.ready[:DOUBTED_MAX], now)
+        self._term = self._servers.term
         if nodes is not self._nodes:
             self._take(nodes, now)
         zones = self._zones(now)
@@ -77,11 +103,15 @@ class Clients:
         known, gone = self._servers.known, self._servers.tally.gone
         servers = {known[name].member.rpartition(".")[0] for name in gone & known.keys()}
         alone = [each for each in self._missing if (each.zone,) not in covered and each.name not in servers]
-        self._ledger.judge({alerts.MANY_CLIENTS_DOWN: self._many(alone, nodes.in_service - len(nodes.down), now)}, now)
+        alive = nodes.in_service - len(nodes.down) - len(self._unreachable)
+        self._ledger.judge({alerts.MANY_CLIENTS_DOWN: self._many(alone, alive, now)}, now)
         self._ledger.judge({alerts.CLIENT_DOWN: self._single(alone, now)}, now)
 
     def _take(self, nodes: NodeCounts, now: float) -> None:
-        down, before = {node_id for _, node_id in nodes.down}, self.known
+        working = {each.node_id for each in nodes.clients if each.takes_work}
+        self.doubted = {node_id: since for node_id, since in self.doubted.items() if node_id in working}
+        self._unreachable &= self.doubted.keys()
+        down, before = {node_id for _, node_id in nodes.down} | self._unreachable, self.known
         joined_at = now if before or self._nodes else now - FIRST_AGE_SECONDS
         self._nodes, self.known, self._ready = nodes, {}, {}
         for client in nodes.clients:
@@ -90,8 +120,8 @@ class Clients:
                 known = KnownClient(known.joined_at)
             elif known.lost_at is None:
                 known = replace(known, lost_at=now)
-            self.known[client.node_id] = known
-            if client.takes_work:
+            self.known[client.node_id] = replace(known, is_unreachable=client.node_id in self._unreachable)
+            if client.takes_work and client.node_id not in down:
                 self._ready.setdefault(client.zone, []).append(client.node_id)
         lost = sorted((each for each in nodes.clients if each.node_id in down), key=self._lost_at, reverse=True)
         self._find_replacements(lost, nodes.clients)
@@ -101,7 +131,7 @@ class Clients:
         """A new client replaces one lost client of its node pool. *lost* has the latest loss first."""
         pools: dict[str, list[tuple[float, str]]] = {}
         for each in sorted(clients, key=lambda each: self.known[each.node_id].joined_at):
-            if each.takes_work:
+            if each.takes_work and each.node_id not in self._unreachable:
                 pools.setdefault(each.pool, []).append((self.known[each.node_id].joined_at, each.node_id))
         used_at = {self.known[each.node_id].replaced_by: self._lost_at(each) for each in reversed(lost)}
         for client in lost:
@@ -140,6 +170,8 @@ class Clients:
         if len(lost) < thresholds.number(alert, "clients") or len(lost) / total < thresholds.number(alert, "share"):
             return []
         cause = f"Nomad lost {len(lost)} of {total} clients: {listed(each.name for each in lost)}."
+        if self._unreachable:
+            cause += " After an election, Nomad lists lost clients as ready for five minutes."
         return [Finding((), cause, age_seconds=self._age(lost[0], now))]
 
     def _single(self, alone: list[ListedClient], now: float) -> list[Finding]:
@@ -150,10 +182,11 @@ class Clients:
         return [
             Finding(
                 self._subject(each),
-                f"Nomad lists the client as {each.status}.",
+                "No server reaches the client." if each.takes_work else f"Nomad lists the client as {each.status}.",
                 each.node_id,
                 age_seconds=self._age(each, now),
                 wait_seconds=TOGETHER_SECONDS,
+                zone=each.zone,
             )
             for each in clients
             if each.pool not in self.elastic_pools

@@ -114,8 +114,9 @@ class _Book:
             # The fall-back may have reported it already, and has no numbers.
             is_taken_over = not self.pending.pop(each.subject).is_start_seen and self.alert.has_fallback
             incident, cause = "" if number == 1 or is_taken_over else str(number), each.cause[:CAUSE_LETTERS_MAX]
+            fixed = each.together, each.owner, cause, each.argument
             self.open[each.subject] = Record(
-                self.alert.name, each.subject, now, number, incident, each.together, each.owner, cause, each.argument
+                self.alert.name, each.subject, now, number, incident, *fixed, zone=each.zone
             )
             log.info("opened alert=%s subject=%r cause=%r", self.alert.name, "/".join(each.subject), cause)
 

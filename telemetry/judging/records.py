@@ -31,6 +31,8 @@ class Finding:
     """How long it must last in addition to the alert's `for`."""
     may_open: bool = True
     """False if the evidence is enough only to keep an open record."""
+    zone: str = ""
+    """The datacenter of an agent, for routes and silences."""
 
 
 Findings = Mapping[Alert, Sequence[Finding] | None]
@@ -52,6 +54,7 @@ class Record(msgspec.Struct, frozen=True, omit_defaults=True):
     cause: str = ""
     argument: str = ""
     ended_at: float = 0.0
+    zone: str = ""
 
     @property
     def is_known(self) -> bool:
@@ -61,7 +64,7 @@ class Record(msgspec.Struct, frozen=True, omit_defaults=True):
     @property
     def labels(self) -> tuple[str, ...]:
         """The values of the labels of `outrider_alert`."""
-        named = dict(zip(BY_NAME[self.alert].subject, self.subject, strict=True))
+        named = {"zone": self.zone} | dict(zip(BY_NAME[self.alert].subject, self.subject, strict=True))
         subject = (named.get(name, "") for name in SUBJECTS)
         return (self.alert, *subject, self.incident, self.together, *self.owner, self.cause, self.argument)
 

@@ -115,6 +115,8 @@ class Servers:
         self.known = dict(known or {})
         self.tally = Tally()
         self.tolerated: int | None = None
+        self.term = 0
+        """The Raft term of the last leader; 0 before one was seen."""
         self._ledger = ledger
         self._started_at = math.inf
         self._has_seen_leader = False
@@ -128,7 +130,8 @@ class Servers:
     def viewed(self, name: str, own: OwnView) -> None:
         """Take in what a server says of itself. With a full disk it applies no entries, and autopilot calls it healthy."""
         self.known[name] = KnownServer(own.member, own.datacenter)
-        self._committed = own.commit_index if own.leads else self._committed
+        if own.leads:
+            self._committed, self.term = own.commit_index, max(self.term, own.term)
         (self._stuck.add if self._behind_at.get(name) == own.applied_index else self._stuck.discard)(name)
         self._behind_at[name] = own.applied_index if own.applied_index < self._committed else None
 
@@ -236,9 +239,14 @@ class Servers:
         for name in self.tally.gone & self.known.keys() & self._answered_at.keys():
             if members and self.known[name].member not in members and now - self._answered_at[name] < LEFT_SECONDS:
                 self.known[name] = replace(self.known[name], has_left=True)
-        down = self.tally.gone - disputed
+        down, zones = self.tally.gone - disputed, {name: each.zone for name, each in self.known.items()}
         return [
-            Finding((name,), f"The server {self.tally.answers[name].value}.", may_open=name in down)
+            Finding(
+                (name,),
+                f"The server {self.tally.answers[name].value}.",
+                may_open=name in down,
+                zone=zones.get(name, ""),
+            )
             for name in self.tally.gone | self.tally.having(Answer.UNCLEAR)
             if name not in self.known or not self.known[name].has_left
         ]

@@ -10,7 +10,9 @@ from functools import reduce
 from itertools import pairwise
 from operator import and_
 
-from compose.drill.randomized.record import Host, Kind, Listing, Record
+from msgspec.structs import replace
+
+from compose.drill.randomized.record import WITH_LEADER, Host, Kind, Listing, Record
 from compose.drill.randomized.spans import Spans, union
 from compose.drill.randomized.truth import MARGIN, RECOVERY, during, surely_during
 
@@ -23,6 +25,7 @@ _REPLACED_AHEAD = 300.0
 replacement is younger than the lost client, and how long before the loss it may register."""
 _HEARTBEAT = 30.0
 """A client is lost up to this long before Nomad lists it as down."""
+_FAILOVER_TTL = 300.0
 _KILLED = (Kind.SERVER_KILLED, Kind.CLIENT_KILLED)
 
 
@@ -37,7 +40,7 @@ class ManyClients:
     """One reading of when too many clients were missing. Every doubt counts against a loss if it *is_certain*."""
 
     def __init__(self, record: Record, *, is_certain: bool) -> None:
-        self._record = record
+        self._record = record = _with_unlisted_losses(record, is_certain=is_certain)
         self._is_certain = is_certain
         self._joined: dict[str, float] = {}
         for listing in sorted(record.listings, key=lambda listing: listing.start):
@@ -94,6 +97,23 @@ class ManyClients:
         ahead = _REPLACED_AHEAD + (_HEARTBEAT if self._is_certain else -MARGIN)
         first = min(each.start for each in self._record.listings if each.client == loss.client)
         return joined >= first + younger and joined >= loss.start - ahead
+
+
+def _with_unlisted_losses(record: Record, *, is_certain: bool) -> Record:
+    """Return the record with the clients as down that were dead while a new leader still listed them as ready."""
+    elections = during(record, Kind.LEADER_KILLED, Kind.SERVER_KILLED, Kind.QUORUM_LOST).moved(0, _FAILOVER_TTL)
+    together = Spans((act.made + _HEARTBEAT, act.ended) for act in record.acts if act.part == WITH_LEADER)
+    absent, listings = {host.name: _absent(record, host) for host in record.hosts}, []
+    for each in record.listings:
+        if is_certain:
+            dead = surely_during(record, Kind.CLIENT_KILLED, target=each.client) & together
+        else:
+            dead = during(record, Kind.CLIENT_KILLED, Kind.CLIENT_PAUSED, target=each.client)
+            dead = (dead | absent.get(each.client, Spans())) & elections
+        listed = Spans([(each.start, each.end)])
+        listings += [replace(each, start=start, end=end) for start, end in listed - dead]
+        listings += [replace(each, start=start, end=end, status="down") for start, end in listed & dead]
+    return replace(record, listings=listings)
 
 
 def zones_down(record: Record, *, is_certain: bool) -> Spans:

@@ -16,6 +16,7 @@ CLIENTS = ("client-1", "client-2", "client-3")
 ZONES = ("dc1", "dc2", "dc3")
 SERVES = ("exporter", "exporter-2")
 CRITICAL, WARNING = "critical", "warning"
+WITH_LEADER = "with the leader"
 NEW_FIRST, OLD_FIRST = "new first", "old first"
 """The orders in which clients are replaced."""
 

@@ -5,7 +5,7 @@ from contextlib import AbstractContextManager, ExitStack, contextmanager
 
 from compose.drill.pause import Pause
 from compose.drill.randomized.firewall import Caller, Firewall
-from compose.drill.randomized.record import CLIENTS, NEW_FIRST, Kind, Step
+from compose.drill.randomized.record import CLIENTS, NEW_FIRST, WITH_LEADER, Kind, Step
 from compose.drill.randomized.region import Region
 from compose.drill.randomized.steps import Change, Steps
 
@@ -35,7 +35,7 @@ class RegionSteps:
             Kind.SCALE_OUT: self._scale_out,
             Kind.SCALE_IN: self._scale_in,
             Kind.CLIENTS_REPLACED: self._replace,
-            Kind.CLIENTS_LOST: lambda _: self._parts((Kind.CLIENT_KILLED, name) for name in self._region.spares),
+            Kind.CLIENTS_LOST: self._lose_clients,
             Kind.ZONE_LOST: self._kill_zone,
             Kind.ONE_SERVE_KILLED: self._kill_serve,
             Kind.STATE_LOST: self._kill_serve,
@@ -104,6 +104,10 @@ class RegionSteps:
         yield
         if step.part != NEW_FIRST:
             self._region.add_spares(_AT_ONCE)
+
+    def _lose_clients(self, step: Step) -> AbstractContextManager[None]:
+        leader = [(Kind.LEADER_KILLED, "")] * (step.part == WITH_LEADER)
+        return self._parts([*((Kind.CLIENT_KILLED, name) for name in self._region.spares), *leader])
 
     def _kill_zone(self, step: Step) -> AbstractContextManager[None]:
         alive = {*self._region.servers, *CLIENTS, *self._region.spares}

@@ -11,7 +11,7 @@ from itertools import count
 
 from msgspec.structs import replace
 
-from compose.drill.randomized.record import CLIENTS, NEW_FIRST, OLD_FIRST, SERVES, ZONES, Kind, Step
+from compose.drill.randomized.record import CLIENTS, NEW_FIRST, OLD_FIRST, SERVES, WITH_LEADER, ZONES, Kind, Step
 
 _ROUND_SECONDS = 1_800
 """In this time every kind is drawn."""
@@ -33,7 +33,7 @@ class Claim(Enum):
         Kind.CLIENT_KILLED, Kind.CLIENT_PAUSED, Kind.DRAIN, Kind.CLIENTS_LOST, Kind.ZONE_LOST, Kind.CLIENTS_CUT,
         *_SCALING,
     )  # fmt: skip
-    SERVERS = (Kind.LEADER_KILLED, Kind.QUORUM_LOST, Kind.ZONE_LOST, Kind.QUORUM_LOST_TWICE)
+    SERVERS = (Kind.LEADER_KILLED, Kind.QUORUM_LOST, Kind.ZONE_LOST, Kind.QUORUM_LOST_TWICE, Kind.CLIENTS_LOST)
     MONITORING = (
         Kind.TOKEN_REVOKED, Kind.TOKEN_STRIPPED, Kind.EXPORTER_KILLED, Kind.EXPORTER_RESTARTED, Kind.EXPORTER_RELOADED,
         Kind.PROMETHEUS_RESTARTED, Kind.ALERTMANAGER_RESTARTED, Kind.ONE_SERVE_KILLED, Kind.STATE_LOST,
@@ -91,7 +91,7 @@ def _seeing(rng: random.Random) -> list[Scene]:
     """Each begins with a pause, in which Outrider recovers from the scene before."""
     between = rng.uniform
     return [
-        (115, [_step(Kind.CLIENTS_LOST, between(60, 80), at=20)]),
+        (115, [_step(Kind.CLIENTS_LOST, between(60, 80), at=20, part=rng.choice(("", WITH_LEADER)))]),
         (115, [_step(Kind.ZONE_LOST, between(65, 80), at=20, target=rng.choice(ZONES))]),
         (125, [_step(Kind.CLIENTS_CUT, between(60, 75), at=20)]),
         (115, [_step(Kind.CLIENTS_REPLACED, between(55, 65), at=20, part=rng.choice((NEW_FIRST, OLD_FIRST)))]),

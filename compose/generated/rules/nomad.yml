@@ -872,7 +872,7 @@ groups:
         max by (cluster, region, datacenter, incident, __name__) (
           label_join(
             label_replace(
-              max by (cluster, region, zone, incident, argument, cause) (
+              max without (instance, datacenter) (
                 last_over_time(outrider_alert{cluster="demo", alert="NomadZoneDown"}[1d])
                   >= on (cluster, region) group_left () (
                     max by (cluster, region) (
@@ -1018,7 +1018,7 @@ groups:
   # a server.
   - record: outrider:client_down_by_metrics
     expr: |-
-      group by (cluster, region, instance) (
+      group by (cluster, region, instance, datacenter) (
         (
           up{cluster="demo", role="client"}
           and present_over_time(up{cluster="demo", role="client"}[22s])
@@ -1032,7 +1032,7 @@ groups:
   # evaluation, so that its end is notified.
   - record: outrider:client_down_fallback
     expr: |-
-      group by (cluster, region, instance) (
+      group by (cluster, region, instance, datacenter) (
         (
           (
             outrider:client_down_by_metrics{cluster="demo"} == 1
@@ -1047,7 +1047,7 @@ groups:
             last_over_time(outrider:client_down_fallback{cluster="demo"}[1h]) == 1
             unless (
               present_over_time(outrider:client_down_fallback{cluster="demo"}[12s])
-              unless on (cluster, region, instance) outrider:client_down_by_metrics{cluster="demo"} == 1
+              unless on (cluster, region, instance, datacenter) outrider:client_down_by_metrics{cluster="demo"} == 1
             )
           )
         )
@@ -1080,37 +1080,41 @@ groups:
   # A record of `outrider serve` is open unless a newer judgement lacks it.
   - alert: NomadClientDown
     expr: |-
-      topk by (cluster, region, instance, incident) (
+      topk by (cluster, region, instance, datacenter, incident) (
         1,
-        max by (cluster, region, instance, incident, __name__) (
+        max by (cluster, region, instance, datacenter, incident, __name__) (
           label_join(
             label_replace(
-              max by (cluster, region, agent, incident, argument, cause) (
-                last_over_time(outrider_alert{cluster="demo", alert="NomadClientDown"}[1d])
-                  >= on (cluster, region) group_left () (
-                    max by (cluster, region) (
-                      last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadClientDown"}[1d] offset 12s)
+              label_replace(
+                max without (instance, datacenter) (
+                  last_over_time(outrider_alert{cluster="demo", alert="NomadClientDown"}[1d])
+                    >= on (cluster, region) group_left () (
+                      max by (cluster, region) (
+                        last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadClientDown"}[1d] offset 12s)
+                      )
+                      or 0 * outrider:servers_expected{cluster="demo"}
                     )
-                    or 0 * outrider:servers_expected{cluster="demo"}
+                  or (
+                    outrider_alert{cluster="demo", alert="NomadClientDown"}
+                    and idelta(outrider_alert{cluster="demo", alert="NomadClientDown"}[22s]) > 0
                   )
-                or (
-                  outrider_alert{cluster="demo", alert="NomadClientDown"}
-                  and idelta(outrider_alert{cluster="demo", alert="NomadClientDown"}[22s]) > 0
-                )
+                ),
+                "instance", "$1", "agent", "(.*)"
               ),
-              "instance", "$1", "agent", "(.*)"
+              "datacenter", "$1", "zone", "(.*)"
             ),
             "__name__", " / ", "argument", "cause"
           )
         )
       )
-      or on (cluster, region, instance) group by (cluster, region, instance) (
+      or on (cluster, region, instance) group by (cluster, region, instance, datacenter) (
         outrider:client_down_fallback{cluster="demo"} == 1
         unless on (cluster, region) present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadClientDown"}[1m30s])
       )
     keep_firing_for: 10s
     labels:
       severity: warning
+      role: client
     annotations:
       summary: Nomad client {{ $labels.instance }} of cluster {{ $labels.cluster }} is down.
       description: Check this client's host, its Nomad agent and its network. {{ with reReplaceAll "(?s)^.*? / " "" (index
@@ -1791,7 +1795,7 @@ groups:
   # that a page about its quorum comes first. NomadMetricsMissing reports servers that only Prometheus cannot reach.
   - record: outrider:server_down_by_metrics
     expr: |-
-      group by (cluster, region, instance) (
+      group by (cluster, region, instance, datacenter) (
         (
           up{cluster="demo", role="server"}
           and present_over_time(up{cluster="demo", role="server"}[22s])
@@ -1858,31 +1862,34 @@ groups:
   # A record of `outrider serve` is open unless a newer judgement lacks it.
   - alert: NomadServerDown
     expr: |-
-      topk by (cluster, region, instance, incident) (
+      topk by (cluster, region, instance, datacenter, incident) (
         1,
-        max by (cluster, region, instance, incident, __name__) (
+        max by (cluster, region, instance, datacenter, incident, __name__) (
           label_join(
             label_replace(
-              max by (cluster, region, agent, incident, argument, cause) (
-                last_over_time(outrider_alert{cluster="demo", alert="NomadServerDown"}[1d])
-                  >= on (cluster, region) group_left () (
-                    max by (cluster, region) (
-                      last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadServerDown"}[1d] offset 12s)
+              label_replace(
+                max without (instance, datacenter) (
+                  last_over_time(outrider_alert{cluster="demo", alert="NomadServerDown"}[1d])
+                    >= on (cluster, region) group_left () (
+                      max by (cluster, region) (
+                        last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadServerDown"}[1d] offset 12s)
+                      )
+                      or 0 * outrider:servers_expected{cluster="demo"}
                     )
-                    or 0 * outrider:servers_expected{cluster="demo"}
+                  or (
+                    outrider_alert{cluster="demo", alert="NomadServerDown"}
+                    and idelta(outrider_alert{cluster="demo", alert="NomadServerDown"}[22s]) > 0
                   )
-                or (
-                  outrider_alert{cluster="demo", alert="NomadServerDown"}
-                  and idelta(outrider_alert{cluster="demo", alert="NomadServerDown"}[22s]) > 0
-                )
+                ),
+                "instance", "$1", "agent", "(.*)"
               ),
-              "instance", "$1", "agent", "(.*)"
+              "datacenter", "$1", "zone", "(.*)"
             ),
             "__name__", " / ", "argument", "cause"
           )
         )
       )
-      or on (cluster, region, instance) group by (cluster, region, instance) (
+      or on (cluster, region, instance) group by (cluster, region, instance, datacenter) (
         outrider:server_down_by_metrics{cluster="demo"} == 1
         and outrider:server_down_by_metrics{cluster="demo"} offset 2m10s == 1
         unless min_over_time(outrider:server_down_by_metrics{cluster="demo"}[2m10s])
@@ -1892,6 +1899,7 @@ groups:
     keep_firing_for: 30s
     labels:
       severity: warning
+      role: server
     annotations:
       summary: Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} is down.
       description: Bring this server back before another one fails. {{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__")

@@ -30,8 +30,8 @@ class Region:
         self._start(decoded(encoded(Memory(self.ledger.records(), [], self.servers.known, self.clients.known))))
         return self
 
-    def view(self, name, index=0, *, leads=False):
-        own = OwnView(f"{name}.global", leads, "", 1, index, index, index, 0, 0.0, 3, {}, 3, "", f"z{name[1:]}")
+    def view(self, name, index=0, *, leads=False, term=1):
+        own = OwnView(f"{name}.global", leads, "", term, index, index, index, 0, 0.0, 3, {}, 3, "", f"z{name[1:]}")
         self.servers.viewed(name, own)
         return self
 

@@ -149,3 +149,31 @@ def test_the_named_clients_are_bounded_and_the_count_is_not():
 
     assert CLIENTS_MAX == len(region.of(verdicts.CLIENT_DOWN)) == len(region.open(CLIENT_DOWN))
     assert CLIENTS_MAX + 5 == region.value(verdicts.CLIENTS_DOWN)
+
+
+def after_an_election(region, seconds, dead, *, has_route=True):
+    region.view("s1", leads=True).wait().view("s2", leads=True, term=2).wait()
+    for _ in range(seconds):
+        region.clients.asked(
+            {each: each not in dead for each in region.clients.doubted}, region.now, has_route=has_route
+        )
+        region.wait()
+    return region
+
+
+@pytest.mark.parametrize(("has_route", "seconds"), [(True, 20), (False, 90)])
+def test_clients_that_die_with_the_leader_page_before_nomad_lists_them(region, has_route, seconds):
+    """The page is the same one after a restart, and after Nomad has noticed."""
+    assert ([], False, []) == alerts_of(after_an_election(region, seconds - 3, "ac", has_route=has_route))
+    page = after_an_election(region, 3, "ac", has_route=has_route).ledger.open(MANY_CLIENTS_DOWN)
+
+    assert page[()].cause.startswith("Nomad lost 2 of 4 clients: a, c. After an election")
+    assert page == region.restart().wait(200).listed("a c", "down").wait(30).ledger.open(MANY_CLIENTS_DOWN)
+    assert ([], False, []) == alerts_of(region.listed("a c").wait())
+
+
+def test_a_client_in_doubt_is_back_when_it_answers(region):
+    assert ([], False, ["a"]) == alerts_of(after_an_election(region, 45, "a"))
+    assert ["z1"] == [each.zone for each in region.ledger.open(CLIENT_DOWN).values()]
+    assert ([], False, []) == alerts_of(after_an_election(region, 1, ""))
+    assert {} == region.clients.doubted
