@@ -15,6 +15,8 @@ from telemetry.scrape.description import SERVER_AND_CLIENT
 CLUSTER, REGION, INSTANCE, ROLE = "cluster", "region", "instance", "role"
 SERVER_ROLE, CLIENT_ROLE, PROMETHEUS_ROLE, ALERTMANAGER_ROLE = "server", "client", "prometheus", "alertmanager"
 EXPORTER_ROLE = "exporter"
+TOGETHER, ABOUT = "together", "about"
+"""The first is "yes" on the alerts of a shared incident. The second is the title of an incident."""
 INCIDENT = "incident"
 """The label that `outrider serve` gives the second and later incidents of one subject."""
 ONLY_CLIENT_ROLE = "only client"

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 
 from alert_rules.budget import Context, Onset
-from alert_rules.dialect import INCIDENT
+from alert_rules.dialect import ABOUT, INCIDENT, TOGETHER
 from alert_rules.groups import Group
 from alert_rules.matchers import quoted
 from alert_rules.recording.series import BY_METRICS, DISPROVED, FALLBACK, labels_of, subject_of
@@ -22,7 +22,7 @@ _SEPARATOR = " / "
 """No argument contains it: Nomad allows no space in the ID of a job, and no slash in the name of a task."""
 _NAME = '(index $labels "__name__")'
 
-WITH_CAUSE = f'{{{{ with reReplaceAll "(?s)^.*?{_SEPARATOR}" "" {_NAME} | reReplaceAll "[^.]$" "$0." }}}}'
+WITH_CAUSE = f'{{{{ with reReplaceAll "(?s)^.*?{_SEPARATOR}|\\t.*" "" {_NAME} | reReplaceAll "[^.]$" "$0." }}}}'
 WITH_ARGUMENT = f'{{{{ with reReplaceAll "(?s){_SEPARATOR}.*" "" {_NAME} }}}}'
 """Begin a block of a description in which `.` is the cause or the argument of the record.
 
@@ -30,6 +30,8 @@ Both travel in `__name__`. It is the only label that a template sees and that bo
 A cause that was cut off gets its full stop, because notifications find the first command behind one.
 """
 CAUSE = WITH_CAUSE + "{{ . }}{{ end }}"
+AFFECTED = f'{{{{ reReplaceAll "^[^\\t]*\\t?" "" {_NAME} }}}}'
+"""The jobs that a shared incident affected at its start. They follow the cause after a tab."""
 
 
 def cause_or(otherwise: str) -> str:
@@ -76,8 +78,9 @@ def record_rule(alert: Alert, defaults: Mapping[str, str]) -> str:
     for theirs, ours in (("agent", "instance"), ("zone", "datacenter")):
         if ours in identity:
             records = f'label_replace({records}, "{ours}", "$1", "{theirs}", "(.*)")'
+    identity += [TOGETHER, ABOUT] if alert.can_share else []
     if "job" in alert.subject:
-        identity += ["together", *OWNER]
+        identity += OWNER
         # This copy keeps two records of one process apart until `max`, if only one of them names a default.
         records = f'label_join({records}, "chosen", "/", "team", "severity", "runbook")'
         for name in OWNER:
@@ -91,7 +94,7 @@ def carrying(expr: str, identity: str, *labels: str) -> str:
     """Return PromQL for the greatest series of *expr* for each *identity*, with the values of *labels* as its name."""
     sources = ", ".join(f'"{label}"' for label in labels)
     named = f'label_join({expr}, "__name__", "{_SEPARATOR}", {sources})'
-    return f"topk by ({identity}) (1, max by ({identity}, __name__) ({named}))"
+    return f"topk without (__name__) (1, max by ({identity}, __name__) ({named}))"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -1,13 +1,13 @@
 """Alert and recording rules as values that cannot be built wrong: construction parses and resolves their PromQL."""
 
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
 from alert_rules import budget
 from alert_rules.budget import Onset
-from alert_rules.dialect import Dialect
+from alert_rules.dialect import INCIDENT, Dialect
 from alert_rules.groups import Group
 from alert_rules.owners import chosen_labels, chosen_runbook
 from alert_rules.printing import printed
@@ -94,6 +94,8 @@ class AlertRule:
     """Whether it fires while `outrider serve` is down, so that a link to the runbooks there would be dead."""
     is_judged: bool = False
     """Whether `outrider serve` decides it. The rule then has no `for`, because the expression is true only after the hold."""
+    affected: str = ""
+    """The template of the annotation `affected_jobs`."""
 
     def __post_init__(self) -> None:
         query = _resolved(self.alert, self.condition or self.expr)
@@ -154,6 +156,8 @@ class AlertRule:
         document["annotations"] = {
             "summary": dialect.text(self.summary),
             "description": with_quoted_values(description, trusted=dialect.grouping(("cluster", "region"))),
+            **({"affected_jobs": self.affected} if self.affected else {}),
+            **({"incident_url": page} if (page := self._incident(links, dialect)) else {}),
             "runbook_url": runbook,
             **({"dashboard": dashboard} if dashboard else {}),
             **panel_annotations(self.dashboard, links.dashboard_url, self.panel),
@@ -166,15 +170,24 @@ class AlertRule:
             return f"{links.runbook_base_url}/{self.alert}.md"
         if self.is_about_serve:
             return f"{Links().runbook_base_url}/{self.alert}.md"
+        return f"{links.runbook_base_url}/{self.alert}.md?{self._query(dialect, _IN_LINKS)}".removesuffix("?")
+
+    def _incident(self, links: Links, dialect: Dialect) -> str:
+        """Return the template of the address of the incident's page; nothing if there is none."""
+        if not links.serve_url or self.is_about_serve or self.severity is Severity.NONE:
+            return ""
+        names = [name for name in (*_IN_LINKS, INCIDENT) if name != "task_group"]
+        return f"{links.serve_url}/incident?alert={self.alert}&{self._query(dialect, names)}".removesuffix("&")
+
+    def _query(self, dialect: Dialect, wanted: Sequence[str]) -> str:
         # Only the expression's labels: those of the rule are not there when Prometheus fills in the template.
         labels = resolve(self.condition or self.expr).shape.labels
         # The series of a target may have these two labels, but need not.
         unsure = {"exported_job", "datacenter"} if "instance" in labels else set()
-        names = [name for name in _IN_LINKS if name in labels - unsure]
-        query = "&".join(
+        names = [name for name in wanted if name in labels - unsure or (name == INCIDENT and self.is_judged)]
+        return "&".join(
             f"{name}={{{{ $labels.{dialect.label(name)} | urlquery }}}}" for name in names if dialect.label(name)
         )
-        return f"{links.runbook_base_url}/{self.alert}.md?{query}".removesuffix("?")
 
 
 @dataclass(frozen=True, slots=True)

@@ -103,6 +103,10 @@ class Links:
     """
     runbook_takes_labels: bool = False
     """Whether the runbooks are those of `outrider serve`, which fills in the labels that a link carries."""
+    serve_url: str = ""
+    """Where people reach `outrider serve`, which has a page for each incident."""
+    alertmanager_url: str = ""
+    """Where people reach Alertmanager from that page; empty for the address that Prometheus uses."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -240,6 +240,7 @@ class AlertSpec:
             panel=self.own_panels[0].title if self.panels else "",
             is_owned=self.is_owned,
             is_about_serve=self.is_about_serve,
+            affected=records.AFFECTED if self.judged and self.judged.can_share else "",
         )
 
 

@@ -5,8 +5,9 @@ from here, so that every link leads somewhere.
 """
 
 import zlib
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
+from urllib.parse import urlencode
 
 from alert_rules.dialect import Dialect
 from alert_rules.panel_numbers import PANEL_NUMBERS
@@ -84,6 +85,12 @@ def dashboard_link(view: View, address: str, labels: frozenset[str], dialect: Di
     shown = [f"viewPanel={panel_id(panel)}"] if panel and view not in READ_WHOLE else []
     query = "&".join([*_variable_parameters(view, labels, dialect), *shown])
     return f"{grafana}{_PAGE}{view.uid}{f'?{query}' if query else ''}"
+
+
+def dashboard_address(view: View, address: str, labels: Mapping[str, str]) -> str:
+    """Return the address of *view* for an alert with these *labels*."""
+    query = urlencode({f"var-{name}": labels[label_of(name)] for name in view.variables if label_of(name) in labels})
+    return f"{address.partition(_PAGE)[0]}{_PAGE}{view.uid}?{query}" if _is_ours(address) else address
 
 
 def panel_annotations(view: View, address: str, panel: str) -> dict[str, str]:

@@ -14,6 +14,7 @@ serve: {name: exporter, address: "exporter:4650", url: "http://127.0.0.1:4650"}
 prometheus: "prometheus:9090"
 alertmanager: "alertmanager:9093"
 links:
+  alertmanager: "http://127.0.0.1:9093"
   dashboard: "http://127.0.0.1:3000/d/outrider-cluster"
 receivers:
   - name: screen

@@ -66,6 +66,11 @@ drill-random: MINUTES := 30
 drill-random: tools ## Random jobs, operations and faults on a real Nomad, against the promises. SEED=7 MINUTES=10
 	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/outrider drill --random $(SEED) --minutes $(MINUTES) --nomad "$$program" $(ARGS)
 
+drill-incidents: tools needs-root ## Twenty cascades with a known cause, and a working day, on a real Nomad. SEED=7
+	@program=$$(compose/fetch-nomad $(VERSION)) && set -- --random $(SEED) --nomad "$$program" && \
+		$(BIN)/outrider drill "$$@" --plan cascades --minutes 56 --out .outrider/drill/cascades && \
+		$(BIN)/outrider drill "$$@" --plan working-day --minutes 20 --out .outrider/drill/working-day
+
 STACK_FAULTS := kill-majority kill-all kill-leader kill-follower kill-client job-down write-gap write-gap-long
 drill-stacks: $(RUNS) ## Eight faults on VictoriaMetrics, remote write, slow scrapes and a delay; then a random drill.
 	@$(BIN)/python -m compose.drill.stacks.programs .outrider/stacks

@@ -135,8 +135,9 @@ def _pagerduty(channel: PagerDuty) -> dict[str, Any]:
             "silence": _text("silence_url"),
         },
         "links": [
+            {"href": _text("incident_url"), "text": "Incident"},
             {"href": _text("runbook_url"), "text": "Runbook"},
-            {"href": _text("url"), "text": "Dashboard"},
+            {"href": _text("dashboard_url"), "text": "Dashboard"},
             {"href": _text("silence_url"), "text": "Silence"},
         ],
     }

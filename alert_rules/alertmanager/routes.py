@@ -1,13 +1,13 @@
 """Who gets which alert: the tree of routes, and the same answer for one alert at a time.
 
 A group is one alert of one region, so that a page never waits for the interval of a group that a warning opened.
-Alerts about a job are grouped by job. Jobs that went down together are one group, except for the receivers of teams.
+Alerts about a job are grouped by job. A shared incident is one group, but teams get a page for each of their jobs.
 """
 
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from alert_rules.dialect import INCIDENT
+from alert_rules.dialect import ABOUT, INCIDENT, TOGETHER
 from alert_rules.matchers import equal, one_of
 from alert_rules.receivers import Existing, Opsgenie, PagerDuty, Raw, Webhook
 from alert_rules.settings import NOBODY, WATCHDOG, Receiver, RuleSettings, Severity
@@ -23,6 +23,11 @@ START_DELAY = "--dispatch.start-delay=70s"
 """Lets a restarted Alertmanager wait until Prometheus has repeated every alert, which takes a minute and an evaluation."""
 
 _AT_ONCE = ("NomadQuorumLost", "NomadZoneDown", "NomadManyClientsDown")
+
+# A shared incident sends at most one update in five minutes, or sooner with a shorter group_interval in the settings.
+_UPDATE_SECONDS, _UPDATE_INTERVALS = 300.0, 5
+# Prometheus sends the alerts of one evaluation in several requests.
+_BATCH_SECONDS = 2.0
 
 # A change in an existing group waits for its interval. A page has 60 s, and reaches Alertmanager after 41 s at most.
 _JOB_INTERVAL_SECONDS = 10.0
@@ -129,13 +134,20 @@ def _routes(settings: RuleSettings, receiver: Receiver, prefix: str) -> Iterator
 def _job_routes(settings: RuleSettings, receiver: Receiver) -> Iterator[dict[str, Any]]:
     """Yield the routes that group the alerts about jobs for *receiver*; the first that matches takes an alert."""
     region = ["alertname", *equal_labels(settings)]
+    times, warnings = settings.times, [equal("severity", Severity.WARNING.value), 'alertname!="NomadJobDown"']
+    yield {
+        "matchers": [equal(TOGETHER, "yes"), f'{ABOUT}!=""', *(warnings if receiver.teams else ())],
+        "group_by": [ABOUT, *equal_labels(settings), INCIDENT],
+        "group_wait": format_duration(min(_BATCH_SECONDS, times.group_wait_seconds)),
+        "group_interval": format_duration(min(_UPDATE_SECONDS, _UPDATE_INTERVALS * times.group_interval_seconds)),
+    }
     if not receiver.teams:
-        # Without the incident, which differs between jobs. A new incident has new labels, so it is still notified.
-        yield {"matchers": [equal("together", "yes")], "group_by": region, "group_interval": _interval(settings)}
+        # `serve` cannot group the warnings that Prometheus decides, and hundreds of messages would crowd out a page.
+        yield {"matchers": ['exported_job!=""', equal(ABOUT, ""), *warnings], "group_by": region}
     # Prometheus repeats an ended alert for 15 minutes. In the group of the next incident, each repeat would notify.
     yield {
         "matchers": ['exported_job!=""'],
-        "group_by": [*region, *JOB_LABELS, INCIDENT],
+        "group_by": [*region, *JOB_LABELS, INCIDENT, ABOUT],
         "group_interval": _interval(settings),
     }
 

@@ -1,8 +1,8 @@
 """The one file of message templates, outrider.tmpl, written for the labels that an operator's alerts carry.
 
 A Go template takes one argument and returns no value, so it can neither share a variable nor escape what another one
-wrote. Words in capitals are therefore replaced here: those of `_VARIABLES` everywhere, and FORMAT, ROOM and LIMIT in
-jobs.tmpl, which is written once for each format.
+wrote. Words in capitals are therefore replaced here: those of `_VARIABLES` everywhere, and FORMAT, ROOM, FIFTH and LIMIT in
+jobs.tmpl and incidents.tmpl, which are written once for each format.
 """
 
 import re
@@ -26,13 +26,17 @@ _VARIABLES = {
     # $severity: the highest among the firing alerts, or among all if none fires.
     "SEVERITY": """$severity := .CommonLabels.severity }}{{ if not $severity }}{{ range or .Alerts.Firing .Alerts }}
 {{- if or (eq .Labels.severity "critical") (not (eq $severity "critical" "warning")) }}{{ $severity = .Labels.severity }}{{ end }}{{ end }}{{ end""",
-    # $isOneJob: false if alerts about several jobs fire.
+    # $isOneJob: false if alerts about several jobs fire, unless they share an incident, which one silence can match.
     "ONE_JOB": """$isOneJob := true }}{{ $one := (index (or .Alerts.Firing .Alerts) 0).Labels }}{{ range or .Alerts.Firing .Alerts }}
-{{- if not $isOneJob }}{{ else if or (ne .Labels.exported_job $one.exported_job) (and $one.exported_job (ne .Labels.namespace $one.namespace)) }}{{ $isOneJob = false }}{{ end }}{{ end""",
-    # True for the list of jobs that went down together. It never names a job as back: Prometheus repeats an end for 15
-    # minutes, and the job may be down again with a notification of its own.
-    "TOGETHER": '(and (eq .CommonLabels.together "yes") (not .GroupLabels.exported_job))',
-    "LIST_IS_OVER": '"Every job of this list came back. A job that is down again has its own notification."',
+{{- if not $isOneJob }}{{ else if or (ne .Labels.exported_job $one.exported_job) (and $one.exported_job (ne .Labels.namespace $one.namespace)) }}{{ $isOneJob = false }}{{ end }}{{ end }}
+{{- if and .GroupLabels.about (not .GroupLabels.alertname) }}{{ $isOneJob = true }}{{ end""",
+    # True for a shared incident. It never names a job as back: the job may be down again, with its own notification.
+    "SHARED": "(and .GroupLabels.about (not .GroupLabels.alertname))",
+    "IS_OVER": '"Every alert of this incident has ended. A job that is down again has its own notification."',
+    # $began, and for alerts that have ended also $ended and $duration.
+    "DURATION": """$began := (index .Alerts 0).StartsAt }}{{ $ended := (index .Alerts 0).EndsAt }}
+{{- range .Alerts }}{{ if .StartsAt.Before $began }}{{ $began = .StartsAt }}{{ end }}{{ if .EndsAt.After $ended }}{{ $ended = .EndsAt }}{{ end }}{{ end }}
+{{- $duration := ($ended.Sub $began).Round 1000000000""",
     # $shown: the firing alerts, or all if none fires. $jobs has a dot for each of their jobs, and $groups for each group
     # of the first job. $keys lists both in hexadecimal, which `match` takes literally. Searching it takes quadratic
     # time, so after 100 jobs only neighbours are compared: Alertmanager sorts the alerts by their labels.
@@ -72,7 +76,7 @@ def message_templates(settings: RuleSettings) -> str:
 
 
 def _about_jobs(name: str, limit: int) -> str:
-    text = _read("jobs.tmpl").replace("FORMAT", name)
+    text = (_read("jobs.tmpl") + _read("incidents.tmpl")).replace("FORMAT", name).replace("FIFTH", str(limit // 5))
     return text.replace("ROOM", str(limit - _RESERVED)).replace("LIMIT", str(limit))
 
 

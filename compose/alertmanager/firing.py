@@ -9,7 +9,7 @@ from typing import Any
 
 import msgspec
 
-from alert_rules.dialect import CLUSTER, INSTANCE, REGION, Dialect
+from alert_rules.dialect import ABOUT, CLUSTER, INCIDENT, INSTANCE, REGION, TOGETHER, Dialect
 from alert_rules.settings import RuleSettings
 from compose.alertmanager.api import AlertmanagerError, Alertmanagers
 from telemetry.apis.prometheus_api import Prometheus, PrometheusFailure
@@ -42,6 +42,8 @@ class Firing:
     job: tuple[str, str] | None = None
     about: str = ""
     """The job, agent or region that it names."""
+    incident: tuple[str, str] | None = None
+    """The number and the title of its shared incident."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,5 +109,6 @@ def _firing(alert: _Body, dialect: Dialect) -> Firing:
         is_critical=labels["severity"] == "critical",
         is_inhibited=bool(alert.status.inhibitedBy),
         job=job,
+        incident=(labels.get(INCIDENT, ""), labels[ABOUT]) if labels.get(TOGETHER) and ABOUT in labels else None,
         about="/".join(job) if job else next(filter(None, names), ""),
     )

@@ -5,7 +5,7 @@ import random
 import signal
 import sys
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import closing, contextmanager, nullcontext
 from dataclasses import replace
 from itertools import count
 from pathlib import Path
@@ -34,13 +34,15 @@ from compose.drill.pause import Pause, Stopped
 from compose.drill.ports import NoPorts, PortBlocks
 from compose.drill.randomized import judge as promises
 from compose.drill.randomized.firewall import own_network
-from compose.drill.randomized.record import Record
+from compose.drill.randomized.record import Record, Story
 from compose.drill.randomized.report import report
 from compose.drill.randomized.run import RandomDrill
 from compose.drill.randomized.stage import StageSettings as RandomStageSettings
+from compose.drill.randomized.story_judge import judge_story
 from compose.drill.runner import FaultRunner, Unquiet, times_of
 from compose.drill.scoreboard import Run, Scoreboard, from_json, joined, to_json, waiting
 from compose.drill.stacks.table import STACKS
+from compose.drill.stand_ins import StandIns
 from compose.local.cluster import LocalError
 from compose.settings.yaml_reader import SettingsError
 from compose.tools import ToolError
@@ -61,7 +63,7 @@ CLIENTS = 6
 """A third of them is more than one."""
 CLIENTS_MAX = 8
 RANDOM_MINUTES = 30.0
-_OF_RANDOM = frozenset({"random_seed", "minutes", "nomad", "out", "port_base", "tools", "stacks"})
+_OF_RANDOM = frozenset({"random_seed", "plan", "minutes", "nomad", "out", "port_base", "tools", "stacks"})
 """The options that go with --random."""
 _FAST_RESEND_SECONDS = 1.0
 _INTERRUPTED = 130
@@ -99,6 +101,12 @@ _INTERRUPTED = 130
     metavar="SEED",
     help="Run random Nomad jobs while making random changes and causing random faults. The drill checks every"
     " page against what really happened.",
+)
+@click.option(
+    "--plan",
+    type=click.Choice([each.value for each in Story]),
+    help="What --random draws: overlapping faults of all kinds (mixed, the default), causes that break several jobs"
+    " (cascades), or routine work that must send nothing (working-day).",
 )
 @click.option(
     "--minutes",
@@ -201,6 +209,8 @@ def drill_command(
     if options["random_seed"] is not None:
         _refuse_others("--random", _OF_RANDOM)
         sys.exit(_random(options))
+    if options["plan"]:
+        raise click.UsageError("--plan needs --random SEED")
     if "minutes" in _given():
         raise click.UsageError("--minutes needs --random SEED; to run a drill without faults, use --churn MINUTES")
     faults = _faults(names, via=options["via"])
@@ -406,7 +416,15 @@ def _random(options: dict[str, Any]) -> int:
         f"Running a random drill for {options['minutes']:g} minutes with seed {seed}. The logs, the Prometheus data"
         f" and record.json will be in {folder}"
     )
-    with _interruptible(pause, click.echo), _explained(), own_network() as firewall:
+    story = Story(options["plan"] or Story.MIXED)
+    with (
+        _interruptible(pause, click.echo),
+        _explained(),
+        own_network() as firewall,
+        nullcontext() if story is Story.MIXED else closing(StandIns()) as stand_ins,
+    ):
+        if story is not Story.MIXED and not (firewall and version):
+            raise click.UsageError(f"--plan {story.value} needs --nomad PROGRAM, root, nft, ip and setpriv")
         ports = PortBlocks(options["port_base"])
         settings = RandomStageSettings(
             directory=folder / "cluster",
@@ -416,6 +434,8 @@ def _random(options: dict[str, Any]) -> int:
             tools=options["tools"],
             nomad=options["nomad"],
             firewall=firewall,
+            story=story,
+            stand_ins=stand_ins,
         )
         drill = RandomDrill(seed, seconds, version, settings, pause, clock)
         try:
@@ -430,6 +450,10 @@ def _random(options: dict[str, Any]) -> int:
 
 def _judged(record: Record) -> int:
     """Print the judgement of a random drill and return the exit code."""
+    if record.story is not Story.MIXED:
+        result = judge_story(record)
+        click.echo("\n".join(result.lines))
+        return 0 if result.is_kept else 1
     judgement = promises.judge(record)
     for line in report(record, judgement):
         click.echo(line)

@@ -177,6 +177,7 @@ def screen(cluster: LocalCluster) -> str:
             f"A cluster of {settings.servers} servers and {settings.clients} clients is running and monitored.",
             "",
             "Where to look",
+            *([f"  incidents       http://{LOOPBACK}:{settings.exporter_port}/"] if settings.exporter_port else []),
             f"  notifications   tail -f {_relative(cluster.log('receiver'))}",
             f"                  http://{LOOPBACK}:{settings.receiver_port}/",
             f"  alerts          {cluster.probes.alerts_page()}",

@@ -101,7 +101,7 @@ def serve_command(
     server.service = Service(plan, folder, SystemClock(), version("outrider"))
     log.info("watching regions=%s state=%s at http://%s/", _names(plan), folder, join_host_port(str(host), port))
     try:
-        process.serve(server, server.service.renew_token, TOKEN_SECONDS)
+        process.serve(server, server.service.tend, TOKEN_SECONDS)
     finally:
         server.service.stop()
 

@@ -168,7 +168,7 @@ def _history(url: str, settings: "Settings | None", *, is_named: bool) -> Histor
     serve = settings.serve if settings else None
     if serve is None or not serve.history.enabled:
         return None
-    return HistorySource(url=serve.url or f"http://{serve.addresses[0]}", is_named=is_named)
+    return HistorySource(url=serve.home, is_named=is_named)
 
 
 def _of_cluster(

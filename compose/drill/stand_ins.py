@@ -49,7 +49,7 @@ def _serve(server: socketserver.BaseServer) -> None:
 
 
 class Docker:
-    """A Docker daemon without containers, on the Unix socket *path*."""
+    """A Docker daemon without containers or a registry, on the Unix socket *path*."""
 
     def __init__(self, path: Path) -> None:
         self.path = path
@@ -70,6 +70,10 @@ class Docker:
 
     @staticmethod
     def _answer(path: str, _: bytes) -> tuple[HTTPStatus, Any]:
+        if "/images/" in path:
+            return HTTPStatus.INTERNAL_SERVER_ERROR, {
+                "message": "received unexpected HTTP status: 503 Service Unavailable"
+            }
         answers = {"version": {"Version": "25.0.0", "ApiVersion": "1.44"}, "info": {"OSType": "linux"}}
         return HTTPStatus.OK, answers.get(path.rpartition("/")[2], [])
 

@@ -19,4 +19,11 @@ plugin {
 
 namespace "*" {
   policy = "read"
+
+  # Paths and times, without values: an incident can then name the variable that was changed.
+  variables {
+    path "*" {
+      capabilities = ["list"]
+    }
+  }
 }

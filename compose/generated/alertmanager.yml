@@ -34,11 +34,23 @@ route:
     routes:
     - matchers:
       - together="yes"
+      - about!=""
+      group_by:
+      - about
+      - cluster
+      - region
+      - incident
+      group_wait: 2s
+      group_interval: 5m
+    - matchers:
+      - exported_job!=""
+      - about=""
+      - severity="warning"
+      - alertname!="NomadJobDown"
       group_by:
       - alertname
       - cluster
       - region
-      group_interval: 10s
     - matchers:
       - exported_job!=""
       group_by:
@@ -48,6 +60,7 @@ route:
       - namespace
       - exported_job
       - incident
+      - about
       group_interval: 10s
     - matchers:
       - alertname=~"NomadQuorumLost|NomadZoneDown|NomadManyClientsDown"
@@ -232,5 +245,5 @@ inhibit_rules:
   - cluster
   - region
 time_intervals:
-- name: outrider/demo/built-fbac8cd4
+- name: outrider/demo/built-222858c6
   time_intervals: []

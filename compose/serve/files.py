@@ -74,6 +74,12 @@ _TEST_JOB = """
 namespace "{namespace}" {{
   policy       = "read"
   capabilities = ["submit-job"{more}]
+
+  variables {{
+    path "*" {{
+      capabilities = ["list"]
+    }}
+  }}
 }}
 """
 

@@ -2,7 +2,7 @@
 
 import threading
 from collections.abc import Mapping
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from http import HTTPStatus
 from urllib.parse import quote
 
@@ -10,7 +10,8 @@ import msgspec
 
 from compose.serve.plan import chosen_by
 from compose.serve.service import Service
-from telemetry.apis.nomad_api import ApiError, ApiFailure, NomadApi
+from compose.why.history import HistorySource, noted
+from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, NomadApi
 from telemetry.apis.tokens import can_be_sent
 from telemetry.exporting.settings import ExporterSettings
 from telemetry.history.keeper import Keeper
@@ -60,6 +61,24 @@ class HistoryEndpoint:
             self._slots.release()
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class KeptHistory(HistorySource):
+    """The same history for the incident's page, without a request to this process."""
+
+    service: Service
+    region: str
+
+    def read(self, nomad: ApiSettings, region: str, namespace: str, job: str) -> History:
+        """Return what the token of *nomad* may read. If that fails, the history is empty and has a note."""
+        query = {"cluster": self.cluster, "region": self.region or region, "namespace": namespace, "job": job}
+        try:
+            return _history(self.service, query, nomad.token)
+        except StoreError:
+            return noted("The job history was not read. The log of `outrider serve` has the reason.")
+        except (_Refused, ApiFailure) as error:
+            return noted(f"The job history was not read: {error}")
+
+
 def _history(service: Service, query: Mapping[str, str], token: str) -> History:
     namespace, job, chosen = query.get("namespace", ""), query.get("job", ""), service.plan.history
     if not chosen.enabled:
@@ -74,7 +93,7 @@ def _history(service: Service, query: Mapping[str, str], token: str) -> History:
     # Nomad answers with an empty list for a job that was purged, if the token may read its namespace.
     path = f"/v1/job/{quote(job, safe='')}/allocations"
     theirs.ask(lambda api: api.get(path, {"namespace": namespace}, stale=True, decode=len))
-    if (own.api.client_cert or own.api.http_auth) and not chosen.anonymous and not theirs.ask(_token_type):
+    if (own.api.client_cert or own.api.http_auth) and not chosen.anonymous and not theirs.ask(token_type):
         raise _Refused(
             HTTPStatus.FORBIDDEN,
             "This cluster requires a client certificate or a proxy login, but `outrider serve` can verify only ACL"
@@ -100,7 +119,7 @@ def _region(service: Service, query: Mapping[str, str]) -> tuple[Keeper, Exporte
     return regions[found[0]].history, plan.regions[found[0]].exporter
 
 
-def _token_type(api: NomadApi) -> str:
+def token_type(api: NomadApi) -> str:
     """Return "client" or "management" for an ACL token; "" without a token, or while ACLs are off."""
     try:
         token = api.get("/v1/acl/token/self", stale=True).value
@@ -132,7 +151,7 @@ def _reads_logs(api: NomadApi, namespace: str) -> bool:
 
     The right is the same for a whole namespace, but Nomad tests it only for an allocation that still exists.
     """
-    if _token_type(api) == "management" or _has_no_acls(api):
+    if token_type(api) == "management" or _has_no_acls(api):
         return True
     params: dict[str, str | int] = {"namespace": namespace, "per_page": 50, "filter": 'ClientStatus == "running"'}
     allocations = api.get("/v1/allocations", params, stale=True).value or []

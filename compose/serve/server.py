@@ -1,5 +1,7 @@
 """The HTTP server of `outrider serve`. EXPORTER.md lists its paths."""
 
+import ssl
+import threading
 from collections.abc import Mapping
 from http import HTTPStatus
 from typing import cast
@@ -9,15 +11,20 @@ from compose.serve import runbooks
 from compose.serve.history import HistoryEndpoint
 from compose.serve.plan import chosen_by
 from compose.serve.service import Service
+from compose.serve.web.site import HTML, POLICY, STYLE, Request, Site
 from compose.settings.serve import RUNBOOKS_PATH
 from telemetry.scrape.endpoint import query_of, targets_answer
 from telemetry.shared.bounded_http import BoundedHandler, BoundedServer
 
 CONNECTIONS_MAX = 64
 """Each Prometheus has up to three requests for each region at a time."""
+VISITORS_MAX = 16
+"""Requests for pages at a time. Further ones are refused at once, so that Prometheus always finds a connection."""
+FORM_BYTES_MAX = 8_192
 
-_HTML = "text/html; charset=utf-8"
-_PATHS = f"Outrider: see /metrics, /targets, /history, {RUNBOOKS_PATH}, /healthz and /livez.\n"
+_PAGES = ("/", "/incident")
+_PRIVATE = {"Cache-Control": "no-store", "Referrer-Policy": "same-origin"}
+_PATHS = f"Outrider: see /, /metrics, /targets, /history, {RUNBOOKS_PATH}, /healthz and /livez.\n"
 
 
 class Server(BoundedServer):
@@ -28,6 +35,8 @@ class Server(BoundedServer):
 
     def __init__(self, address: tuple[str, int]) -> None:
         self.history = HistoryEndpoint()
+        self.site = Site()
+        self.visitors = threading.BoundedSemaphore(VISITORS_MAX)
         super().__init__(address, _Handler, connections_max=CONNECTIONS_MAX)
 
 
@@ -49,16 +58,55 @@ class _Handler(BoundedHandler):
                 self.answer(*cast("Server", self.server).history.answer(self._service, query, token))
             case "/healthz" | "/livez":
                 self._health(is_about_sight=path == "/healthz")
-            case "/":
-                self.answer(HTTPStatus.OK, _PATHS.encode())
+            case "/style.css":
+                self.answer(HTTPStatus.OK, STYLE, "text/css")
             case _ if path == RUNBOOKS_PATH:
                 self.send_response(HTTPStatus.FOUND)
                 self.send_header("Location", f".{RUNBOOKS_PATH}/")
                 self.end_headers()
-            case _ if path.startswith(f"{RUNBOOKS_PATH}/"):
-                self._runbook(path.removeprefix(f"{RUNBOOKS_PATH}/").removesuffix(".md"), query)
+            case _ if path in _PAGES or path.startswith(f"{RUNBOOKS_PATH}/"):
+                self._visit(path, query)
             case _:
                 self.answer(HTTPStatus.NOT_FOUND, _PATHS.encode())
+
+    def do_POST(self) -> None:
+        path, _, text = self.path.partition("?")
+        length = self.headers.get("Content-Length", "")
+        if path not in _PAGES or not length.isdecimal() or float(length) > FORM_BYTES_MAX:
+            self.answer(HTTPStatus.BAD_REQUEST, b"only the sign-in form can be posted\n")
+        elif self.headers.get("Sec-Fetch-Site", "same-origin") != "same-origin":
+            self.answer(HTTPStatus.FORBIDDEN, b"sign in on Outrider's own page\n")
+        else:
+            self._visit(path, query_of(text), int(length))
+
+    def tls_context(self) -> ssl.SSLContext | None:
+        return self._service.certificate.context
+
+    def _visit(self, path: str, query: Mapping[str, str], form_bytes: int | None = None) -> None:
+        visitors = cast("Server", self.server).visitors
+        if not visitors.acquire(blocking=False):
+            self.answer(HTTPStatus.SERVICE_UNAVAILABLE, b"too many visitors; try again\n", headers={"Retry-After": "2"})
+            return
+        try:
+            if path in _PAGES:
+                form = None if form_bytes is None else query_of(self.rfile.read(form_bytes).decode(errors="replace"))
+                self._page(path, query, form)
+            else:
+                self._runbook(path.removeprefix(f"{RUNBOOKS_PATH}/").removesuffix(".md"), query)
+        finally:
+            visitors.release()
+
+    def _page(self, path: str, query: Mapping[str, str], form: Mapping[str, str] | None) -> None:
+        serve = self._service.plan.settings.serve
+        is_secure = isinstance(self.connection, ssl.SSLSocket) or self.headers.get("X-Forwarded-Proto") == "https"
+        if serve and serve.tls and not is_secure:
+            self.answer(HTTPStatus.SEE_OTHER, b"", headers={"Location": f"{serve.home}{path}?{urlencode(query)}"})
+            return
+        request = Request(path, query, self.headers.get("Cookie", ""), self.clock.wall(), is_secure, form)
+        page = cast("Server", self.server).site.answer(self._service, request)
+        self.answer(
+            page.status, page.body.encode(errors="replace"), HTML, policy=POLICY, headers={**_PRIVATE, **page.headers}
+        )
 
     def _of_region(self, path: str, query: Mapping[str, str]) -> None:
         regions = self._service.regions
@@ -92,12 +140,14 @@ class _Handler(BoundedHandler):
                 *(watched.problems() if is_about_sight else ()),
             )
         ]
+        if is_about_sight and self._service.certificate.problem:
+            problems.append(f"{self._service.certificate.problem}\n")
         status = HTTPStatus.SERVICE_UNAVAILABLE if problems else HTTPStatus.OK
         self.answer(status, ("".join(problems) or "ok\n").encode())
 
     def _runbook(self, alert: str, labels: Mapping[str, str]) -> None:
         settings = self._service.plan.settings
-        found = runbooks.page(settings, alert, labels) if alert else (runbooks.index(), _HTML)
+        found = runbooks.page(settings, alert, labels) if alert else (runbooks.index(), HTML)
         if found is None:
             self.answer(HTTPStatus.NOT_FOUND, f"there is no such runbook; see {RUNBOOKS_PATH}\n".encode())
         else:

@@ -6,6 +6,8 @@ from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 
+from compose.serve.certificate import Certificate
+from compose.serve.chronicle import Chronicle
 from compose.serve.plan import Key, Plan, RegionPlan, discovery_of, token_from
 from compose.serve.state import RegionState
 from compose.settings.serve import HistorySettings
@@ -67,6 +69,8 @@ class Watched:
     def __init__(self, plan: RegionPlan, state: RegionState, clock: Clock, version: str) -> None:
         self.exporter = RegionExporter(replace(plan.exporter, memory=state.memory()), clock, version)
         self.history = Keeper(Store(state.history_file), clock)
+        self.chronicle = Chronicle(state.incidents_file)
+        self._is_unsaved = False
         self._state = state
         self._clock = clock
         self._following: Following | None = None
@@ -100,6 +104,19 @@ class Watched:
         if self._following is not None:
             self._following.stop()
 
+    def keep_incidents(self) -> None:
+        """Save the alerts that have ended. The ledger remembers only the last one of each subject, for a day."""
+        board, was_unsaved, self._is_unsaved = self.exporter.board, self._is_unsaved, False
+        try:
+            self.chronicle.take(
+                board.ledger.records(), board.workload.submitted() if board.workload else {}, self._clock.wall()
+            )
+        except NotWritten as error:
+            if not was_unsaved:
+                log.warning("the past incidents cannot be saved error=%r", str(error))
+            self._is_unsaved = True
+            self.exporter.count_unsaved_state()
+
     def problems(self) -> list[str]:
         """Return what it cannot see."""
         states = self.discovery.states if self.discovery else {}
@@ -120,6 +137,7 @@ class Service:
         self._clock = clock
         self._version = version
         self._token_error = ""
+        self.certificate = Certificate()
         self.follow(plan)
 
     def follow(self, plan: Plan) -> None:
@@ -133,6 +151,13 @@ class Service:
         self.plan, self.regions = plan, regions
         for watched in gone:
             watched.stop()
+
+    def tend(self) -> None:
+        """Do what is due every few seconds."""
+        self.renew_token()
+        self.certificate.follow(self.plan.settings.serve.tls if self.plan.settings.serve else None)
+        for watched in self.regions.values():
+            watched.keep_incidents()
 
     def renew_token(self) -> None:
         """Use the token in its file if that has changed. The old token stays while the file cannot be read."""

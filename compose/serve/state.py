@@ -48,6 +48,11 @@ class RegionState:
         """The SQLite file with the failures."""
         return self._file("history").with_suffix(".sqlite")
 
+    @property
+    def incidents_file(self) -> Path:
+        """The file with the ended alerts."""
+        return self._file("incidents")
+
     def memory(self) -> Memory:
         """Return the stored alerts and verdicts."""
         try:

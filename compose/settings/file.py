@@ -162,7 +162,11 @@ def _replica_label(top: Section, external_labels: dict[str, str]) -> str:
 
 def _links(section: Section, serve: ServeSettings | None) -> Links:
     # No address that nobody gave: a link that leads nowhere costs time when something is broken.
-    links = Links(dashboard_url=section.optional_text("dashboard") or "")
+    links = Links(
+        dashboard_url=section.optional_text("dashboard") or "",
+        serve_url=serve.home if serve else "",
+        alertmanager_url=(section.optional_text("alertmanager") or "").rstrip("/"),
+    )
     runbooks = section.optional_text("runbooks")
     section.finish()
     if runbooks:

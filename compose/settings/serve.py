@@ -42,6 +42,13 @@ class ServeSettings:
     test_job: SyntheticJob | None = None
     elastic_node_pools: tuple[str, ...] = ()
     """Node pools whose clients may go without a warning."""
+    tls: tuple[str, str] | None = None
+    """The files of the certificate and its key, for visitors. Prometheus uses plain HTTP on the same port."""
+
+    @property
+    def home(self) -> str:
+        """Where people reach it."""
+        return self.url or f"{'https' if self.tls else 'http'}://{self.addresses[0]}"
 
     @property
     def targets(self) -> tuple[Target, ...]:
@@ -60,7 +67,7 @@ class ServeSettings:
     @property
     def runbooks(self) -> str:
         """The URL of the runbook pages."""
-        return f"{self.url or f'http://{self.addresses[0]}'}{RUNBOOKS_PATH}"
+        return self.home + RUNBOOKS_PATH
 
     @property
     def listen(self) -> str:
@@ -102,10 +109,21 @@ def read_serve(top: Section) -> ServeSettings | None:
         history=_history(section),
         test_job=_test_job(section),
         elastic_node_pools=section.texts("elastic_node_pools", ()),
+        tls=_tls(section),
     )
+    if serve.tls and not serve.home.lower().startswith("https:"):
+        raise section.error("url", f"is {serve.url!r}, but `serve.tls` is set; begin the URL with https://")
     section.refuse_secrets("token")
     section.finish()
     return serve
+
+
+def _tls(serve: Section) -> tuple[str, str] | None:
+    if (section := serve.section("tls")) is None:
+        return None
+    files = section.text("cert_file"), section.text("key_file")
+    section.finish()
+    return files
 
 
 def _history(serve: Section) -> HistorySettings:

@@ -3,11 +3,11 @@
 from collections.abc import Mapping
 from pathlib import Path
 
-from alert_rules.settings import Choice, RuleSettings
+from alert_rules.settings import Choice, RuleSettings, Severity
 from compose.settings.rules import rule_choices
 from compose.settings.topology import read_text
 from compose.settings.yaml_reader import read_sections
-from telemetry.judging.alerts import BY_NAME, Thresholds
+from telemetry.judging.alerts import BY_NAME, PAGES, Thresholds
 
 
 def thresholds_of(settings: RuleSettings) -> Thresholds:
@@ -25,7 +25,9 @@ def _thresholds(choices: Mapping[str, Choice]) -> Thresholds:
     for name, alert in BY_NAME.items():
         choice = choices.get(name, Choice())
         values = {**choice.numbers, "for": choice.hold_seconds, "enabled": float(choice.enabled)}
-        for setting, default in {**alert.numbers, "for": alert.hold_seconds, "enabled": 1.0}.items():
+        values["critical"] = None if choice.severity is None else float(choice.severity is Severity.CRITICAL)
+        defaults = {**alert.numbers, "for": alert.hold_seconds, "enabled": 1.0, "critical": float(alert in PAGES)}
+        for setting, default in defaults.items():
             if (value := values.get(setting)) is not None and value != default:
                 chosen[name, setting] = value
     return Thresholds(chosen)

@@ -28,6 +28,10 @@ class Answer:
     stderr: tuple[str, ...] = ()
     next: tuple[str, ...] = ()
     notes: tuple[str, ...] = ()
+    since: float = 0.0
+    """When the trouble began, in Unix seconds; 0 if that is unknown."""
+    older: tuple[str, ...] = ()
+    """Trouble that was there before the newest incident."""
 
 
 def screen(answer: Answer) -> Iterator[str]:
@@ -43,6 +47,7 @@ def screen(answer: Answer) -> Iterator[str]:
         ("Stderr", answer.stderr, True),
         *(("Note", (note,), False) for note in answer.notes),
         ("Next", answer.next, False),
+        ("Older", answer.older, True),
     )
     for title, lines, is_cut in sections:
         for place, line in enumerate(map(printable, lines)):

@@ -1,16 +1,19 @@
 """Explains the cluster: from the firing alerts, and from what Nomad itself shows."""
 
+import math
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 
 from alert_rules.alerts import BY_NAME
+from alert_rules.spec import OUTAGE
 from compose.alertmanager.firing import AlertSources, Firing
 from compose.why.answer import Answer, command, moment
 from compose.why.gather import CannotExplain, Gatherer, cannot_read
 from compose.why.job import explain
 from telemetry.apis.nomad_api import ApiFailure
 from telemetry.exporting.job_lists import ANY_NAMESPACE
+from telemetry.judging.incidents import CAUSE_SECONDS
 from telemetry.nomad.bodies import Gossip, Node, node_counts
 from telemetry.nomad.diagnosis import Kind
 from telemetry.nomad.job_bodies import NANOSECONDS, JobStub
@@ -21,10 +24,13 @@ JOBS_MAX = 4
 LINES_MAX = 8
 NAMES_MAX = 5
 RECENT_SECONDS = 3_600.0
+OLDER_SECONDS = 300.0
+"""An alert that began this long before the newest incident is not taken for its cause."""
 LIST_SECONDS = 45.0
 """An overloaded server has needed more than 10 s to list 5,000 jobs."""
 
 _Key = tuple[str, str]
+_OF_CLIENTS = {each.value for each in (Kind.LOST_CLIENT, Kind.NO_ROOM, Kind.CONSTRAINT, Kind.START)}
 _OURS = ("Nomad", "Outrider", "Prometheus", "Alertmanager")
 _NOT_WATCHED = (
     "This answer is based only on Nomad's API, because Outrider did not read any alerts. Without alerts, Outrider"
@@ -61,7 +67,7 @@ def explain_cluster(reader: Gatherer, sources: AlertSources) -> Answer:
         alerts = asked.result()
         if leader is None and alerts is None:
             raise CannotExplain("\n".join(("cannot query Nomad, and cannot read the alerts", *notes)))
-        ordered = sorted((each for each in alerts or () if each.name.startswith(_OURS)), key=_causes_first)
+        ordered = _newest_first([each for each in alerts or () if each.name.startswith(_OURS)])
         keys = list(dict.fromkeys((*(each.job for each in ordered if each.job), *_suspects(stubs or []))))
         chosen = keys[:JOBS_MAX] if leader is not None else []
         jobs = dict(zip(chosen, threads.map(lambda key: _job(reader, key, place, notes), chosen), strict=True))
@@ -95,14 +101,25 @@ def _lists(
     return gossip, nodes, stubs
 
 
-def _causes_first(alert: Firing) -> tuple[bool, bool, int, float]:
-    """The alerts are listed from the quorum down to the jobs, and each level can be the cause of those below."""
-    order = list(BY_NAME).index(alert.name) if alert.name in BY_NAME else len(BY_NAME)
-    return alert.is_inhibited, not alert.is_critical, order, alert.since
+def _newest_first(alerts: Sequence[Firing]) -> list[Firing]:
+    """Return the alerts of the newest incident first. A lost leader comes before it, because it stops every repair."""
+    starts = {each.incident or each: each.since for each in sorted(alerts, key=lambda each: -each.since)}
+    newest = max((starts[each.incident or each] for each in alerts if not each.is_inhibited), default=0.0)
+    pages = {each.incident or each for each in alerts if each.is_critical}
+
+    def rank(alert: Firing) -> tuple[float, ...]:
+        start, is_page = starts[alert.incident or alert], (alert.incident or alert) in pages
+        is_older = alert.name not in OUTAGE and newest - start > OLDER_SECONDS
+        # The alerts are listed from the quorum down to the jobs, and each level can be the cause of those below.
+        order = list(BY_NAME).index(alert.name) if alert.name in BY_NAME else len(BY_NAME)
+        age = -start if alert.job or alert.incident or is_older else -math.inf
+        return alert.is_inhibited, is_older, not is_page, age, order
+
+    return sorted(alerts, key=rank)
 
 
 def _suspects(stubs: Sequence[JobStub]) -> Iterator[_Key]:
-    """Yield the jobs whose summary shows trouble: first those with nothing running, and among them the newest."""
+    """Yield the jobs whose summary shows trouble: first those with nothing running, and among them the last to change."""
     found = []
     for stub in stubs:
         groups = ((stub.JobSummary and stub.JobSummary.Summary) or {}).values()
@@ -111,7 +128,8 @@ def _suspects(stubs: Sequence[JobStub]) -> Iterator[_Key]:
         else:
             is_down = any((each.Failed or each.Lost or each.Starting) and not each.Running for each in groups)
         if not stub.Stop and (is_down or any(each.Queued or each.Starting or each.Unknown for each in groups)):
-            found.append((not is_down, -stub.SubmitTime, stub.Namespace, stub.ParentID or stub.ID))
+            changed = -(stub.JobSummary.ModifyIndex if stub.JobSummary else 0), -stub.SubmitTime
+            found.append((not is_down, changed, stub.Namespace, stub.ParentID or stub.ID))
     yield from (each[2:] for each in sorted(found))
 
 
@@ -160,17 +178,31 @@ def _ranked(
     }
     firing: dict[object, Problem] = {}
     for alert in alerts:
-        if alert.job in troubled:
+        if alert.incident and alert.incident not in firing:
+            own = [each for each in alerts if each.incident == alert.incident]
+            keys = list(dict.fromkeys(each.job for each in own if each.job))
+            details = next((troubled[key] for key in keys if key in troubled), None)
+            text = f"{alert.incident[1]}." + (f" Jobs: {_some(['/'.join(key) for key in keys])}." if keys else "")
+            steps = details.next if details and alert.job else (command("outrider", "runbook", alert.name),)
+            since = min(each.since for each in own)
+            firing[alert.incident] = Problem(kind="incident", text=text, next=steps, since=since, answer=details)
+        elif alert.incident:
+            continue
+        elif alert.job in troubled:
             firing.setdefault(alert.job, of_job(alert.job, troubled[alert.job], alert.since))
         elif alert.name not in firing:
             more = sum(each.name == alert.name and each.job not in troubled for each in alerts) - 1
             text = alert.summary + (f" Number of other {alert.name} alerts firing: {more}." if more else "")
             runbook = (command("outrider", "runbook", alert.name),)
             firing[alert.name] = Problem(kind=alert.name, text=text, next=runbook, since=alert.since)
-    others = (of_job(key, answer) for key, answer in troubled.items() if key not in firing)
+    silent = (key for key in troubled if all(key != each.job for each in alerts))
+    others = sorted((of_job(key, troubled[key], troubled[key].since) for key in silent), key=lambda each: -each.since)
     leaderless = [each for each in seen if each.kind == "no leader"]
     if firing and not any(each.is_critical and each.job is None for each in alerts):
         return [*leaderless, *firing.values(), *seen[len(leaderless) :], *others]
+    if not firing and others and others[0].kind not in _OF_CLIENTS:
+        # Nomad's list does not say when a client was lost, and this job failed for another reason.
+        return [*leaderless, others[0], *seen[len(leaderless) :], *others[1:]]
     return [*firing.values(), *seen, *others]
 
 
@@ -183,11 +215,25 @@ def _answer(problems: list[Problem], region: str, now: float, *, is_whole: bool)
         return Answer(state=f"{name} is in an unknown state.", is_well=False, kind=Kind.UNKNOWN.value, cause=cause)
     first, *others = problems
     since = f"has been in trouble since {moment(first.since, now)}" if first.since else "is in trouble"
-    also = [f"{each.kind}: {each.text}" for each in others[:LINES_MAX]]
-    also += [f"and {len(others) - LINES_MAX} more"] if len(others) > LINES_MAX else []
+    older = [each for each in others if 0 < each.since < first.since - CAUSE_SECONDS]
+    also = _lines([each for each in others if each not in older])
     details = first.answer or Answer(state="", is_well=False)
     state = f"{name} {since}." if first.answer is None else f"{name} {since}. {details.state}"
-    return replace(details, state=state, kind=first.kind, cause=first.text, also=tuple(also), next=first.next)
+    return replace(
+        details,
+        state=state,
+        kind=first.kind,
+        cause=first.text,
+        also=also,
+        older=_lines(older),
+        next=first.next,
+        since=first.since,
+    )
+
+
+def _lines(problems: list[Problem]) -> tuple[str, ...]:
+    more = [f"and {len(problems) - LINES_MAX} more"] if len(problems) > LINES_MAX else []
+    return (*(f"{each.kind}: {each.text}" for each in problems[:LINES_MAX]), *more)
 
 
 def _submitted(stubs: Sequence[JobStub], now: float) -> Iterator[str]:

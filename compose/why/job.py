@@ -134,7 +134,9 @@ def _state(evidence: Evidence, verdicts: list[Verdict]) -> Answer:
             word, since = "starting", f" since {moment(starting[0].CreateTime / NANOSECONDS, now)}"
     verb = f"has been {word}{since}" if since else f"is {word}"
     counts = f"Working allocations: {working} of {wanted}."
-    return Answer(state=f"{name} {verb}. {counts}{_deployment(evidence)}", is_well=is_well)
+    return Answer(
+        state=f"{name} {verb}. {counts}{_deployment(evidence)}", is_well=is_well, since=0.0 if is_well else first.since
+    )
 
 
 def _starting(evidence: Evidence) -> list[Allocation]:

@@ -66,9 +66,10 @@ SUBJECTS = ("namespace", "job", "task_group", "agent", "zone", "server", "client
 ALERT = exporter_gauge(
     "outrider_alert",
     "One series for each alert that `outrider serve` has opened. The value is when it last found the alert true. The labels"
-    " are fixed when the alert opens: `cause` explains it, and `argument` is the task, run or client for its command.",
+    " are fixed when the alert opens: `cause` explains it, and `argument` is the task, run or client for its command."
+    " `about` is the title of its incident. In a shared incident, `cause` ends with a tab and the affected jobs.",
     Unit.UNIX_SECONDS,
-    labels=("alert", *SUBJECTS, "incident", "together", "team", "severity", "runbook", "cause", "argument"),
+    labels=("alert", *SUBJECTS, "incident", "together", "team", "severity", "runbook", "cause", "argument", "about"),
 )
 ALERT_JUDGED = exporter_gauge(
     "outrider_alert_judged_seconds",

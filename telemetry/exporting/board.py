@@ -15,6 +15,7 @@ from telemetry.exporting.series import Expiry, Found, ServerView, certificate_se
 from telemetry.exporting.settings import CLIENTS_ASKED, ExporterSettings
 from telemetry.exporting.sight import Sight
 from telemetry.exporting.source import OF_EACH_SERVER, OF_THE_CLUSTER, Source
+from telemetry.exporting.status import Status, troubled_clients
 from telemetry.exporting.verdict_series import VerdictSeries
 from telemetry.exporting.workload import Workload
 from telemetry.judging import conditions
@@ -37,6 +38,7 @@ TASKS = (
     "test job",
     "judge",
     "peers",
+    "causes",
 )
 """The kinds of readers; each server has one of the first two."""
 
@@ -79,7 +81,8 @@ class _Reading:
 class Board:
     """The one value that readers and scrapes share."""
 
-    def __init__(self, settings: ExporterSettings, now: float) -> None:
+    def __init__(self, settings: ExporterSettings, now: float, wall: float = 0.0) -> None:
+        self.started_at = wall
         self._settings = settings
         self._lock = threading.Lock()
         self._started = now
@@ -99,6 +102,7 @@ class Board:
         self.ledger = Ledger(memory.records)
         self._server_judge = Servers(self.ledger, memory.servers)
         self._client_judge = Clients(self.ledger, self._server_judge, memory.clients)
+        self.signs = self._client_judge.signs
         self._verdicts = VerdictSeries(self.ledger, self._server_judge)
         self._clients_answer = Answer.UNCLEAR, now
         self._nodes: tuple[NodeCounts, float] | None = None
@@ -248,7 +252,7 @@ class Board:
         """Judge every alert that is not about a job."""
         with self._lock:
             settings, ledger = self._settings, self.ledger
-            nodes = self._nodes[0] if self._nodes and now - self._nodes[1] <= settings.list_kept_seconds else None
+            nodes = self._current_nodes(now)
             shown = [each for samples, until in self._shown.values() if now <= until for each in samples]
             plugins, volumes = (self._current(each, Troubles, now) for each in (Source.PLUGINS, Source.VOLUMES))
             self._server_judge.judge(self._evidence(now), wall)
@@ -257,6 +261,14 @@ class Board:
             ledger.judge(conditions.of_clients(nodes, shown), wall)
             ledger.judge(conditions.of_storage(plugins, volumes, ledger), wall)
             self._verdicts.update(nodes, wall, settings.hold_seconds)
+
+    def status(self, now: float) -> Status:
+        """Return the servers and clients as they were last judged."""
+        with self._lock:
+            tally, tolerated, nodes = self._server_judge.tally, self._server_judge.tolerated, self._current_nodes(now)
+            leaders = tally.having(Answer.LEADER).intersection(self._evidence(now).leaders)
+            clients = troubled_clients(nodes, self._client_judge) if nodes and tolerated is not None else None
+            return Status(", ".join(sorted(leaders)), bool(tally.is_leaderless), tolerated, tally.answers, clients)
 
     def memory(self) -> Memory:
         """Return what the next process needs to go on."""
@@ -280,6 +292,9 @@ class Board:
             assert set(self._reads) == {(name, source) for name in self._servers for source in Source}
             assert all(seen.server in self._servers for seen in self._cluster.values())
             assert all(0 <= reads.failed <= reads.ended for reads in self._reads.values())
+
+    def _current_nodes(self, now: float) -> NodeCounts | None:
+        return self._nodes[0] if self._nodes and now - self._nodes[1] <= self._settings.list_kept_seconds else None
 
     def _is_fresh(self, at: float, now: float) -> bool:
         return now - at <= self._settings.view_kept_seconds

@@ -25,6 +25,7 @@ from telemetry.exporting.poller import Poller
 from telemetry.exporting.settings import ExporterSettings
 from telemetry.exporting.sight import Blindness
 from telemetry.exporting.state_file import StateWriter
+from telemetry.exporting.status import Status
 from telemetry.exporting.workload import Workload
 from telemetry.metrics.process import Process
 from telemetry.metrics.registry import Sampled
@@ -46,10 +47,10 @@ class RegionExporter:
 
     def __init__(self, settings: ExporterSettings, clock: Clock, version: str = "") -> None:
         self._clock = clock
-        self._board = Board(replace(settings, memory=with_peers(settings)), clock.monotonic())
-        self._poller = Poller(self._board, clock)
+        self.board = Board(replace(settings, memory=with_peers(settings)), clock.monotonic(), clock.wall())
+        self._poller = Poller(self.board, clock)
         self._registry = CollectorRegistry()
-        self._registry.register(_Collector(self._board, clock, version))
+        self._registry.register(_Collector(self.board, clock, version))
         self._changing = threading.Lock()
 
     def watch(self, settings: ExporterSettings) -> None:
@@ -69,26 +70,35 @@ class RegionExporter:
 
     def count_unsaved_state(self) -> None:
         """Count a state file that could not be written; `outrider check` reads the count."""
-        self._board.task_failed(StateWriter.task)
+        self.board.task_failed(StateWriter.task)
 
     def metrics(self, accept: str, more: bytes = b"") -> tuple[bytes, str]:
         """Return the series in the format that the header *accept* asks for, and its type. *more* is appended."""
         encode, content_type = choose_encoder(accept)
         body = encode(self._registry)
         # As text: there are up to 30,000 series of jobs, and prometheus_client needs 10 µs for each.
-        jobs = (self._board.workload or Workload()).scraped(self._clock.wall(), self._board.sight)
-        records = text_of(self._board.records(self._clock.wall()))
+        jobs = (self.board.workload or Workload()).scraped(self._clock.wall(), self.board.sight)
+        records = text_of(self.board.records(self._clock.wall()))
         # OpenMetrics has a last line of its own. Before it, gauges look the same in both formats.
         end = _END if body.endswith(_END) else b""
         return body.removesuffix(end) + (jobs + records).encode() + more + end, content_type
 
     def state(self, query: Mapping[str, str]) -> tuple[bytes, str]:
         """Return the answer to another process's request for `/state`, and its type."""
-        return state_for_peer(self._board, query, self._clock.wall()), "application/json"
+        return state_for_peer(self.board, query, self._clock.wall()), "application/json"
+
+    def status(self) -> Status:
+        """Return the state of the servers and clients."""
+        return self.board.status(self._clock.monotonic())
+
+    def leader_first(self, settings: ExporterSettings) -> ExporterSettings:
+        """Return *settings* with only the servers that answer, so that a visitor does not wait for dead ones."""
+        servers = tuple(each for name in self.board.candidates() for each in settings.servers if each.name == name)
+        return replace(settings, servers=servers or settings.servers[:1])
 
     def problems(self) -> list[str]:
         """Return what it should see and cannot, with the remedy. A cluster without a leader is no fault of the exporter."""
-        reasons = (self._board.workload or Workload()).blindness(self._clock.wall(), self._board.sight)
+        reasons = (self.board.workload or Workload()).blindness(self._clock.wall(), self.board.sight)
         return [
             f"jobs are not watched: {reason.value}; {reason.remedy}"
             for reason in reasons

@@ -11,6 +11,7 @@ from telemetry.exporting.group_series import group_samples, lacks_secrets
 from telemetry.exporting.groups import Group
 from telemetry.exporting.owner import Default, Owner, owner_of, problems
 from telemetry.exporting.runs import Runs
+from telemetry.judging.causes import JobKey as JobKey  # noqa: PLC0414
 from telemetry.metrics import exposition
 from telemetry.metrics.registry import Sampled
 from telemetry.nomad.job_bodies import NANOSECONDS, Deployment, DeploymentGroup, Job
@@ -18,9 +19,6 @@ from telemetry.nomad.job_bodies import NANOSECONDS, Deployment, DeploymentGroup,
 PROBLEM_LETTERS_MAX = 500
 COUNTS = (series.WANTED, series.RUNNING, series.PENDING)
 """What is said of every group."""
-
-JobKey = tuple[str, str]
-"""Namespace and ID."""
 
 
 @dataclass(slots=True)

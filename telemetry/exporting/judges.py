@@ -35,6 +35,6 @@ class JobsJudge(ClusterJudge):
         if board.workload is None:
             return CLUSTER_SECONDS
         began = clock.monotonic()
-        due_at = board.workload.judge(clock.wall(), board.sight)
+        due_at = board.workload.judge(clock.wall(), board.sight, board.signs)
         took = clock.monotonic() - began
         return min(max(JOBS_SECONDS, took / JOBS_SHARE), max(due_at - clock.wall(), took), JOBS_SECONDS_MAX)

@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from functools import reduce
 
 from telemetry.exporting.spans import OPEN, Span, overlap
+from telemetry.judging.causes import Cause, cause_in
 from telemetry.nomad.diagnosis import Failure, Kind, diagnose, waiting
 from telemetry.nomad.job_bodies import (
     NANOSECONDS,
@@ -77,6 +78,8 @@ class Member:
     waiting: str = ""
     """Which main task does not run, as a sentence."""
     dead_sidecars: tuple[str, ...] = ()
+    origin: Cause | None = None
+    """The last cause in its events that other jobs can share."""
     _is_loss_undated: bool = False
     """Whether it is lost, and its client had returned before the exporter saw that."""
     _runs: dict[str, list[Span]] = field(default_factory=dict)
@@ -172,6 +175,7 @@ class Member:
         counted = (Failure(each.counted_at, each.task, each.reason) for each in faults if each.counted_at)
         # The first diagnosis of a failure stays: Nomad drops the event with the cause before that of the restart.
         self.failures = sorted({each[:2]: each for each in (*counted, *self.failures)}.values())[-HISTORY_MAX:]
+        self.origin = next(filter(None, map(cause_in, reversed(faults))), self.origin)
         self.ended_by = next((each.reason for each in faults if not each.task), "")
         restarts = (each for each in faults if each.kind is Kind.RESTART and each.task not in roles)
         self.restarts = tuple((each.at, f"Task {each.task} was {each.reason}.") for each in restarts)

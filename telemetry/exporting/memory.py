@@ -22,6 +22,8 @@ class Memory(msgspec.Struct, frozen=True, tag_field="version", tag=2):
     servers: dict[str, KnownServer] = {}
     clients: dict[str, KnownClient] = {}
     client_addresses: dict[str, str] = {}
+    started_at: float = 0.0
+    """When the process started. Only its peers get this."""
 
 
 class _Version1(msgspec.Struct, frozen=True, tag_field="version", tag=1):

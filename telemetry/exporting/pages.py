@@ -1,27 +1,24 @@
 """From the verdicts on groups to the records of NomadJobDown, and to the series of those pages. Pure."""
 
-from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterable, Iterator, Mapping
 
 from telemetry.catalogue import workload as series
 from telemetry.exporting.group_series import cause_of
 from telemetry.exporting.groups import Group, GroupKey
 from telemetry.exporting.jobs import JobKey, Known
+from telemetry.exporting.origins import origin_of
 from telemetry.exporting.outages import State
 from telemetry.judging.alerts import JOB_DOWN, Alert
+from telemetry.judging.causes import Signs, sentence
+from telemetry.judging.incidents import Trouble
 from telemetry.judging.jobs import WARNINGS, JobSeries, judge_warnings
 from telemetry.judging.ledger import Ledger
 from telemetry.judging.records import Finding, Subject
 from telemetry.metrics.registry import Sampled
 
-TOGETHER_JOBS = 10
-"""More jobs than this that go down at about the same time are one notification for operators."""
-TOGETHER_SECONDS = 30.0
+_WELL = frozenset({State.STARTING, State.SERVING})
 ENDED_SECONDS = 200.0
 """How long the end of a page is exported: longer than Prometheus may be away before Alertmanager ends its alerts."""
-ALONE_SECONDS = 300.0
-"""How long a job stays out of lists after its own page has ended. Alertmanager reports that end late after a restart, and
-it must not arrive after a list that names the job's next outage."""
 
 
 def judge_jobs(
@@ -31,22 +28,32 @@ def judge_jobs(
     now: float,
     *,
     is_complete: bool,
+    signs: Signs,
 ) -> None:
     """Judge every alert about jobs. *troubled* has each job that is not calm, with its series."""
     kept = {
         alert: [each for each in ledger.kept(alert) if is_unseen(alert, each.subject)]
         for alert in (JOB_DOWN, *WARNINGS)
     }
-    jobs = {key: JobSeries(samples) for key, (_, samples) in troubled.items()}
+    paged = ledger.open(JOB_DOWN)
+    origins = {
+        key: {name: origin_of(key, group, signs) for name, group in known.groups.items() if (*key, name) not in paged}
+        for key, (known, _) in troubled.items()
+    }
+    jobs = {key: JobSeries(samples, origins[key]) for key, (_, samples) in troubled.items()}
     outages = dict(_outages({key: known for key, (known, _) in troubled.items()}))
-    together = _together(outages, ledger, now)
+    early = [
+        Trouble(_start(group), key[:2], origins[key[:2]][key[2]])
+        for key, group in outages.items()
+        if key not in paged and (group.streaks or not group.running or group.checks.failing(group.members))
+    ]
     pages = [
         Finding(
             key,
-            f"{cause_of(group)} {jobs[key[:2]].reverted}".strip(),
+            f"{sentence(origins[key[:2]].get(key[2]))} {cause_of(group)} {jobs[key[:2]].reverted}".strip(),
             jobs[key[:2]].say(series.FAILURES, "{task}", key[2]),
             troubled[key[:2]][0].owner.labels,
-            together[key[:2]],
+            origins[key[:2]].get(key[2]),
             age_seconds=now - _start(group),
             wait_seconds=group.down_after_seconds,
             may_open=group.verdict.state is State.DOWN,
@@ -54,7 +61,14 @@ def judge_jobs(
         for key, group in outages.items()
         if group.verdict.state.is_paged
     ]
-    ledger.judge({JOB_DOWN: [*kept[JOB_DOWN], *pages]}, now, is_complete=is_complete)
+    # After blindness, the history can show a recovery that is already over. "Resolved" would be false by now.
+    kept[JOB_DOWN] += (
+        Finding((*key, name), may_open=False)
+        for key, (known, _) in troubled.items()
+        for name, group in known.groups.items()
+        if (*key, name) in paged and known.owner.alerts and not group.running and group.verdict.state not in _WELL
+    )
+    ledger.judge({JOB_DOWN: [*kept[JOB_DOWN], *pages]}, now, is_complete=is_complete, early=early)
     judge_warnings(jobs, {key[:2] for key in outages if ledger.thresholds.is_enabled(JOB_DOWN)}, kept, ledger, now)
 
 
@@ -86,23 +100,3 @@ def _outages(jobs: Mapping[JobKey, Known]) -> Iterator[tuple[GroupKey, Group]]:
 def _start(group: Group) -> float:
     """Return when the wait for the page began, which is after any grace."""
     return group.verdict.due_at - group.down_after_seconds
-
-
-def _together(outages: Mapping[GroupKey, Group], ledger: Ledger, now: float) -> dict[Subject, str]:
-    """Return the label `together` of each paged job. A job is in the list or has its own notification, with all its groups."""
-    ordered = sorted((_start(group), key[:2]) for key, group in outages.items())
-    starts = [start for start, _ in ordered]
-    alone = {page.subject[:2] for page in ledger.ended(JOB_DOWN, now - ALONE_SECONDS) if not page.together}
-    alone &= {job for _, job in ordered}
-    found = dict.fromkeys(alone if len(alone) <= TOGETHER_JOBS else (), "")
-    found |= {subject[:2]: page.together for subject, page in ledger.open(JOB_DOWN).items()}
-    for key, group in outages.items():
-        if group.verdict.state.is_paged and key[:2] not in found:
-            start, jobs = _start(group), set()
-            first, last = bisect_left(starts, start - TOGETHER_SECONDS), bisect_right(starts, start + TOGETHER_SECONDS)
-            for place in range(first, last):
-                jobs.add(ordered[place][1])
-                if len(jobs) > TOGETHER_JOBS:
-                    break
-            found[key[:2]] = "yes" if len(jobs) > TOGETHER_JOBS else ""
-    return found

@@ -26,7 +26,9 @@ TIMEOUT_SECONDS = 1.0
 
 def state_for_peer(board: Board, query: Mapping[str, str], now: float) -> bytes:
     """Return the body of `/state`: the whole memory, or with `only=records` the current records."""
-    return encoded(Memory(board.ledger.current(now)) if query.get("only") == "records" else board.memory())
+    if query.get("only") == "records":
+        return encoded(Memory(board.ledger.current(now), started_at=board.started_at))
+    return encoded(board.memory())
 
 
 def with_peers(settings: ExporterSettings) -> Memory:
@@ -63,7 +65,7 @@ class PeerReader:
     def step(self) -> float:
         """Read them once."""
         try:
-            records = _read(self._url, only="records").records
+            theirs = _read(self._url, only="records")
         except ValueError as error:
             if not self._has_failed:
                 log.warning(
@@ -72,8 +74,11 @@ class PeerReader:
             self._has_failed = True
             return ROUND_SECONDS
         self._has_failed = False
-        self._reading.board.ledger.learn(records, self._reading.clock.wall())
-        return max(ROUND_SECONDS, len(records) / RECORDS_PER_SECOND)
+        board, now = self._reading.board, self._reading.clock.wall()
+        board.ledger.learn(theirs.records, now)
+        if 0 < theirs.started_at < board.started_at:
+            board.ledger.older_seen_at = now
+        return max(ROUND_SECONDS, len(theirs.records) / RECORDS_PER_SECOND)
 
 
 def _read(url: str, **query: str) -> Memory:

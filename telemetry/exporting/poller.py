@@ -8,6 +8,7 @@ import threading
 from typing import Protocol
 
 from telemetry.exporting.board import Board
+from telemetry.exporting.cause_readers import FailureReader, LossReader
 from telemetry.exporting.check_readers import ConsulChecksReader, NomadChecksReader
 from telemetry.exporting.conditions import ConditionsReader
 from telemetry.exporting.job_reader import JobsReader
@@ -67,6 +68,8 @@ class Poller:
             ("jobs", JobsReader(settings, reading)),
             ("checks", NomadChecksReader(settings, reading)),
             ("conditions", ConditionsReader(settings, reading)),
+            ("causes of losses", LossReader(settings, reading)),
+            ("causes of failures", FailureReader(settings, reading)),
             ("judge of the cluster", ClusterJudge(reading)),
             ("judge of the jobs", JobsJudge(reading)),
             *(("peer", PeerReader(url, reading)) for url in settings.peers),

@@ -108,7 +108,7 @@ class ClientsProbe:
         """Read the HTTP address of each chosen client once; Nomad's list has no port."""
         board = self._reading.board
         known, chosen = board.client_addresses, board.ready_clients()
-        server = _answering_server(self._settings, self._reading)
+        server = answering_server(self._settings, self._reading)
         if not chosen or server is None or known.keys() == set(chosen):
             return
         with NomadApi(self._settings.api_of(server, self._settings.timeout_seconds)) as api:
@@ -139,7 +139,7 @@ class ZonesProbe:
     def step(self) -> float:
         """Ask once."""
         reached = {}
-        if server := _answering_server(self._settings, self._reading):
+        if server := answering_server(self._settings, self._reading):
             for zone, clients in self._reading.board.suspects().items():
                 with ThreadPoolExecutor(CLIENTS_ASKED) as pool:
                     answers = list(pool.map(partial(self._is_reached, server), clients[:CLIENTS_ASKED]))
@@ -158,7 +158,7 @@ class ZonesProbe:
                 return None
             if _answers(api, "/v1/client/stats", {"node_id": node_id}):
                 return True
-        return _is_alive(self._settings, address) if address else None
+        return is_alive(self._settings, address) if address else None
 
 
 class ElectionProbe(ZonesProbe):
@@ -167,21 +167,23 @@ class ElectionProbe(ZonesProbe):
     def step(self) -> float:
         """Ask once."""
         board, began = self._reading.board, self._reading.clock.wall()
-        if (clients := board.doubted()) and (server := _answering_server(self._settings, self._reading)):
+        if (clients := board.doubted()) and (server := answering_server(self._settings, self._reading)):
             with ThreadPoolExecutor(_AT_ONCE) as pool:
                 reached = dict(zip(clients, pool.map(partial(self._is_reached, server), clients), strict=True))
                 others = filter(None, board.client_addresses.values()) if False in reached.values() else ()
-                has_route = any(pool.map(partial(_is_alive, self._settings), others))
+                has_route = any(pool.map(partial(is_alive, self._settings), others))
             board.doubted_probed(reached, began, has_route=has_route)
         return max(PROBE_SECONDS, len(clients) / _AT_ONCE)
 
 
-def _is_alive(settings: ExporterSettings, address: str) -> bool:
+def is_alive(settings: ExporterSettings, address: str) -> bool:
+    """Say whether the agent of a client answers this process."""
     with _client_api(settings, address) as api:
         return _answers(api, _HEALTH, accept={HTTPStatus.INTERNAL_SERVER_ERROR})
 
 
-def _answering_server(settings: ExporterSettings, reading: Reading) -> Target | None:
+def answering_server(settings: ExporterSettings, reading: Reading) -> Target | None:
+    """Return the best server to ask."""
     servers = {server.name: server for server in settings.servers}
     return next((servers[name] for name in reading.board.candidates() if name in servers), None)
 

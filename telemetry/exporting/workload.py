@@ -13,6 +13,7 @@ from telemetry.catalogue import workload as series
 from telemetry.exporting.deployments import ROLLED_BACK_SECONDS, Progress, as_intended, versions_as_intended
 from telemetry.exporting.groups import Group, GroupKey, StoredGroup
 from telemetry.exporting.jobs import COUNTS, PROBLEM_LETTERS_MAX, JobKey, Known, text_of
+from telemetry.exporting.origins import last_break
 from telemetry.exporting.outages import State
 from telemetry.exporting.owner import Default, Owner
 from telemetry.exporting.pages import judge_jobs, page_samples
@@ -20,11 +21,13 @@ from telemetry.exporting.runs import Runs, lineage
 from telemetry.exporting.service_checks import UNREADABLE, Passes
 from telemetry.exporting.sight import Blindness, Sight
 from telemetry.judging import alerts
+from telemetry.judging.causes import Signs
+from telemetry.judging.incidents import WAVE_SECONDS
 from telemetry.judging.ledger import Ledger
 from telemetry.judging.records import Subject
 from telemetry.metrics import exposition
 from telemetry.metrics.registry import Sampled
-from telemetry.nomad.job_bodies import Allocation, Deployment, Evaluation, Event, Job, JobStub
+from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, Deployment, Evaluation, Event, Job, JobStub
 
 __all__ = ["COUNTS", "GROUPS_MAX", "PROBLEM_LETTERS_MAX", "ROLLED_BACK_SECONDS", "Known", "Progress", "Workload"]
 
@@ -245,7 +248,38 @@ class Workload:
             groups = (each.stored((*key, name)) for key, job in self._jobs.items() for name, each in job.groups.items())
             return [*self._stored.values(), *groups]
 
-    def judge(self, now: float, sight: Sight | None = None) -> float:
+    def breaks(self, since: float) -> list[tuple[float, JobKey, set[str]]]:
+        """Return the time, the job and the clients of each group's last break after *since*, the newest first."""
+        with self._lock:
+            found = (
+                (
+                    broken.at,
+                    key,
+                    {each.node for each in (*broken.members, *group.counted()[-1:]) if each.client_status != "lost"},
+                )
+                for key in self._restless
+                for group in self._jobs[key].groups.values()
+                if (broken := last_break(group)) and broken.at >= since
+            )
+            return sorted(found, key=lambda each: -each[0])
+
+    def jobs_on(self, nodes: Collection[str], lost_at: float) -> dict[str, set[JobKey]]:
+        """Return the service jobs that had an allocation on each of *nodes* until it was lost."""
+        found: dict[str, set[JobKey]] = {}
+        with self._lock:
+            for key, known in self._jobs.items():
+                groups = known.groups.values() if known.kind == "service" and known.owner.alerts else ()
+                for each in (each for group in groups for each in group.members.values() if each.node in nodes):
+                    if each.is_wanted or (each.client_status == "lost" and each.since >= lost_at - WAVE_SECONDS):
+                        found.setdefault(each.node, set()).add(key)
+        return found
+
+    def submitted(self) -> dict[JobKey, float]:
+        """Return when each job was last submitted, in Unix seconds."""
+        with self._lock:
+            return {key: known.submitted / NANOSECONDS for key, known in self._jobs.items()}
+
+    def judge(self, now: float, sight: Sight | None = None, signs: Signs | None = None) -> float:
         """Judge the jobs that can be seen; return when the next page is due. Without *sight*, the view counts as current."""
         if sight is not None and sight.blindness(now) is not None:
             return math.inf
@@ -261,7 +295,14 @@ class Workload:
             self._troubles = {key: samples for key, samples in self._troubles.items() if key in self._restless}
             troubled = {key: (known, self._troubles[key]) for key, known in seen.items() if key in self._restless}
             is_warm = now - self._first_judged_at >= self._warm_up_seconds
-            judge_jobs(troubled, partial(self._is_unseen, sight, now), self.ledger, now, is_complete=is_warm)
+            judge_jobs(
+                troubled,
+                partial(self._is_unseen, sight, now),
+                self.ledger,
+                now,
+                is_complete=is_warm,
+                signs=signs or Signs(),
+            )
             namespaces = sight.watched - {key[0] for key in self._left_out} if sight and is_warm else ()
             self._pages = list(
                 page_samples({key: self._jobs[key] for key in self._restless}, namespaces, self.ledger, now)

@@ -12,6 +12,8 @@ import msgspec
 from msgspec.structs import replace
 
 from telemetry.judging import alerts
+from telemetry.judging.causes import Cause, CauseKind, Signs, Visit, counted
+from telemetry.judging.incidents import CAUSE_SECONDS
 from telemetry.judging.ledger import GAP_SECONDS, Ledger
 from telemetry.judging.records import Finding, Subject, listed
 from telemetry.judging.servers import Servers
@@ -35,6 +37,8 @@ RECONNECT_SECONDS = 90.0
 """The wait for a client in doubt if a firewall may hide it: a client can take 40 s to give up a server that hangs."""
 DOUBTED_MAX = 500
 """Clients that are asked after an election."""
+VISIT_SECONDS = 3.0
+"""How long the page about many clients waits to learn their jobs, and whether their agents still run."""
 CLIENTS_MAX = 1_000
 """Clients that get their own warning, so that no cluster can make series without bound."""
 
@@ -63,12 +67,14 @@ class Clients:
         self.doubted = {node_id: 0.0 for node_id, each in self.known.items() if each.is_unreachable}
         """The time of the election, for each client that has not answered after it."""
         self._unreachable = set(self.doubted)
+        self.signs = Signs()
         self._term = 0
+        self._dark_since: dict[str, float] = {}
         self._ledger = ledger
         self._servers = servers
         self._nodes: NodeCounts | None = None
         self._ready: dict[str, list[str]] = {}
-        self._missing: list[ListedClient] = []
+        self.missing: list[ListedClient] = []
 
     def suspects(self) -> dict[str, list[str]]:
         """Return the ready clients of each dark zone. If the zone had the leader, Nomad lists them so for five minutes."""
@@ -94,6 +100,7 @@ class Clients:
         if nodes is not self._nodes:
             self._take(nodes, now)
         zones = self._zones(now)
+        self._sign(zones, now)
         # A token that may not read the agents shows no server's zone.
         self._ledger.judge({alerts.ZONE_DOWN: zones if self._servers.known else None}, now)
         # A zone's page covers its clients, and an agent that is also a server is reported as a server.
@@ -102,7 +109,7 @@ class Clients:
             covered |= {each.subject for each in zones if each.may_open}
         known, gone = self._servers.known, self._servers.tally.gone
         servers = {known[name].member.rpartition(".")[0] for name in gone & known.keys()}
-        alone = [each for each in self._missing if (each.zone,) not in covered and each.name not in servers]
+        alone = [each for each in self.missing if (each.zone,) not in covered and each.name not in servers]
         alive = nodes.in_service - len(nodes.down) - len(self._unreachable)
         self._ledger.judge({alerts.MANY_CLIENTS_DOWN: self._many(alone, alive, now)}, now)
         self._ledger.judge({alerts.CLIENT_DOWN: self._single(alone, now)}, now)
@@ -125,7 +132,34 @@ class Clients:
                 self._ready.setdefault(client.zone, []).append(client.node_id)
         lost = sorted((each for each in nodes.clients if each.node_id in down), key=self._lost_at, reverse=True)
         self._find_replacements(lost, nodes.clients)
-        self._missing = [each for each in lost if not self.known[each.node_id].replaced_by]
+        self.missing = [each for each in lost if not self.known[each.node_id].replaced_by]
+        self.signs.names = {each.node_id: each.name for each in nodes.clients}
+        self.signs.drivers = {each[1:3] for each in nodes.unhealthy_drivers}
+
+    def _sign(self, zones: list[Finding], now: float) -> None:
+        """Give each lost client its cause. A client keeps the cause of its zone when the zone's servers return."""
+        lost = {node: each for node, each in self.signs.lost.items() if now - each.since <= OUTAGE_SECONDS}
+        fresh = {each.node_id: at for each in self.missing if now - (at := self._lost_at(each)) <= CAUSE_SECONDS}
+        answers = {each.answers for each in self._visits(fresh)} - {None}
+        kind, hosts = CauseKind.CUT if answers == {True} else CauseKind.CLIENTS, counted(len(fresh), "client")
+        for node, at in fresh.items():
+            if node not in lost or lost[node].kind is not CauseKind.ZONE or at - lost[node].since > CAUSE_SECONDS:
+                lost[node] = Cause(kind, since=at, hosts=hosts)
+        for zone in zones:
+            if zone.origin and zone.may_open:
+                lost |= dict.fromkeys(self._gone_in(zone.origin.name, now), zone.origin)
+        self.signs.lost = lost
+
+    def _gone_in(self, zone: str, now: float) -> list[str]:
+        lost = (each for each in self.missing if each.zone == zone and now - self._lost_at(each) <= OUTAGE_SECONDS)
+        return [*self._ready.get(zone, ()), *(each.node_id for each in lost)]
+
+    def _visits(self, nodes: Collection[str]) -> list[Visit]:
+        """Return what is known about the present loss of *nodes*."""
+        visits, lost = self.signs.visits or {}, self.signs.lost
+        return [
+            visits[each] for each in nodes if each in visits and each in lost and visits[each].of == lost[each].since
+        ]
 
     def _find_replacements(self, lost: list[ListedClient], clients: Collection[ListedClient]) -> None:
         """A new client replaces one lost client of its node pool. *lost* has the latest loss first."""
@@ -144,15 +178,23 @@ class Clients:
                 log.info("a lost client counts as replaced, and raises no alert client=%r by=%s", client.name, found)
 
     def _zones(self, now: float) -> list[Finding]:
-        found = []
-        for zone, servers in self._servers.dark_zones().items():
-            ready = self._ready.get(zone, [])
-            is_reached = self.reached.get(zone) if ready else False
-            lost = sum(each.zone == zone and now - self._lost_at(each) <= OUTAGE_SECONDS for each in self._missing)
-            is_proven = is_reached is False and bool(ready or lost) and self._servers.tolerated is not None
+        found, dark = [], self._servers.dark_zones()
+        paged = {
+            zone: each.shared.since for (zone,), each in self._ledger.open(alerts.ZONE_DOWN).items() if each.shared
+        }
+        before, self._dark_since = self._dark_since | paged, {}
+        for zone, servers in dark.items():
+            is_reached = self.reached.get(zone) if self._ready.get(zone) else False
+            gone = self._gone_in(zone, now)
+            is_proven = is_reached is False and bool(gone) and self._servers.tolerated is not None
             if not is_reached:
-                cause = f"Servers that do not answer: {listed(servers)}. Unreachable clients: {len(ready) + lost}."
-                found.append(Finding((zone,), cause, may_open=is_proven))
+                since = self._dark_since[zone] = before.get(zone, now)
+                origin = Cause(
+                    CauseKind.ZONE, zone, since, f"{counted(len(servers), 'server')}, {counted(len(gone), 'client')}"
+                )
+                cause = f"Servers that do not answer: {listed(servers)}. Unreachable clients: {len(gone)}."
+                jobs = {job for each in self._visits(gone) for job in each.jobs}
+                found.append(Finding((zone,), cause, origin=origin, may_open=is_proven, jobs=jobs))
         return found
 
     def _many(self, alone: list[ListedClient], alive: int, now: float) -> list[Finding]:
@@ -162,7 +204,7 @@ class Clients:
         earlier = [record] if record else []
         earlier += self._ledger.ended(alerts.ZONE_DOWN, (record.opened_at if record else now) - OUTAGE_SECONDS)
         start, lost = min((each.opened_at for each in earlier), default=now), []
-        for client in self._missing if record else alone:
+        for client in self.missing if record else alone:
             if self._lost_at(client) and self._lost_at(client) >= start - OUTAGE_SECONDS:
                 start = min(start, self._lost_at(client))
                 lost.append(client)
@@ -172,11 +214,19 @@ class Clients:
         cause = f"Nomad lost {len(lost)} of {total} clients: {listed(each.name for each in lost)}."
         if self._unreachable:
             cause += " After an election, Nomad lists lost clients as ready for five minutes."
-        return [Finding((), cause, age_seconds=self._age(lost[0], now))]
+        origin, visits = self.signs.lost.get(lost[0].node_id), self._visits([each.node_id for each in lost])
+        if origin and origin.kind is CauseKind.CUT:
+            cause += " Their agents still run, but do not reach the servers."
+        if origin and origin.kind is CauseKind.ZONE:
+            origin = None  # The zone is partly back.
+        is_new = self.signs.visits is not None and now - self._lost_at(lost[0]) < VISIT_SECONDS
+        may_open = not (is_new and len(visits) < thresholds.number(alert, "clients"))
+        jobs = {job for each in visits for job in each.jobs}
+        return [Finding((), cause, origin=origin, age_seconds=self._age(lost[0], now), may_open=may_open, jobs=jobs)]
 
     def _single(self, alone: list[ListedClient], now: float) -> list[Finding]:
         warned = self._ledger.open(alerts.CLIENT_DOWN)
-        clients = [each for each in self._missing if self._subject(each) in warned]
+        clients = [each for each in self.missing if self._subject(each) in warned]
         if not self._ledger.notified(alerts.MANY_CLIENTS_DOWN):
             clients += [each for each in alone if self._subject(each) not in warned]
         return [
@@ -184,6 +234,7 @@ class Clients:
                 self._subject(each),
                 "No server reaches the client." if each.takes_work else f"Nomad lists the client as {each.status}.",
                 each.node_id,
+                origin=self.signs.lost.get(each.node_id),
                 age_seconds=self._age(each, now),
                 wait_seconds=TOGETHER_SECONDS,
                 zone=each.zone,

@@ -4,6 +4,7 @@ from collections.abc import Collection, Iterable
 
 from telemetry.catalogue import conditions
 from telemetry.judging import alerts
+from telemetry.judging.causes import Cause, CauseKind
 from telemetry.judging.ledger import Ledger
 from telemetry.judging.records import Finding, Findings
 from telemetry.metrics.registry import Sampled
@@ -32,7 +33,8 @@ def of_clients(nodes: NodeCounts | None, read: Iterable[Sampled]) -> Findings:
     }
     return {
         alerts.DRIVER_UNHEALTHY: [
-            Finding(each[:3], f"The driver reports: {each[3].rstrip('.')}.") for each in nodes.unhealthy_drivers
+            Finding(each[:3], f"The driver reports: {each[3].rstrip('.')}.", origin=Cause(CauseKind.DRIVER, each[2]))
+            for each in nodes.unhealthy_drivers
         ],
         alerts.DRAIN_STUCK: [
             Finding((name,), left.get(node_id, "The client is still draining."), node_id)

@@ -11,6 +11,7 @@ from telemetry.catalogue import workload as series
 from telemetry.catalogue.metric import Metric
 from telemetry.judging import alerts
 from telemetry.judging.alerts import Alert, Thresholds
+from telemetry.judging.causes import Cause, CauseKind, sentence
 from telemetry.judging.ledger import Ledger
 from telemetry.judging.records import Finding, Subject, listed
 from telemetry.metrics.registry import Sampled
@@ -50,7 +51,8 @@ _Found = Iterator[tuple[Alert, Finding]]
 class JobSeries:
     """The series of one job that is in trouble, and the sentences that they give."""
 
-    def __init__(self, samples: Iterable[Sampled]) -> None:
+    def __init__(self, samples: Iterable[Sampled], origins: Mapping[str, Cause | None] | None = None) -> None:
+        self._origins = origins or {}
         self._rows: dict[tuple[str, str | None], list[_Row]] = {}
         for metric, value, labels in samples:
             row = _Row(value, dict(zip(metric.labels, labels, strict=True)))
@@ -84,11 +86,14 @@ class JobSeries:
         """Return a finding about the subject of *row*."""
         labels = row.labels
         failed_task = self.say(series.FAILURES, "{task}", labels.get("task_group", ""))
+        origins = (each for group, each in self._origins.items() if labels.get("task_group", group) == group)
+        origin = None if alert in {*_OTHERS, alerts.OUT_OF_MEMORY} else next(filter(None, origins), None)
         return alert, Finding(
             tuple(labels[name] for name in alert.subject),
-            " ".join(filter(None, sentences)),
+            " ".join(filter(None, (sentence(origin), *sentences))),
             labels.get("task") or labels.get("run") or failed_task,
             (labels["team"], labels["severity"], labels["runbook"]),
+            origin,
             may_open=may_open,
         )
 
@@ -118,7 +123,7 @@ def judge_warnings(
         ledger.judge({alert: [each for each in found[alert] if each.subject in free]}, now)
     names = ["/".join(key) for key, job in jobs.items() if job.rows(series.WITHOUT_SECRETS)]
     is_widespread = len(names) >= limits.number(alerts.SECRETS_UNAVAILABLE, "jobs")
-    secrets = [Finding((), f"Affected jobs: {listed(names)}.")] if is_widespread else []
+    secrets = [Finding((), f"Affected jobs: {listed(names)}.", origin=Cause(CauseKind.VAULT))] if is_widespread else []
     ledger.judge({alerts.SECRETS_UNAVAILABLE: secrets}, now)
 
 

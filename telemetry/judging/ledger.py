@@ -7,15 +7,16 @@ The rules apply the same test to the series, so an alert outlives a process that
 import logging
 import math
 import threading
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
 from telemetry.catalogue import verdicts as series
-from telemetry.judging.alerts import BY_NAME, JOB, MEMORY_SECONDS, Alert, Thresholds
-from telemetry.judging.records import CAUSE_LETTERS_MAX, Finding, Findings, Record, Subject
+from telemetry.judging.alerts import BY_NAME, JOB, JOB_DOWN, MEMORY_SECONDS, Alert, Thresholds
+from telemetry.judging.incidents import WAVE_JOBS, Grouping, Trouble
+from telemetry.judging.records import CAUSE_LETTERS_MAX, Finding, Findings, Record, Shared, Subject
 from telemetry.metrics.registry import Sampled
 
 log = logging.getLogger(__name__)
@@ -24,8 +25,11 @@ GAP_SECONDS = 10.0
 """A longer time between two judgements is blindness. The fall-back rules take over a little later."""
 RELAPSE_SECONDS = 120.0
 """A job that fails again this soon keeps its number. Under a new one, the page could arrive before the last "resolved"."""
+DEFER_SECONDS = 3.0
+"""How long a process leaves a due alert to an older process. Each would give a shared incident its own title."""
 ENDED_MAX = 10_000
 """Ended records of one alert that are remembered for their incident numbers."""
+_JOB = slice(len(JOB))
 
 
 class _Pending(NamedTuple):
@@ -33,6 +37,7 @@ class _Pending(NamedTuple):
 
     since: float
     is_start_seen: bool
+    due_at: float = math.inf
 
 
 @dataclass(slots=True)
@@ -52,7 +57,8 @@ class _Book:
     complete_at: int | None = None
     """The time of the last judgement, if that may end alerts that an earlier process or the fall-back has opened."""
 
-    def judge(self, findings: Sequence[Finding], hold: float, now: float, stamp: int) -> None:
+    def judge(self, findings: Sequence[Finding], hold: float, defer: float, now: float, stamp: int) -> list[Finding]:
+        """Return the findings that open a record now."""
         found = {each.subject: each for each in findings}
         for subject in self.open.keys() - found.keys():
             self.end(replace(self.open[subject], ended_at=now))
@@ -65,13 +71,15 @@ class _Book:
             if subject not in self.open
         }
         due = {name for name, each in self.pending.items() if now - each.since >= hold + found[name].wait_seconds}
+        ready = {subject for subject in due if found[subject].may_open}
+        for subject in ready:
+            self.pending[subject] = self.pending[subject]._replace(due_at=min(now, self.pending[subject].due_at))
+        due -= {subject for subject in ready if 0 <= now - self.pending[subject].due_at < defer}
         is_complete = all(each.is_start_seen or subject in due for subject, each in self.pending.items())
-        if opening := [found[subject] for subject in due if found[subject].may_open]:
-            self._open(opening, now)
         self.unproven = {subject for subject, each in found.items() if not each.may_open}
-        self.found_at |= dict.fromkeys(self.open, stamp)
+        self.found_at |= dict.fromkeys((*self.open, *(ready & due)), stamp)
         self.judged_at, self.complete_at = now, stamp if is_complete else None
-        self._forget(now)
+        return [found[subject] for subject in sorted(ready & due)]
 
     def end(self, record: Record) -> None:
         if self.open.pop(record.subject, None):
@@ -104,23 +112,31 @@ class _Book:
         last, start = self.ended.get(finding.subject), now - finding.age_seconds
         return now if last is not None and start < last.opened_at else start
 
-    def _open(self, findings: list[Finding], now: float) -> None:
+    def begin(self, findings: list[Finding], placed: Mapping[Subject, Shared | None], now: float) -> None:
         """Alertmanager drops the end of a silenced alert, and takes the same labels for a repeat. So incidents are numbered."""
-        shared, relapse = slice(len(JOB)), RELAPSE_SECONDS if "job" in self.alert.subject else 0.0
-        latest = {each.subject[shared]: each for each in (*self.ended.values(), *self.open.values())}
+        alert, relapse = self.alert, RELAPSE_SECONDS if "job" in self.alert.subject else 0.0
+        latest = {each.subject[_JOB]: each for each in (*self.ended.values(), *self.open.values())}
         for each in findings:
-            last = latest.get(each.subject[shared])
+            last, shared = latest.get(each.subject[_JOB]), placed.get(each.subject)
             number = 1 if last is None else last.number + (0 < last.ended_at <= now - relapse)
-            # The fall-back may have reported it already, and has no numbers.
-            is_taken_over = not self.pending.pop(each.subject).is_start_seen and self.alert.has_fallback
-            incident, cause = "" if number == 1 or is_taken_over else str(number), each.cause[:CAUSE_LETTERS_MAX]
-            fixed = each.together, each.owner, cause, each.argument
-            self.open[each.subject] = Record(
-                self.alert.name, each.subject, now, number, incident, *fixed, zone=each.zone
+            cause = each.cause[:CAUSE_LETTERS_MAX].replace("\t", " ")
+            record = Record(
+                alert.name, each.subject, now, number, "", "", each.owner, cause, each.argument, zone=each.zone
             )
-            log.info("opened alert=%s subject=%r cause=%r", self.alert.name, "/".join(each.subject), cause)
+            if shared is not None:
+                record = replace(record, incident=shared.incident, together="yes", about=shared.title, shared=shared)
+            elif not self.is_taken_over(each.subject):
+                about = alert.phrase and f"Job {'/'.join(record.job):.200} {alert.phrase}."
+                record = replace(record, incident="" if number == 1 else str(number), about=about)
+            del self.pending[each.subject]
+            self.open[each.subject] = record
+            log.info("opened alert=%s subject=%r cause=%r", alert.name, "/".join(each.subject), cause)
 
-    def _forget(self, now: float) -> None:
+    def is_taken_over(self, subject: Subject) -> bool:
+        """The fall-back may have reported such a finding already, without the labels of an incident."""
+        return self.alert.has_fallback and not self.pending[subject].is_start_seen
+
+    def forget(self, now: float) -> None:
         while oldest := next(iter(self.ended.values()), None):
             if len(self.ended) <= ENDED_MAX and now - oldest.ended_at <= MEMORY_SECONDS:
                 break
@@ -137,21 +153,62 @@ class Ledger:
         self._lock = threading.Lock()
         self._books = {name: _Book(alert) for name, alert in BY_NAME.items()}
         self._stamp = 0
+        self.older_seen_at = -math.inf
+        """When a process that started earlier last answered."""
         for record in (each for each in stored if each.is_known):
             book = self._books[record.alert]
             (book.ended if record.ended_at else book.open)[record.subject] = record
 
-    def judge(self, findings: Findings, now: float, *, is_complete: bool = True) -> None:
-        """Take in a judgement. Unless it *is_complete*, it ends no alert that only Prometheus remembers."""
+    def judge(self, findings: Findings, now: float, *, is_complete: bool = True, early: Sequence[Trouble] = ()) -> None:
+        """Take in a judgement. Unless it *is_complete*, it ends no alert that only Prometheus remembers.
+
+        *early* has the jobs that have failed too lately for a finding. They count towards a shared incident.
+        """
         with self._lock:
             # A clock that is set back must not make an open record look older than an earlier judgement.
             self._stamp = max(self._stamp, int(now))
             for alert, found in findings.items():
                 book = self._books[alert.name]
                 if found is not None:
-                    book.judge(found, self.thresholds.hold(alert), now, self._stamp)
+                    defer = DEFER_SECONDS if alert.can_share and now - self.older_seen_at <= GAP_SECONDS else 0.0
+                    if due := book.judge(found, self.thresholds.hold(alert), defer, now, self._stamp):
+                        book.begin(due, self._placed(book, due, found, early, now) if alert.can_share else {}, now)
+                    book.forget(now)
                 if found is None or not is_complete:
                     book.complete_at = None
+
+    def _placed(
+        self, book: _Book, due: list[Finding], found: Sequence[Finding], early: Sequence[Trouble], now: float
+    ) -> dict[Subject, Shared | None]:
+        """Return the shared incident of each *due* finding that has one."""
+        waiting = (each for each in found if each.subject in book.pending and each.may_open)
+        troubles = [
+            *early,
+            *(Trouble(book.pending[each.subject].since, each.subject[_JOB], each.origin) for each in waiting),
+        ]
+        own = [each for each in (*book.open.values(), *book.ended.values()) if each.job and not each.shared]
+        # A job keeps its own notification, also after a relapse without a known cause:
+        # the last "resolved" may be late, and would be the last word.
+        alone = {each.job for each in own if each.ended_at > now - RELAPSE_SECONDS} & {
+            each.job for each in troubles if not each.origin
+        }
+        alone = {each.job for each in own if not each.ended_at} | (alone if len(alone) < WAVE_JOBS else set())
+        troubles = [each for each in troubles if each.job not in alone]
+        if book.alert is not JOB_DOWN:
+            # Warnings without a wait open one by one, so those that were just sent count too.
+            troubles += (
+                Trouble(each.opened_at - self.thresholds.hold(book.alert), each.job)
+                for each in own
+                if not each.ended_at
+            )
+        records = (each for one in self._books.values() for each in (*one.open.values(), *one.ended.values()))
+        grouping = Grouping(book.alert, (each.shared for each in records if each.shared), troubles, now)
+        pages = {each.subject for each in due if self.thresholds.is_page(book.alert, each.owner[1])}
+        return {
+            each.subject: grouping.shared(each, book.pending[each.subject].since, is_page=each.subject in pages)
+            for each in sorted(due, key=lambda each: (each.subject not in pages, book.pending[each.subject].since))
+            if each.subject[_JOB] not in alone and not book.is_taken_over(each.subject)
+        }
 
     def restart_wait(self, alert: Alert) -> None:
         """Count the next finding of *alert* from its own start."""

@@ -1,12 +1,13 @@
 """A finding is what a judge sees now. A record is the alert that a lasting finding opens."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 import msgspec
 
 from telemetry.catalogue.verdicts import SUBJECTS
 from telemetry.judging.alerts import BY_NAME, Alert
+from telemetry.judging.causes import Cause
 
 NAMES_MAX = 9
 """Names in one sentence. VictoriaMetrics and Mimir limit the length of a label."""
@@ -24,7 +25,8 @@ class Finding:
     cause: str = ""
     argument: str = ""
     owner: tuple[str, str, str] = ("", "", "")
-    together: str = ""
+    origin: Cause | None = None
+    """The cause that it can share with other findings."""
     age_seconds: float = 0.0
     """How long it had been true when it was first found."""
     wait_seconds: float = 0.0
@@ -33,10 +35,24 @@ class Finding:
     """False if the evidence is enough only to keep an open record."""
     zone: str = ""
     """The datacenter of an agent, for routes and silences."""
+    jobs: Collection[Subject] = ()
+    """The jobs that had allocations on the clients that it is about."""
 
 
 Findings = Mapping[Alert, Sequence[Finding] | None]
 """Everything that is wrong, by alert. An alert that cannot be judged has None, and its records stay as they are."""
+
+
+class Shared(msgspec.Struct, frozen=True):
+    """An incident of several alerts. *key* and *since* are those of its cause; *jobs* lists the jobs affected at its start."""
+
+    incident: str
+    title: str
+    key: str
+    since: float
+    opened_at: float
+    is_page: bool
+    jobs: str = ""
 
 
 class Record(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -55,6 +71,14 @@ class Record(msgspec.Struct, frozen=True, omit_defaults=True):
     argument: str = ""
     ended_at: float = 0.0
     zone: str = ""
+    about: str = ""
+    """The title of its incident. Alertmanager's default templates print it, because routes group by it."""
+    shared: Shared | None = None
+
+    @property
+    def job(self) -> Subject:
+        """Namespace and ID; empty if it is not about a job."""
+        return self.subject[:2] if "job" in BY_NAME[self.alert].subject else ()
 
     @property
     def is_known(self) -> bool:
@@ -66,7 +90,8 @@ class Record(msgspec.Struct, frozen=True, omit_defaults=True):
         """The values of the labels of `outrider_alert`."""
         named = {"zone": self.zone} | dict(zip(BY_NAME[self.alert].subject, self.subject, strict=True))
         subject = (named.get(name, "") for name in SUBJECTS)
-        return (self.alert, *subject, self.incident, self.together, *self.owner, self.cause, self.argument)
+        cause = f"{self.cause}\t{self.shared.jobs}" if self.shared else self.cause
+        return (self.alert, *subject, self.incident, self.together, *self.owner, cause, self.argument, self.about)
 
 
 def listed(names: Iterable[str]) -> str:

@@ -190,6 +190,7 @@ class Task(msgspec.Struct, frozen=True):
     Name: str
     Lifecycle: TaskLifecycle | None = None
     Services: list[Service] | None = None
+    Driver: str = ""
 
 
 class TaskGroup(msgspec.Struct, frozen=True):

@@ -7,8 +7,10 @@ could occupy all threads.
 import io
 import logging
 import socket
+import ssl
 import sys
 import threading
+from collections.abc import Mapping
 from contextlib import suppress
 from http import HTTPStatus
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -24,6 +26,8 @@ PLAIN = "text/plain; charset=utf-8"
 
 ROOM_SECONDS = 0.5
 """How long to wait for a connection to end that is closed to make room."""
+
+_TLS_HANDSHAKE = b"\x16"
 
 log = logging.getLogger(__name__)
 
@@ -102,7 +106,13 @@ class BoundedHandler(BaseHTTPRequestHandler):
     clock: Clock = SystemClock()
 
     def setup(self) -> None:
-        """Begin to wait for the request."""
+        """Begin to wait for the request. With a certificate, the port speaks both TLS and plain HTTP."""
+        self._accepted = self.request
+        if (context := self.tls_context()) is not None:
+            self.request.settimeout(self.timeout)
+            if self.request.recv(1, socket.MSG_PEEK) == _TLS_HANDSHAKE:
+                # A copy, because the server may close the accepted socket to make room.
+                self.request = context.wrap_socket(self.request.dup(), server_side=True)
         super().setup()
         seconds = cast("BoundedServer", self.server).request_seconds
         self.rfile.close()
@@ -110,15 +120,35 @@ class BoundedHandler(BaseHTTPRequestHandler):
             TimedReader(self.connection, seconds, self.clock, "the request did not come in time")
         )
 
+    def tls_context(self) -> ssl.SSLContext | None:
+        """Return the context with this server's certificate, if it has one."""
+        return None
+
+    def finish(self) -> None:
+        """Close the TLS socket too."""
+        super().finish()
+        if self.request is not self._accepted:
+            self.request.close()
+
     def parse_request(self) -> bool:
         """Read the header; return False if it was invalid, which is already answered."""
         is_one = super().parse_request()
-        cast("BoundedServer", self.server).header_came(self.connection)
+        cast("BoundedServer", self.server).header_came(self._accepted)
         return is_one
 
-    def answer(self, status: HTTPStatus, body: bytes, content_type: str = PLAIN, *, policy: str = "") -> None:
+    def answer(
+        self,
+        status: HTTPStatus,
+        body: bytes,
+        content_type: str = PLAIN,
+        *,
+        policy: str = "",
+        headers: Mapping[str, str] | None = None,
+    ) -> None:
         """Send *body*, and forbid browsers to guess another type. *policy* is a Content-Security-Policy."""
         self.send_response(status)
+        for name, value in (headers or {}).items():
+            self.send_header(name, value)
         if policy:
             self.send_header("Content-Security-Policy", policy)
         self.send_header("Content-Type", content_type)

@@ -7,7 +7,7 @@ from itertools import pairwise
 
 from compose.drill.randomized.cluster_truth import ManyClients, zones_down
 from compose.drill.randomized.incidents import Incident
-from compose.drill.randomized.pages import JOB_DOWN
+from compose.drill.randomized.pages import JOB_DOWN, UPDATE
 from compose.drill.randomized.record import CRITICAL, Kind, Record
 from compose.drill.randomized.spans import Spans
 from compose.drill.randomized.truth import MARGIN, RECOVERY, Sight, during
@@ -186,6 +186,7 @@ class ClusterJudge:
 
     def _unresolved(self, duty: Duty, page: Incident) -> Iterator[Violation]:
         lingers = _LINGERS + EXPIRY * bool(self._sight.prometheus_away.within(page.opened, page.closed))
+        lingers += UPDATE * page.first.is_shared
         explained = self._after(duty, duty.possible | duty.cut_off, lingers) | duty.covered
         until = min(page.closed, self._end, self._sight.end_is_lost_at(page.opened, duty.certain))
         for start, _ in list(Spans([(page.opened, until)]) - explained)[:1]:

@@ -3,7 +3,17 @@
 from dataclasses import dataclass, field
 from typing import Any
 
-from compose.drill.randomized.record import CHECK_SECONDS, CLIENTS, PRESTART, SIDECAR, ZONES, Group, Job
+from compose.drill.randomized.record import (
+    CHECK_SECONDS,
+    CLIENTS,
+    PRESTART,
+    REGISTRY,
+    SIDECAR,
+    VARIABLE,
+    ZONES,
+    Group,
+    Job,
+)
 from compose.local.settings import LOOPBACK
 
 _SECOND = 1_000_000_000
@@ -12,6 +22,15 @@ echo "$DRILL_TASK $NOMAD_ALLOC_ID $NOMAD_ALLOC_INDEX $DRILL_CLIENT" >&3
 read -r code <&3 || exit 9
 exit $code"""
 """Only builtins: a task costs no CPU while it runs, and its connection closes however it dies."""
+_NEEDS: dict[str, dict[str, Any]] = {
+    "": {},
+    "vault": {"Vault": {}},
+    "docker": {"Driver": "docker", "Config": {"image": f"{REGISTRY}/app:1"}},
+}
+_TEMPLATE = {
+    "EmbeddedTmpl": f'{{{{ with nomadVar "{VARIABLE}" }}}}{{{{ .value }}}}{{{{ end }}}}',
+    "DestPath": "local/value",
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,6 +46,8 @@ class Release:
     alerts_off: bool = False
     severity: str = ""
     removed: str = ""
+    needs: str = ""
+    """A key of `_NEEDS`."""
     counts: dict[str, int] = field(default_factory=dict)
 
 
@@ -78,6 +99,8 @@ def _group(job: Job, number: int, group: Group, release: Release, ports: Ports) 
             # Saves one process for each task.
             "LogConfig": {"Disabled": True, "MaxFiles": 1, "MaxFileSizeMB": 1},
             "Resources": {"CPU": 10, "MemoryMB": 32},
+            **({"Templates": [_TEMPLATE]} if job.reads_variable else {}),
+            **_NEEDS[release.needs],
         }
 
     tasks = [task(name) for name in group.tasks]

@@ -16,7 +16,7 @@ from compose.drill.randomized.cluster_judge import (
     ClusterJudge,
 )
 from compose.drill.randomized.incidents import Incident, incidents_of
-from compose.drill.randomized.pages import JOB_DOWN, Page, Reader, names, silenced_labels, words
+from compose.drill.randomized.pages import JOB_DOWN, UPDATE, Page, Reader, Thread, names, silenced_labels, words
 from compose.drill.randomized.record import OPERATORS, OWNERS, TEAM, Job, Kind, Record
 from compose.drill.randomized.spans import Spans
 from compose.drill.randomized.truth import (
@@ -100,7 +100,16 @@ def judge(record: Record) -> Judgement:
         violations += job_incidents.violations(record, truth, incidents)
         for receiver in (OPERATORS, OWNERS) if truth.job.team == TEAM else (OPERATORS,):
             its = [page for page in got[receiver] if (page.job, page.group) == (truth.job.key, truth.group.name)]
-            case = _Case(record.seconds, sight, truth, receiver, its, truths[truth.job.key], record.slower)
+            case = _Case(
+                record.seconds,
+                sight,
+                truth,
+                receiver,
+                its,
+                truths[truth.job.key],
+                record.slower,
+                [*readers[receiver].threads.values()],
+            )
             violations += case.violations()
             if receiver == OPERATORS:
                 fates += case.fates()
@@ -157,6 +166,7 @@ class _Case:
     of_job: Sequence[GroupTruth]
     """A list names the job while any of its groups is down."""
     slower: float
+    threads: Sequence[Thread]
 
     def violations(self) -> Iterator[Violation]:
         yield from self._missed()
@@ -183,10 +193,15 @@ class _Case:
 
     def seconds_to_page(self) -> Iterator[float]:
         for outage, deadline in self._musts():
-            opened = next((page.opened for page in self.pages if page.closed > deadline), 0.0)
+            opened = next(
+                (page.opened for page in self.pages if page.closed > deadline and not self._is_update(page)), 0.0
+            )
             # A page may have been open, or due, for an earlier outage.
             if outage.start + DUE - MARGIN < opened <= outage.end + self.slower and self._is_strict(outage, deadline):
                 yield opened - outage.start
+
+    def _is_update(self, page: Page) -> bool:
+        return page.is_listed and all(page.first != each.first for each in self.threads)
 
     def _musts(self) -> list[tuple[Outage, float]]:
         """Return the outages that had to page, each with its deadline."""
@@ -204,11 +219,32 @@ class _Case:
     def _missed(self) -> Iterator[Violation]:
         for outage, deadline in self._musts():
             until = min(deadline, outage.end)  # On a slower stack, the deadline can lie after the end.
-            current = [page.opened for page in self.pages if page.closed > until or page.opened > outage.start]
-            if not current or current[0] > deadline:
+            pages = (page for page in self.pages if self._is_about(page, outage))
+            current = [page.opened for page in pages if page.closed > until or page.opened > outage.start]
+            if (not current or current[0] > deadline) and not self._is_shared(outage, deadline):
                 late = f"it came at {current[0]:.0f} s" if current and current[0] < outage.end else "none came"
                 what = f"down from {outage.start:.0f} s; a page was due by {deadline:.0f} s, and {late}"
                 yield self._violation(Promise.NO_MISSED_PAGE, outage.stopped, deadline, what)
+
+    def _began(self, outage: Outage) -> float:
+        """Return when the trouble began that may have lasted into *outage*, as far as Outrider could see."""
+        joined = Spans((each.stopped, self.truth.blind.after(each.end, MARGIN)) for each in self.truth.possible)
+        return next((start for start, end in joined if start <= outage.start <= end), outage.stopped)
+
+    def _is_about(self, page: Page, outage: Outage) -> bool:
+        """A list stays open for minutes after its job is back. It neither reports nor resolves the job's next outage."""
+        return not page.is_listed or page.opened >= self._began(outage)
+
+    def _is_shared(self, outage: Outage, deadline: float) -> bool:
+        """Tell whether an incident paged in time, stayed open, and named the job. With a cause, its update may name it."""
+        for each in self.threads:
+            has_cause = "cause unknown" not in each.first.title
+            named_by = self.sight.mute.after(deadline, UPDATE) if has_cause else deadline
+            is_named = each.named.get(self.truth.job.key, self.end) <= named_by
+            is_in_time = self._began(outage) - PAGED_WITHIN * has_cause <= each.first.at <= deadline
+            if is_named and is_in_time and each.closed >= outage.end:
+                return True
+        return False
 
     def _false(self, page: Page) -> Iterator[Violation]:
         """A page needs an outage that lasted long enough, and must end after it."""
@@ -219,6 +255,7 @@ class _Case:
         lingers = (
             _DELIVERY + GROUP_INTERVAL + EXPIRY * bool(self.sight.prometheus_away.within(page.opened, page.closed))
         )
+        lingers += UPDATE * page.is_listed
         outages = (each for truth in (self.of_job if page.is_listed else [self.truth]) for each in truth.possible)
         explained = Spans((each.start, self.truth.blind.after(each.end, lingers + self.slower)) for each in outages)
         lost_at = self.sight.end_is_lost_at(page.opened, Spans((each.start, each.end) for each in self.truth.certain))
@@ -232,9 +269,18 @@ class _Case:
             deadline = _deadline(self.truth, outage, self.slower)
             is_due = deadline is not None and deadline < page.closed
             is_its_page = outage.start + DUE - MARGIN <= page.opened and not page.is_listed
-            if outage.start < page.closed < outage.end and (is_due or is_its_page):
+            if (
+                outage.start < page.closed < outage.end
+                and (is_due or is_its_page)
+                and not self._is_superseded(page, outage)
+            ):
                 what = f"the page ended during the outage that began at {outage.start:.0f} s"
                 yield self._violation(Promise.NO_FALSE_RESOLVED, outage.stopped, page.closed, what)
+
+    def _is_superseded(self, page: Page, outage: Outage) -> bool:
+        """The end of a list says that a job which is down again has its own notification."""
+        others = any(each is not page and each.opened < page.closed < each.closed for each in self.pages)
+        return page.is_listed and (others or not self._is_about(page, outage) or self._is_shared(outage, page.closed))
 
 
 def _lacks(page: Page, truth: GroupTruth, slower: float) -> Iterator[str]:

@@ -4,17 +4,19 @@ import html
 import math
 import re
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from urllib.parse import unquote
 
 from compose.drill.randomized.record import Job, Message
 
 JOB_DOWN = "NomadJobDown"
+UPDATE = 300.0
+"""A shared incident sends one message in this time."""
 _TITLE = re.compile(r"(\w+): (\w+)")
 _LINK = re.compile(r"<(https?://[^|>]*)[^>]*>")
 _MATCHER = re.compile(r'(\w+)="((?:[^"\\]|\\.)*)"')
 _ADVICE = re.compile(r"\W*What to do")
-_LIST = re.compile(rf"\w+: {JOB_DOWN} (\d+ jobs?|list of jobs) ")
+_INCIDENT = re.compile(r"[?&]incident=([0-9a-f]{8})\b")
 _OVER = re.compile(r"\W*Over\b")
 
 
@@ -40,6 +42,23 @@ class Page:
         return self.first.at
 
 
+@dataclass(slots=True)
+class Thread:
+    """The messages of a shared incident. *named* has when each job was first named, as down or as affected."""
+
+    first: Message
+    named: dict[str, float] = field(default_factory=dict)
+    pages: dict[Key, Page] = field(default_factory=dict)
+    closed: float = math.inf
+
+
+def incident_of(message: Message) -> str:
+    """Return the number of the shared incident that a message is about as a whole; nothing for other messages."""
+    found = _INCIDENT.search(message.text)
+    is_whole = "Open the incident" in message.text or "Every alert of this incident" in message.text
+    return found[1] if found and is_whole else ""
+
+
 class Reader:
     """Reads the messages of one receiver in order.
 
@@ -51,7 +70,7 @@ class Reader:
         self._jobs = jobs
         self._down = down
         self._firing: dict[Key, Page] = {}
-        self._in_list: set[Key] = set()
+        self.threads: dict[str, Thread] = {}
         self._closed: list[Page] = []
         self.nameless: list[Message] = []
         """Pages about jobs that name no job."""
@@ -59,7 +78,8 @@ class Reader:
     @property
     def pages(self) -> list[Page]:
         """All pages so far, oldest first."""
-        return sorted((*self._closed, *self._firing.values()), key=lambda page: page.opened)
+        listed = (page for each in self.threads.values() for page in each.pages.values())
+        return sorted((*self._closed, *listed, *self._firing.values()), key=lambda page: page.opened)
 
     def read(self, message: Message) -> None:
         """Open and close the pages that a message reports."""
@@ -67,6 +87,9 @@ class Reader:
         if title is None:
             return
         is_firing, alert = title[1] != "RESOLVED", title[2]
+        if incident := incident_of(message):
+            self._read_list(self.threads.setdefault(incident, Thread(message)), message, is_firing=is_firing)
+            return
         if alert != JOB_DOWN:
             self._set([(alert, "", "")], message, is_firing=is_firing)
             return
@@ -75,9 +98,6 @@ class Reader:
         rest = [line for line in lines if not _OVER.match(line)]
         for job in self._named(over):
             self._set(self._open(job), message, is_firing=False)
-        if _LIST.match(message.title):
-            self._read_list(self._named("\n".join(rest)) if is_firing else [], message, is_firing=is_firing)
-            return
         titled = self._named(words(message.title))
         # A page whose title lacks the job still reaches a person, if its text has the job.
         in_words = [job for job in self._jobs if names("\n".join(rest), job.name, job.namespace)]
@@ -85,7 +105,6 @@ class Reader:
             self._set(_groups(job, over.split(",")), message, is_firing=False)
             keys = _groups(job, rest) or [(JOB_DOWN, job.key, group.name) for group in job.groups]
             self._set(keys, message, is_firing=is_firing)
-            self._in_list -= set(keys)
         if is_firing and not (titled or in_words):
             self.nameless.append(message)
 
@@ -95,22 +114,20 @@ class Reader:
     def _open(self, job: Job) -> list[Key]:
         return [key for key in self._firing if key[1] == job.key]
 
-    def _read_list(self, jobs: list[Job], message: Message, *, is_firing: bool) -> None:
-        """A job that is missing from the list is back."""
-        named = {job.key for job in jobs}
-        self._set([key for key in self._in_list if key[1] not in named], message, is_firing=False)
-        for job in jobs:
-            self._list(job, message)
-        if is_firing and not jobs:
+    def _read_list(self, thread: Thread, message: Message, *, is_firing: bool) -> None:
+        """A job that is missing from the line "Down" is back."""
+        text = words(message.text)
+        down = self._named("".join(line for line in text.splitlines() if line.startswith("*Down:")))
+        thread.named = {job.key: message.at for job in self._named(text)} | thread.named
+        thread.closed = math.inf if is_firing else min(thread.closed, message.at)
+        for key in [key for key in thread.pages if all(key[1] != job.key for job in down)]:
+            self._closed.append(replace(thread.pages.pop(key), closed=message.at))
+        for job in (job for job in down if all(key[1] != job.key for key in thread.pages)):
+            groups = [group for group in self._down(job, message.at) if (JOB_DOWN, job.key, group) not in self._firing]
+            for group in groups or self._down(job, message.at) or [job.groups[0].name]:
+                thread.pages[JOB_DOWN, job.key, group] = Page(JOB_DOWN, job.key, group, message, is_listed=True)
+        if not thread.named:
             self.nameless.append(message)
-
-    def _list(self, job: Job, message: Message) -> None:
-        known = self._open(job)
-        new = [key for group in self._down(job, message.at) if (key := (JOB_DOWN, job.key, group)) not in known]
-        if not new and not known:
-            new = [(JOB_DOWN, job.key, job.groups[0].name)]
-        self._firing |= {key: Page(*key, message, is_listed=True) for key in new}
-        self._in_list |= set(new)
 
     def _set(self, keys: Iterable[Key], message: Message, *, is_firing: bool) -> None:
         for key in keys:
@@ -118,7 +135,6 @@ class Reader:
                 self._firing.setdefault(key, Page(*key, message))
             elif key in self._firing:
                 self._closed.append(replace(self._firing.pop(key), closed=message.at))
-                self._in_list.discard(key)
 
 
 def _groups(job: Job, lines: Iterable[str]) -> list[Key]:

@@ -35,7 +35,7 @@ WARM_UP_SECONDS = 35.0
 """Until the first fault: jobs must have served."""
 _CALM_SECONDS = 60.0
 """A job that a scene breaks has no other step this long before and after."""
-_NAMES = (
+NAMES = (
     "billing", "search", "mailer", "ledger", "gateway", "resizer", "indexer", "checkout", "catalog", "reports",
     "uploads", "pricing", "tickets", "ratings", 'quo"te', "a&b<c>", "zählung+1", "team/api", "{{.x}}*", "back\\slash",
 )  # fmt: skip
@@ -140,7 +140,7 @@ def _jobs(rng: random.Random, abilities: Abilities) -> tuple[Job, ...]:
         two = (PRIMARY, REPLICA) if abilities.pairs else ("storefront",)
         shapes += [Group(name="", services=("storefront",)), Group(name="", count=2, services=two)]
     groups = _deck(rng, shapes)
-    names = rng.sample(_NAMES, JOBS)
+    names = rng.sample(NAMES, JOBS)
     # Two jobs share a name, in namespaces whose names begin alike.
     places = [("prod", names[0]), ("prod-eu", names[0]), (LATE_NAMESPACE, names[2]), (LATE_NAMESPACE, names[3])]
     places += [(rng.choice(NAMESPACES), name) for name in names[4:]]

@@ -26,6 +26,33 @@ PRIMARY = "db-primary"
 REPLICA = "db-replica"
 """The check of the first passes on the allocation with index 0, that of the second on all others."""
 
+VARIABLE = "nomad/jobs"
+"""Every task of a namespace may read this variable."""
+REGISTRY = "registry.test"
+
+
+class Story(Enum):
+    """What a drill draws. The value is that of `--plan`."""
+
+    MIXED = "mixed"
+    CASCADES = "cascades"
+    WORKING_DAY = "working-day"
+
+
+class Cascade(Enum):
+    """One cause that breaks several jobs. The value is what the first message must say, with the step's target."""
+
+    ZONE = "Zone {} is down"
+    CLIENTS = "Clients are lost"
+    CUT = "cut off from the servers"
+    DISK = "disk of client {} is full"
+    DRIVER = "Driver docker is unhealthy"
+    REGISTRY = f"cannot be pulled from {REGISTRY}"
+    VAULT = "no secrets from Vault"
+    PREEMPTION = "were preempted"
+    VARIABLE = f"Variable {VARIABLE} in namespace {{}} was changed"
+    WAVE = "failed together, cause unknown"
+
 
 class Kind(Enum):
     """What a step does. The value is its name in the output."""
@@ -88,9 +115,16 @@ class Kind(Enum):
     SERVER_KILLED = "server killed"
     CLIENT_TERMINATED = "client terminated"
 
+    CASCADE = "cascade"
+    REBOOT = "client drained and rebooted"
+    ROLLING_RESTART = "servers restarted in turn"
+    SERVER_REPLACED = "server replaced"
+
 
 PARTS = frozenset({Kind.SERVER_KILLED, Kind.CLIENT_TERMINATED})
 """Never drawn: other steps record them, to name the hosts that they hit."""
+MIXED = frozenset(Kind) - {Kind.CASCADE, Kind.REBOOT, Kind.ROLLING_RESTART, Kind.SERVER_REPLACED}
+"""The kinds of the default plan."""
 CUTS = frozenset({
     Kind.SERVERS_HIDDEN, Kind.CLIENTS_HIDDEN, Kind.ANSWERS_DROPPED, Kind.PACKET_LOSS, Kind.MONITORING_CUT,
     Kind.CLIENTS_CUT,
@@ -125,6 +159,7 @@ class Job(msgspec.Struct, frozen=True, kw_only=True):
     auto_revert: bool = False
     healthy_deadline: int = 60
     disconnects: bool = False
+    reads_variable: bool = False
 
     @property
     def key(self) -> str:
@@ -228,6 +263,11 @@ class Notice(msgspec.Struct, frozen=True, kw_only=True):
     text: str = ""
     stack: str = ""
 
+    @property
+    def is_shared(self) -> bool:
+        """Whether its key stands for an incident of several alerts."""
+        return "{about=" in self.key and "alertname=" not in self.key.rpartition("}:{about=")[2]
+
 
 class Record(msgspec.Struct, frozen=True, kw_only=True):
     """A whole drill. `began` is its start in Unix seconds, and `writes` has the time of each write that succeeded."""
@@ -254,3 +294,4 @@ class Record(msgspec.Struct, frozen=True, kw_only=True):
     """The stack that sent the messages; empty for the cluster's own Prometheus."""
     slower: float = 0.0
     """By how many seconds the stack's promise for a page is longer than that of the default settings."""
+    story: Story = Story.MIXED

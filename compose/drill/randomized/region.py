@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from compose.drill.pause import Pause
 from compose.drill.randomized.firewall import Caller
-from compose.drill.randomized.record import CLIENTS, SERVES, ZONES, Host
+from compose.drill.randomized.record import CLIENTS, SERVES, ZONES, Host, Story
 from compose.drill.randomized.stage import EXPORTER, Stage, StageSettings
 from compose.local.cluster import LocalError
 from compose.local.settings import CLIENTS_MAX, LOOPBACK, LocalRole, LocalSettings
@@ -42,6 +42,10 @@ class Region(Stage):
             # A port that the second agent leaves free.
             second_exporter_port=self._settings.ports + 17,
         )
+        if stand_ins := self._settings.stand_ins:
+            local = replace(local, vault_url=stand_ins.vault.url, docker_socket=stand_ins.docker.path)
+        if self._settings.story is Story.CASCADES:
+            local = replace(local, client_collection_seconds=10.0)  # A client measures its disk in this interval.
         if self._settings.firewall is None:
             return local
         callers = {LocalRole.PROMETHEUS.value: Caller.PROMETHEUS, **dict.fromkeys(SERVES, Caller.SERVE)}

@@ -8,7 +8,7 @@ from statistics import median
 
 from compose.drill.randomized.judge import Fate, Judgement
 from compose.drill.randomized.pages import JOB_DOWN, names, words
-from compose.drill.randomized.record import PRESTART, Job, Kind, Message, Record
+from compose.drill.randomized.record import MIXED, PRESTART, Job, Kind, Message, Record
 from compose.drill.randomized.truth import Sight
 from compose.drill.randomized.violations import Violation
 
@@ -79,7 +79,7 @@ def _summary(record: Record, judgement: Judgement) -> Iterator[str]:
     if record.stack:
         yield f"stack {record.stack}: notifications may take {record.slower:.0f} s longer than on the default settings"
     yield f"seed {record.seed}, {record.seconds / 60:.1f} minutes on {agents}: {len(record.jobs)} jobs, {len(record.acts)} steps"
-    missing = [kind.value for kind in Kind if kind not in {act.kind for act in record.acts}]
+    missing = [kind.value for kind in Kind if kind in MIXED - {act.kind for act in record.acts}]
     if missing:
         yield f"not made: {', '.join(missing)}"
     fates = Counter(judgement.fates)

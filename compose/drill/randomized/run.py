@@ -3,7 +3,7 @@
 import re
 import threading
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -18,11 +18,13 @@ from compose.drill.randomized.pager import read_notices
 from compose.drill.randomized.pages import JOB_DOWN
 from compose.drill.randomized.plan import Abilities, draw
 from compose.drill.randomized.prober import Prober
-from compose.drill.randomized.record import OPERATORS, OWNERS, Job, Kind, Record, Step
+from compose.drill.randomized.record import OPERATORS, OWNERS, Job, Kind, Record, Step, Story
 from compose.drill.randomized.region import Region
 from compose.drill.randomized.region_steps import RegionSteps
 from compose.drill.randomized.stage import StageSettings, mailbox
 from compose.drill.randomized.steps import Steps
+from compose.drill.randomized.story_plans import draw_story
+from compose.drill.randomized.story_steps import StorySteps, small_disks
 from compose.drill.randomized.witness import Witness
 from compose.tools import Tool, find_tool, has_start_delay
 from telemetry.apis.nomad_api import ApiFailure
@@ -60,7 +62,11 @@ class RandomDrill:
         self._zero, self._began = clock.monotonic(), clock.wall()
         self._watched = 0.0
         abilities = replace(abilities_of(version), cuts=settings.firewall is not None)
-        self._plan = draw(seed, seconds, abilities)
+        self._plan = (
+            draw(seed, seconds, abilities)
+            if settings.story is Story.MIXED
+            else draw_story(settings.story, seed, seconds)
+        )
         self._stage = Region(settings, pause, clock)
         self._witness = Witness(self._plan.jobs, settings.witness_ports, self._now)
         self._prober = Prober(self._stage.servers.values(), self._now, pause, has_variables=_is_at_least(version, 1, 4))
@@ -79,9 +85,14 @@ class RandomDrill:
         """
         for note in self._notes:
             say(note)
+        disks = ExitStack()
         try:
             self._witness.start()
             self._stage.open()
+            if self._settings.story is Story.CASCADES:
+                disks.enter_context(small_disks(self._stage.local.directory))
+            if stand_ins := self._settings.stand_ins:
+                self._steps.add(StorySteps(self._stage, self._steps, self._witness, stand_ins, self._pause).prepare())
             self._zero, self._began = self._clock.monotonic(), self._clock.wall()
             self._spawn(self._prober.run)
             self._break_then_watch()
@@ -102,6 +113,7 @@ class RandomDrill:
                 thread.join(max(deadline - self._clock.monotonic(), 0.0))
             self._stage.close()
             self._witness.stop()
+            disks.close()
 
     def _break_then_watch(self) -> None:
         """Start the monitoring on a cluster that has a dead client and a broken job. The plan counts from then."""
@@ -115,7 +127,7 @@ class RandomDrill:
 
     def _expect_checks(self) -> None:
         """The judge takes it that checks pass, so the drill must not go on if Nomad does not run them."""
-        if abilities_of(self._version).checks and not self._witness.is_checked:
+        if any(group.services for job in self._plan.jobs for group in job.groups) and not self._witness.is_checked:
             self._failure = f"at {self._now():.0f} s: no service check has reached the drill"
             self._pause.stop()
 
@@ -173,6 +185,7 @@ class RandomDrill:
             notices=tuple(read_notices(self._stage.webhooks, self._began)),
             notes=tuple(self._notes),
             failure=self._failure,
+            story=self._settings.story,
         )
         for each in self.by_stack(record):
             own = file.with_stem(f"{file.stem}-{each.stack}") if each.stack else file

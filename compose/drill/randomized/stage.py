@@ -15,9 +15,10 @@ from compose.drill.pause import Pause
 from compose.drill.randomized.firewall import Firewall
 from compose.drill.randomized.jobspec import Ports
 from compose.drill.randomized.plan import NAMESPACES
-from compose.drill.randomized.record import CLIENTS, OPERATORS, OWNERS, TEAM
+from compose.drill.randomized.record import CLIENTS, OPERATORS, OWNERS, TEAM, Story
 from compose.drill.stacks.running import RunningStack, layouts, wait_watching, watched_by
 from compose.drill.stacks.table import Stack
+from compose.drill.stand_ins import StandIns
 from compose.local.cluster import LocalCluster, LocalError, tasks_below
 from compose.local.settings import LOOPBACK, LocalRole, LocalSettings
 from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, NomadApi
@@ -63,6 +64,9 @@ class StageSettings:
     stack_ports: int = 0
     firewall: Firewall | None = None
     """None if the drill has no network namespace."""
+    story: Story = Story.MIXED
+    stand_ins: StandIns | None = None
+    """Needed for every story but the mixed one."""
 
     @property
     def witness_ports(self) -> Ports:

@@ -65,9 +65,9 @@ class Steps:
             Kind.REVERT: self._revert,
             Kind.SCALE: self._scale,
             Kind.ZERO: self._scale,
-            Kind.REMOVE_GROUP: lambda step: self._changed(step.target, removed=step.group),
-            Kind.ALERTS_OFF: lambda step: self._changed(step.target, alerts_off=True),
-            Kind.SEVERITY: lambda step: self._changed(step.target, severity=step.part),
+            Kind.REMOVE_GROUP: lambda step: self.changed(step.target, removed=step.group),
+            Kind.ALERTS_OFF: lambda step: self.changed(step.target, alerts_off=True),
+            Kind.SEVERITY: lambda step: self.changed(step.target, severity=step.part),
             Kind.RESTART: self._end_allocation,
             Kind.ALLOC_STOP: self._end_allocation,
             Kind.STOP: self._stop,
@@ -181,7 +181,8 @@ class Steps:
         yield
 
     @contextmanager
-    def _changed(self, key: str, **fields: Any) -> Iterator[None]:
+    def changed(self, key: str, **fields: Any) -> Iterator[None]:
+        """Run another release of a job until the context ends."""
         before = self._releases[key]
         self._submit(key, replace(before, **fields))
         yield
@@ -212,7 +213,7 @@ class Steps:
 
     def _scale(self, step: Step) -> AbstractContextManager[None]:
         # Nomad's endpoint for scaling refuses while a deployment runs.
-        return self._changed(step.target, counts={step.group: 0 if step.kind is Kind.ZERO else 3})
+        return self.changed(step.target, counts={step.group: 0 if step.kind is Kind.ZERO else 3})
 
     @contextmanager
     def _end_allocation(self, step: Step) -> Iterator[None]:

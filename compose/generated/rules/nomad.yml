@@ -411,7 +411,7 @@ groups:
   # A record of `outrider serve` is open unless a newer judgement lacks it.
   - alert: NomadQuorumLost
     expr: |-
-      topk by (cluster, region, incident) (
+      topk without (__name__) (
         1,
         max by (cluster, region, incident, __name__) (
           label_join(
@@ -445,11 +445,13 @@ groups:
       severity: critical
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} has lost its quorum in region {{ $labels.region }}.
-      description: Start the servers that are down, or restore the network to them. {{ with reReplaceAll "(?s)^.*? / " ""
-        (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]"
+      description: Start the servers that are down, or restore the network to them. {{ with reReplaceAll "(?s)^.*? / |\t.*"
+        "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]"
         "?" }}{{ else }}{{ . }}{{ end }}{{ else }}Most servers do not answer Prometheus. Either the region is down, or the
         monitoring is cut off from it.{{ end }} Running tasks keep running. Until a majority of servers is back, Nomad cannot
         schedule work, replace lost clients or accept changes. `outrider why` shows an overview of the cluster's problems.
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadQuorumLost&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadQuorumLost.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -460,7 +462,7 @@ groups:
   # A record of `outrider serve` is open unless a newer judgement lacks it.
   - alert: NomadNoLeader
     expr: |-
-      topk by (cluster, region, incident) (
+      topk without (__name__) (
         1,
         max by (cluster, region, incident, __name__) (
           label_join(
@@ -495,10 +497,12 @@ groups:
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} has no leader in region {{ $labels.region }}.
       description: Check the servers' disks and the network between the servers. The region has had no leader for longer than
-        a normal failover takes. {{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0."
-        }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} Running tasks
-        keep running. Until there is a leader, Nomad cannot schedule work or accept changes. `outrider why` shows an overview
-        of the cluster's problems.
+        a normal failover takes. {{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$"
+        "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} Running
+        tasks keep running. Until there is a leader, Nomad cannot schedule work or accept changes. `outrider why` shows an
+        overview of the cluster's problems.
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadNoLeader&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadNoLeader.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -509,7 +513,7 @@ groups:
   # A record of `outrider serve` is open unless a newer judgement lacks it.
   - alert: NomadTwoLeaders
     expr: |-
-      topk by (cluster, region, incident) (
+      topk without (__name__) (
         1,
         max by (cluster, region, incident, __name__) (
           label_join(
@@ -539,11 +543,13 @@ groups:
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} has two leaders in region {{ $labels.region }}.
       description: Run `nomad operator raft list-peers` on each server, and compare the output. {{ with reReplaceAll "(?s)^.*?
-        / " "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]"
-        "?" }}{{ else }}{{ . }}{{ end }}{{ else }}Several servers act as leader at the same time.{{ end }} This has lasted
-        longer than a normal failover. Either the servers have formed two separate clusters, or an old leader has not stepped
-        down. Both leaders accept changes, and one leader's changes will be lost. `outrider why` shows an overview of the
-        cluster's problems.
+        / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll
+        "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ else }}Several servers act as leader at the same time.{{ end }} This
+        has lasted longer than a normal failover. Either the servers have formed two separate clusters, or an old leader has
+        not stepped down. Both leaders accept changes, and one leader's changes will be lost. `outrider why` shows an overview
+        of the cluster's problems.
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadTwoLeaders&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadTwoLeaders.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -867,9 +873,9 @@ groups:
   # A record of `outrider serve` is open unless a newer judgement lacks it.
   - alert: NomadZoneDown
     expr: |-
-      topk by (cluster, region, datacenter, incident) (
+      topk without (__name__) (
         1,
-        max by (cluster, region, datacenter, incident, __name__) (
+        max by (cluster, region, datacenter, incident, together, about, __name__) (
           label_join(
             label_replace(
               max without (instance, datacenter) (
@@ -907,10 +913,14 @@ groups:
     annotations:
       summary: Zone {{ $labels.datacenter }} of Nomad cluster {{ $labels.cluster }} is down in region {{ $labels.region }}.
       description: Check your provider's status page, or check the zone's power and network. {{ with reReplaceAll "(?s)^.*?
-        / " "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]"
-        "?" }}{{ else }}{{ . }}{{ end }}{{ else }}Prometheus reaches no server and no client in the zone.{{ end }} Nomad reschedules
-        the zone's allocations in the other zones if there is capacity. If another server fails, the cluster may lose its
-        quorum. `outrider why` shows an overview of the cluster's problems.
+        / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll
+        "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ else }}Prometheus reaches no server and no client in the zone.{{ end
+        }} Nomad reschedules the zone's allocations in the other zones if there is capacity. If another server fails, the
+        cluster may lose its quorum. `outrider why` shows an overview of the cluster's problems.
+      affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadZoneDown&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&datacenter={{ $labels.datacenter | urlquery }}&incident={{ $labels.incident | urlquery
+        }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadZoneDown.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}&datacenter={{ $labels.datacenter | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -921,9 +931,9 @@ groups:
   # A record of `outrider serve` is open unless a newer judgement lacks it.
   - alert: NomadManyClientsDown
     expr: |-
-      topk by (cluster, region, incident) (
+      topk without (__name__) (
         1,
-        max by (cluster, region, incident, __name__) (
+        max by (cluster, region, incident, together, about, __name__) (
           label_join(
             last_over_time(outrider_alert{cluster="demo", alert="NomadManyClientsDown"}[1d])
               >= on (cluster, region) group_left () (
@@ -956,10 +966,13 @@ groups:
     annotations:
       summary: Many clients of Nomad cluster {{ $labels.cluster }} are down in region {{ $labels.region }}.
       description: Look for a common cause, such as a failed rack, a network outage or a recent update. {{ with reReplaceAll
-        "(?s)^.*? / " "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll
-        "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ else }}At least 20 % of the clients failed within 5m. `nomad node status`
-        lists them.{{ end }} Nomad reschedules their allocations on other clients if there is capacity. `outrider why` shows
-        an overview of the cluster's problems.
+        "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . |
+        reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ else }}At least 20 % of the clients failed within 5m. `nomad
+        node status` lists them.{{ end }} Nomad reschedules their allocations on other clients if there is capacity. `outrider
+        why` shows an overview of the cluster's problems.
+      affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadManyClientsDown&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadManyClientsDown.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -997,6 +1010,8 @@ groups:
         some clients as down, but Prometheus saw no outage of those clients. Nomad reschedules their allocations, so two copies
         of an allocation may be running. Missed heartbeats within 5m: {{ $value }}. On the leader, `journalctl -u nomad |
         grep ''node TTL expired''` shows the IDs of the clients. `outrider why` shows an overview of the cluster''s problems.'
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadHeartbeatsMissed&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadHeartbeatsMissed.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1080,9 +1095,9 @@ groups:
   # A record of `outrider serve` is open unless a newer judgement lacks it.
   - alert: NomadClientDown
     expr: |-
-      topk by (cluster, region, instance, datacenter, incident) (
+      topk without (__name__) (
         1,
-        max by (cluster, region, instance, datacenter, incident, __name__) (
+        max by (cluster, region, instance, datacenter, incident, together, about, __name__) (
           label_join(
             label_replace(
               label_replace(
@@ -1117,7 +1132,7 @@ groups:
       role: client
     annotations:
       summary: Nomad client {{ $labels.instance }} of cluster {{ $labels.cluster }} is down.
-      description: Check this client's host, its Nomad agent and its network. {{ with reReplaceAll "(?s)^.*? / " "" (index
+      description: Check this client's host, its Nomad agent and its network. {{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index
         $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{
         else }}{{ . }}{{ end }}{{ else }}Prometheus cannot scrape the client.{{ end }} Without heartbeats, the servers of
         region {{ $labels.region }} reschedule the client's allocations. The old tasks may still be running. {{ with reReplaceAll
@@ -1125,6 +1140,9 @@ groups:
         . }}` shows the client's events.{{ end }} `outrider why` shows an overview of the cluster's problems.{{ define "word"
         }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$'{{ printf "%x" . | reReplaceAll ".."
         "\\x$0" }}'{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}
+      affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadClientDown&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadClientDown.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1135,7 +1153,7 @@ groups:
   # A record of `outrider serve` is open unless a newer judgement lacks it.
   - alert: NomadDrainStuck
     expr: |-
-      topk by (cluster, region, client, incident) (
+      topk without (__name__) (
         1,
         max by (cluster, region, client, incident, __name__) (
           label_join(
@@ -1168,12 +1186,14 @@ groups:
       summary: The drain of {{ with $labels.client }}Nomad client {{ . }}{{ else }}a Nomad client{{ end }} is stuck (cluster
         {{ $labels.cluster }}, region {{ $labels.region }}).
       description: Check why the remaining allocations are not moving to other clients. The drain has taken longer than 1h.
-        {{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]"
-        . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} {{ with reReplaceAll "(?s) / .*" "" (index
-        $labels "__name__") }}`nomad node status {{ if match "^-" . }}-- {{ end }}{{ template "word" . }}` shows their status.{{
-        end }} `outrider why` shows an overview of the cluster's problems.{{ define "word" }}{{ if not (match "[^\\w./-]"
-        .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$'{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}'{{ else }}{{ reReplaceAll
-        "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}
+        {{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^
+        -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} {{ with reReplaceAll "(?s) / .*"
+        "" (index $labels "__name__") }}`nomad node status {{ if match "^-" . }}-- {{ end }}{{ template "word" . }}` shows
+        their status.{{ end }} `outrider why` shows an overview of the cluster's problems.{{ define "word" }}{{ if not (match
+        "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$'{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}'{{ else
+        }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadDrainStuck&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadDrainStuck.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1200,6 +1220,8 @@ groups:
       description: 'Make this client eligible again, or remove it. The client has been ineligible or draining for longer than
         1h2m, so region {{ $labels.region }} cannot use its capacity. Allocations still running on the client: {{ $value }}.
         `outrider why` shows an overview of the cluster''s problems.'
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadClientIneligible&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadClientIneligible.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1230,6 +1252,8 @@ groups:
       description: Check that this client can reach the servers of region {{ $labels.region }} on port 4647. The Nomad agent
         on the client is running, but has not registered. Nomad places no work on this client. `outrider why` shows an overview
         of the cluster's problems.
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadClientNotReady&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadClientNotReady.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1302,6 +1326,8 @@ groups:
         To stay within that limit, Nomad has raised the heartbeat interval to {{ $value | printf "%.0f" }} s. As a result,
         Nomad takes longer to detect a lost client. The interval has been above 1m for longer than 10m. `outrider why` shows
         an overview of the cluster's problems.
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadHeartbeatsStretched&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadHeartbeatsStretched.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1532,7 +1558,7 @@ groups:
   # A record of `outrider serve` is open unless a newer judgement lacks it.
   - alert: NomadQuorumAtRisk
     expr: |-
-      topk by (cluster, region, incident) (
+      topk without (__name__) (
         1,
         max by (cluster, region, incident, __name__) (
           label_join(
@@ -1563,9 +1589,12 @@ groups:
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} cannot lose another server in region {{ $labels.region }}.
       description: Bring the missing server back. If you removed the server on purpose, lower `expected_servers` instead.
-        {{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]"
-        . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} If one more server fails, the quorum is
-        lost, and Nomad cannot schedule work or accept changes. `outrider why` shows an overview of the cluster's problems.
+        {{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^
+        -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} If one more server fails, the
+        quorum is lost, and Nomad cannot schedule work or accept changes. `outrider why` shows an overview of the cluster's
+        problems.
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadQuorumAtRisk&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadQuorumAtRisk.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1576,7 +1605,7 @@ groups:
   # A record of `outrider serve` is open unless a newer judgement lacks it.
   - alert: NomadClusterShrunk
     expr: |-
-      topk by (cluster, region, incident) (
+      topk without (__name__) (
         1,
         max by (cluster, region, incident, __name__) (
           label_join(
@@ -1607,9 +1636,11 @@ groups:
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} has fewer servers than expected in region {{ $labels.region }}.
       description: Bring the dead servers back. If you shut them down on purpose, lower `expected_servers` instead. {{ with
-        reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]" .
-        }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} Autopilot has removed the dead servers from
-        the cluster, so the cluster tolerates fewer failures. `outrider why` shows an overview of the cluster's problems.
+        reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]"
+        . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} Autopilot has removed the dead servers
+        from the cluster, so the cluster tolerates fewer failures. `outrider why` shows an overview of the cluster's problems.
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadClusterShrunk&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadClusterShrunk.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1620,7 +1651,7 @@ groups:
   # A record of `outrider serve` is open unless a newer judgement lacks it.
   - alert: NomadServerUnhealthy
     expr: |-
-      topk by (cluster, region, incident) (
+      topk without (__name__) (
         1,
         max by (cluster, region, incident, __name__) (
           label_join(
@@ -1652,9 +1683,11 @@ groups:
     annotations:
       summary: A Nomad server is unhealthy or is not a voter (cluster {{ $labels.cluster }}, region {{ $labels.region }}).
       description: Run `nomad operator api /v1/operator/autopilot/health` to find the server. {{ with reReplaceAll "(?s)^.*?
-        / " "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]"
-        "?" }}{{ else }}{{ . }}{{ end }}{{ else }}That server answers too slowly, lags behind or is not a voter.{{ end }}
-        The region tolerates fewer failures than it should. `outrider why` shows an overview of the cluster's problems.
+        / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll
+        "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ else }}That server answers too slowly, lags behind or is not a voter.{{
+        end }} The region tolerates fewer failures than it should. `outrider why` shows an overview of the cluster's problems.
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadServerUnhealthy&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadServerUnhealthy.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1747,6 +1780,8 @@ groups:
       description: 'Run `outrider check`. Either Prometheus cannot scrape some servers or clients, or a filter drops the Raft
         metrics. The cluster may be healthy, but a fault would be detected late or not at all. Servers with Raft metrics:
         {{ $value }}. `outrider why` shows an overview of the cluster''s problems.'
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadMetricsMissing&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadMetricsMissing.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&viewPanel=256574
@@ -1830,6 +1865,8 @@ groups:
       description: Raise `expected_servers` in outrider.yaml and run `outrider build`. The region has {{ $value }} running
         servers, but `expected_servers` is set to a lower number. The extra servers have been up for longer than 10m. Until
         you raise the setting, the quorum alerts will fire too late. `outrider why` shows an overview of the cluster's problems.
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadExpectedServersOutdated&cluster={{ $labels.cluster | urlquery
+        }}&region={{ $labels.region | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadExpectedServersOutdated.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-fleet?var-cluster={{ $labels.cluster | urlquery }}
@@ -1853,6 +1890,8 @@ groups:
       description: Run three or five servers. Region {{ $labels.region }} is configured for {{ $value }} servers. An even
         number of servers does not improve fault tolerance. For example, four servers tolerate no more failures than three.
         With more than 7 servers, writes are slower. `outrider why` shows an overview of the cluster's problems.
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadServerCountUnwise&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadServerCountUnwise.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-fleet?var-cluster={{ $labels.cluster | urlquery }}
@@ -1862,7 +1901,7 @@ groups:
   # A record of `outrider serve` is open unless a newer judgement lacks it.
   - alert: NomadServerDown
     expr: |-
-      topk by (cluster, region, instance, datacenter, incident) (
+      topk without (__name__) (
         1,
         max by (cluster, region, instance, datacenter, incident, __name__) (
           label_join(
@@ -1902,10 +1941,12 @@ groups:
       role: server
     annotations:
       summary: Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} is down.
-      description: Bring this server back before another one fails. {{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__")
-        | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{
-        end }}{{ else }}Prometheus cannot scrape the server.{{ end }} The other servers of region {{ $labels.region }} still
-        have a quorum. `outrider why` shows an overview of the cluster's problems.
+      description: Bring this server back before another one fails. {{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels
+        "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else
+        }}{{ . }}{{ end }}{{ else }}Prometheus cannot scrape the server.{{ end }} The other servers of region {{ $labels.region
+        }} still have a quorum. `outrider why` shows an overview of the cluster's problems.
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadServerDown&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadServerDown.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1989,6 +2030,8 @@ groups:
       description: Check the network between the servers. Also check whether the leader's host freezes from time to time.
         A leader stepped down {{ $value }} times within 10m, because it lost contact with a majority of servers. `outrider
         why` shows an overview of the cluster's problems.
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadLeaseLost&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadLeaseLost.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-review?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2008,6 +2051,8 @@ groups:
       description: Check the servers for slow disks, high load and packet loss. There were {{ $value }} leader elections within
         10m. A rolling restart would not cause that many. Each election stops writes and scheduling for a few seconds. `outrider
         why` shows an overview of the cluster's problems.
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadLeaderFlapping&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadLeaderFlapping.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-review?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2091,6 +2136,8 @@ groups:
       description: 'Give this server a faster disk or more CPU, or reduce the writes in region {{ $labels.region }}. In the
         last 1m, the thread was busy {{ $value | humanizePercentage }} of the time (alert threshold: 80 %). Raft commits are
         slow. Heartbeats and elections may soon be delayed too. `outrider why` shows an overview of the cluster''s problems.'
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadRaftSaturated&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadRaftSaturated.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2114,6 +2161,8 @@ groups:
       description: 'Check the disks of the leader and the followers. A slow disk is the usual cause. A commit takes {{ $value
         | printf "%.0f" }} ms on average (alert threshold: 100 ms). Every change to the cluster has to wait for a commit.
         `outrider why` shows an overview of the cluster''s problems.'
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadCommitSlow&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadCommitSlow.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2164,6 +2213,8 @@ groups:
         }} has written {{ $value | printf "%.0f" }} Raft entries without taking a snapshot. If this continues, the Raft log
         will fill the disk. After a restart, the server has to replay the whole log. `outrider why` shows an overview of the
         cluster's problems.
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadRaftLogGrowing&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadRaftLogGrowing.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2188,6 +2239,8 @@ groups:
         answer is {{ $value | printf "%.0f" }} ms old (alert threshold: 250 ms). The leader steps down if it cannot reach
         a majority of servers for 500 ms. `nomad operator api /v1/operator/autopilot/health` shows the Raft ID and the last
         contact of each follower. `outrider why` shows an overview of the cluster''s problems.'
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadFollowersSlow&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadFollowersSlow.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2215,6 +2268,8 @@ groups:
       description: 'Check this server''s disk and its network connection to the leader. The server is {{ $value | printf "%.0f"
         }} Raft entries behind the leader of region {{ $labels.region }} (alert threshold: 1000). The server is not catching
         up, so its schedulers are using outdated data. `outrider why` shows an overview of the cluster''s problems.'
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadFollowerLagging&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadFollowerLagging.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2230,7 +2285,7 @@ groups:
   # A record of `outrider serve` is open unless a newer judgement lacks it.
   - alert: NomadKeyringBroken
     expr: |-
-      topk by (cluster, region, server, incident) (
+      topk without (__name__) (
         1,
         max by (cluster, region, server, incident, __name__) (
           label_join(
@@ -2256,10 +2311,12 @@ groups:
       summary: A root key is missing from the keyring of Nomad server {{ $labels.server }} (cluster {{ $labels.cluster }},
         region {{ $labels.region }}).
       description: Look for `keyring` in the server's log. If the keyring is protected by a KMS or Vault, check that the server
-        has access to that service. {{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") | reReplaceAll "[^.]$"
+        has access to that service. {{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$"
         "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} Without
         the key, the server cannot sign workload identities or decrypt variables. If this server is the leader, new tasks
         do not start, and clients may be marked down. `outrider why` shows an overview of the cluster's problems.
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadKeyringBroken&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadKeyringBroken.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2270,7 +2327,7 @@ groups:
   # A record of `outrider serve` is open unless a newer judgement lacks it.
   - alert: NomadEvalBrokerPaused
     expr: |-
-      topk by (cluster, region, incident) (
+      topk without (__name__) (
         1,
         max by (cluster, region, incident, __name__) (
           label_join(
@@ -2296,9 +2353,11 @@ groups:
       summary: Nomad has stopped scheduling because the evaluation broker is paused (cluster {{ $labels.cluster }}, region
         {{ $labels.region }}).
       description: Run `nomad operator scheduler set-config -pause-eval-broker=false`, unless the pause is intended. {{ with
-        reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]" .
-        }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} Nomad does not place new allocations or
+        reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]"
+        . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} Nomad does not place new allocations or
         replace failed allocations. Running tasks keep running. `outrider why` shows an overview of the cluster's problems.
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadEvalBrokerPaused&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadEvalBrokerPaused.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2323,6 +2382,8 @@ groups:
       description: 'Check `num_schedulers` and `enabled_schedulers` on every server. Evaluations waiting for a worker: {{
         $value }}. Nomad does not place or replace the allocations of the affected jobs. Running tasks keep running. `outrider
         why` shows an overview of the cluster''s problems.'
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadNoSchedulerWorkers&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadNoSchedulerWorkers.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2333,9 +2394,9 @@ groups:
   # A record of `outrider serve` is open unless a newer judgement lacks it.
   - alert: NomadDriverUnhealthy
     expr: |-
-      topk by (cluster, region, client, node_id, driver, incident) (
+      topk without (__name__) (
         1,
-        max by (cluster, region, client, node_id, driver, incident, __name__) (
+        max by (cluster, region, client, node_id, driver, incident, together, about, __name__) (
           label_join(
             last_over_time(outrider_alert{cluster="demo", alert="NomadDriverUnhealthy"}[1d])
               >= on (cluster, region) group_left () (
@@ -2357,13 +2418,16 @@ groups:
     annotations:
       summary: The {{ $labels.driver }} driver is unhealthy on Nomad client {{ $labels.client }} (cluster {{ $labels.cluster
         }}, region {{ $labels.region }}).
-      description: Check the driver's daemon on the client. {{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__")
+      description: Check the driver's daemon on the client. {{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__")
         | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{
         end }}{{ end }} If a task needs this driver, Nomad does not place the task on this client. `nomad node status -verbose
         {{ if match "^-" $labels.node_id }}-- {{ end }}{{ template "word" $labels.node_id }}` shows the client's drivers and
         events. `outrider why` shows an overview of the cluster's problems.{{ define "word" }}{{ if not (match "[^\\w./-]"
         .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$'{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}'{{ else }}{{ reReplaceAll
         "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}
+      affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadDriverUnhealthy&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&node_id={{ $labels.node_id | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadDriverUnhealthy.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&node_id={{ $labels.node_id | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2374,9 +2438,9 @@ groups:
   # A record of `outrider serve` is open unless a newer judgement lacks it.
   - alert: NomadVaultSecretsUnavailable
     expr: |-
-      topk by (cluster, region, incident) (
+      topk without (__name__) (
         1,
-        max by (cluster, region, incident, __name__) (
+        max by (cluster, region, incident, together, about, __name__) (
           label_join(
             last_over_time(outrider_alert{cluster="demo", alert="NomadVaultSecretsUnavailable"}[1d])
               >= on (cluster, region) group_left () (
@@ -2399,9 +2463,12 @@ groups:
       summary: Several Nomad jobs cannot get their secrets from Vault (cluster {{ $labels.cluster }}, region {{ $labels.region
         }}).
       description: Run `vault status`, and check that the Nomad clients can reach Vault. {{ with reReplaceAll "(?s)^.*? /
-        " "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]"
-        "?" }}{{ else }}{{ . }}{{ end }}{{ end }} The tasks cannot start, because they cannot log in to Vault or cannot read
-        a secret. The runbook lists all affected jobs. `outrider why` shows an overview of the cluster's problems.
+        |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll
+        "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} The tasks cannot start, because they cannot log in to Vault or
+        cannot read a secret. The runbook lists all affected jobs. `outrider why` shows an overview of the cluster's problems.
+      affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadVaultSecretsUnavailable&cluster={{ $labels.cluster | urlquery
+        }}&region={{ $labels.region | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadVaultSecretsUnavailable.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-jobs?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2424,6 +2491,8 @@ groups:
         the job, but the client does not start the task.{{ end }}{{ if eq $value 5.0 }}The task starts, but does not exit
         with code 0 in time.{{ end }} Other jobs may fail in the same way. `outrider why` shows an overview of the cluster's
         problems.
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadTestJobFailing&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadTestJobFailing.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2523,6 +2592,8 @@ groups:
       description: 'Check the servers'' CPU usage and the Raft commit time. Also look for very large jobs, and for jobs that
         use `spread` across many clients. One evaluation takes {{ $value | printf "%.0f" }} ms on average (alert threshold:
         2000 ms). New allocations and replacements are placed late. `outrider why` shows an overview of the cluster''s problems.'
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadSchedulingSlow&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadSchedulingSlow.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2543,6 +2614,8 @@ groups:
       description: 'Check the leader''s CPU and the servers'' disks. {{ $value }} plans are waiting in the plan queue (alert
         threshold: 10). The leader applies plans one at a time and cannot keep up. `outrider why` shows an overview of the
         cluster''s problems.'
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadPlanQueueBacklog&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadPlanQueueBacklog.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2577,6 +2650,8 @@ groups:
         }}{{ else }}{{ $labels.node_id }}{{ end }} in region {{ $labels.region }}, and see whether the rejections stop. The
         leader rejected {{ $value | printf "%.0f" }} plans for this client within 10m (alert threshold: 15). Nomad places
         allocations on this client late or not at all. `outrider why` shows an overview of the cluster''s problems.'
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadPlanRejections&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&node_id={{ $labels.node_id | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadPlanRejections.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&node_id={{ $labels.node_id | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2624,6 +2699,8 @@ groups:
       description: 'Check the servers'' logs for scheduler workers that are stuck. A worker can hang while it processes an
         evaluation, or while it waits for the plan queue or for Raft. No evaluation has finished for 2m, so Nomad is not placing
         new allocations. Evaluations in progress: {{ $value }}. `outrider why` shows an overview of the cluster''s problems.'
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadEvaluationsStuck&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadEvaluationsStuck.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2643,6 +2720,8 @@ groups:
       description: 'Look for a burst of job submissions, for jobs in a crash loop, and for slow schedulers. {{ $value }} evaluations
         are waiting for a worker (alert threshold: 100). Nomad is slow to start, stop and replace allocations. `outrider why`
         shows an overview of the cluster''s problems.'
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadEvaluationBacklog&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadEvaluationBacklog.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2662,6 +2741,8 @@ groups:
       description: 'Run `nomad eval list -namespace ''*'' -status blocked` to find the jobs. `nomad job status` then shows
         why Nomad cannot place each job. Evaluations that have been blocked for longer than 15m: {{ $value }}. `outrider why`
         shows an overview of the cluster''s problems.'
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadEvaluationsBlocked&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadEvaluationsBlocked.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-jobs?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2703,6 +2784,8 @@ groups:
       description: Check the servers' logs for scheduler errors. {{ $value | printf "%.0f" }} evaluations failed within 10m.
         Nomad tried each evaluation several times. The affected jobs are not placed until an evaluation succeeds. `outrider
         why` shows an overview of the cluster's problems.
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadEvaluationsFailing&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadEvaluationsFailing.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2752,6 +2835,8 @@ groups:
         gossip, although at least one other region is running. Live gossip members visible from this region: {{ $value }}.
         Each region still runs and accepts jobs. Requests between regions fail, and ACL changes are not replicated. `outrider
         why` shows an overview of the cluster''s problems.'
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadRegionCutOff&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadRegionCutOff.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2793,6 +2878,8 @@ groups:
       description: Read the error in the leader's log. Then check `acl.replication_token`, and check that port 4647 is reachable.
         The leader has had no contact with the authoritative region for {{ $value | humanizeDuration }}. Tokens that were
         revoked during that time still work in this region. `outrider why` shows an overview of the cluster's problems.
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadAclReplicationStalled&cluster={{ $labels.cluster | urlquery
+        }}&region={{ $labels.region | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadAclReplicationStalled.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-fleet?var-cluster={{ $labels.cluster | urlquery }}
@@ -2815,6 +2902,8 @@ groups:
         or deregister services. Tasks keep running, but Consul''s catalog may be out of date. Deployments stall while they
         wait for Consul health checks. Agents affected: {{ $value }}. The runbook lists them. `outrider why` shows an overview
         of the cluster''s problems.'
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadConsulSyncFailing&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadConsulSyncFailing.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&viewPanel=256574
@@ -2877,6 +2966,8 @@ groups:
         A server dropped out of gossip and came back {{ $value | printf "%.0f" }} times within 10m. Prometheus saw no server
         outage that would explain this. On any server, `journalctl -u nomad | grep EventMemberFailed` names the server that
         dropped out. `outrider why` shows an overview of the cluster's problems.
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadMemberFlapping&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadMemberFlapping.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2951,6 +3042,8 @@ groups:
         but gossip between the servers fails. Autopilot will remove the server that gossip has marked as failed. Gossip failures
         within 10m: {{ $value | printf "%.0f" }}. `nomad server members` names the failed server. `outrider why` shows an
         overview of the cluster''s problems.'
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadMemberFailed&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadMemberFailed.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2981,6 +3074,8 @@ groups:
       description: Compare the output of `nomad server members` on all servers. If two servers show different lists, check
         port 4648 between them. The servers have disagreed about the number of live members for longer than 10m. Their counts
         differ by {{ $value }}. `outrider why` shows an overview of the cluster's problems.
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadMembersDisagree&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadMembersDisagree.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -3014,6 +3109,8 @@ groups:
         | printf "%.1f" }} s to scrape this agent in region {{ $labels.region }}. That is more than 50 % of the scrape interval.
         A leader exports at least ten series per job. With many jobs, scrapes of the leader can be slow. If a scrape times
         out, Prometheus reports the agent as down. `outrider why` shows an overview of the cluster's problems.
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadScrapeSlow&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadScrapeSlow.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -3047,6 +3144,8 @@ groups:
       description: Look for a proxy or cache in front of this server, or restart its agent. Prometheus can scrape this server
         in region {{ $labels.region }} (`up` is {{ $value }}), but every scrape returns the same values. While the metrics
         are frozen, other alerts about this server cannot fire. `outrider why` shows an overview of the cluster's problems.
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadMetricsFrozen&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadMetricsFrozen.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -3090,6 +3189,8 @@ groups:
         in {{ $value | humanizeDuration }}. If that time is negative, the certificate has already expired. Servers with expired
         certificates cannot connect to each other, so region {{ $labels.region }} can lose its quorum. `outrider why` shows
         an overview of the cluster's problems.
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadCertificateAlmostExpired&cluster={{ $labels.cluster | urlquery
+        }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadCertificateAlmostExpired.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -3109,6 +3210,8 @@ groups:
       description: Renew this agent's certificate or its CA certificate, and reload the agent. The certificate expires in
         {{ $value | humanizeDuration }}. After that, TLS connections to this agent in region {{ $labels.region }} will fail.
         `outrider why` shows an overview of the cluster's problems.
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadCertificateExpiring&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadCertificateExpiring.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -3132,6 +3235,8 @@ groups:
       description: 'Raise `LimitNOFILE` for this agent in region {{ $labels.region }}, and look for programs that leave connections
         open. The agent uses {{ $value | humanizePercentage }} of its file descriptors (alert threshold: 80 %). When file
         descriptors run out, the agent cannot accept new connections. `outrider why` shows an overview of the cluster''s problems.'
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadFileDescriptorsLow&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadFileDescriptorsLow.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -3170,6 +3275,8 @@ groups:
       description: Upgrade all servers to the same version. The servers have been running {{ $value }} different versions
         for longer than 1h. An upgrade may have stopped halfway. Older servers may not understand what newer servers write.
         `nomad server members` shows each version. `outrider why` shows an overview of the cluster's problems.
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadVersionSkew&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadVersionSkew.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-fleet?var-cluster={{ $labels.cluster | urlquery }}
@@ -3197,6 +3304,8 @@ groups:
         threshold: 90 %). The limit is the agent''s `GOMEMLIMIT`. If that variable is not set, the alert assumes a limit of
         8 GiB. You can change the assumed limit in outrider.yaml. All servers hold the same state, so they can run out of
         memory together. `outrider why` shows an overview of the cluster''s problems.'
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadServerMemoryLow&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadServerMemoryLow.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -3226,6 +3335,8 @@ groups:
       description: Run `outrider build`, then `nomad acl policy apply -description Outrider outrider generated/policy.hcl`.
         The token of `outrider serve` needs the capability `submit-job` in this namespace. Without that capability, the test
         job cannot run. `outrider why` shows an overview of the cluster's problems.
+      incident_url: http://127.0.0.1:4650/incident?alert=OutriderTestJobDenied&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderTestJobDenied.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&viewPanel=256574
@@ -3262,7 +3373,7 @@ groups:
   # `source_denied` covers an exporter that has no `outrider_jobs_blind`.
   - alert: OutriderJobsUnwatched
     expr: |-
-      topk by (cluster, region, instance) (
+      topk without (__name__) (
         1,
         max by (cluster, region, instance, __name__) (
           label_join(
@@ -3317,6 +3428,8 @@ groups:
         . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}.{{ else }}Check why the exporter is restarting.{{
         end }} If a job goes down now, you may not be paged. Job alerts that are already firing do not resolve. `outrider
         why` shows an overview of the cluster''s problems.'
+      incident_url: http://127.0.0.1:4650/incident?alert=OutriderJobsUnwatched&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderJobsUnwatched.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -3364,6 +3477,8 @@ groups:
         can read: {{ $value }}. No alerts fire for jobs in the other namespaces of region {{ $labels.region }}. If this is
         intended, set `rules.OutriderNamespacesUnwatched.enabled` to `false` in outrider.yaml. `outrider why` shows an overview
         of the cluster''s problems.'
+      incident_url: http://127.0.0.1:4650/incident?alert=OutriderNamespacesUnwatched&cluster={{ $labels.cluster | urlquery
+        }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderNamespacesUnwatched.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -3391,6 +3506,8 @@ groups:
       description: Give the exporter a token that has the policy from generated/policy.hcl. The current token cannot read
         {{ $value }} of the exporter's data sources. `outrider check` names them. Alerts that need these sources fire late
         or not at all. `outrider why` shows an overview of the cluster's problems.
+      incident_url: http://127.0.0.1:4650/incident?alert=OutriderExporterDenied&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderExporterDenied.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -3441,6 +3558,8 @@ groups:
         as "{{ if match "[^ -_a-~]" $labels.reason }}{{ $labels.reason | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ $labels.reason
         }}{{ end }}". Alerts are not affected. After Nomad garbage-collects a failed allocation, `outrider why` may be unable
         to explain the failure. `outrider why` shows an overview of the cluster's problems.
+      incident_url: http://127.0.0.1:4650/incident?alert=OutriderHistoryFailing&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderHistoryFailing.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -3472,9 +3591,9 @@ groups:
   # A record of `outrider serve` is open unless a newer judgement lacks it.
   - alert: NomadJobCrashLooping
     expr: |-
-      topk by (cluster, region, namespace, exported_job, task_group, incident, together, team, severity, runbook) (
+      topk without (__name__) (
         1,
-        max by (cluster, region, namespace, exported_job, task_group, incident, together, team, severity, runbook, __name__) (
+        max by (cluster, region, namespace, exported_job, task_group, incident, together, about, team, severity, runbook, __name__) (
           label_join(
             label_replace(
               label_join(
@@ -3502,14 +3621,18 @@ groups:
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} keeps failing (namespace {{ $labels.namespace
         }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if
-        match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} Restarts and reschedules
+      description: '{{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{
+        if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} Restarts and reschedules
         both count as failures. `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
         }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause. `nomad alloc logs -stderr{{ with
         reReplaceAll "(?s) / .*" "" (index $labels "__name__") }} -task {{ template "word" . }}{{ end }} -namespace {{ template
         "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
         }}` shows the logs.{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{
         printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadJobCrashLooping&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery
+        }}&incident={{ $labels.incident | urlquery }}
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobCrashLooping.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
@@ -3521,9 +3644,9 @@ groups:
   # A record of `outrider serve` is open unless a newer judgement lacks it.
   - alert: NomadJobOutOfMemory
     expr: |-
-      topk by (cluster, region, namespace, exported_job, task_group, incident, together, team, severity, runbook) (
+      topk without (__name__) (
         1,
-        max by (cluster, region, namespace, exported_job, task_group, incident, together, team, severity, runbook, __name__) (
+        max by (cluster, region, namespace, exported_job, task_group, incident, together, about, team, severity, runbook, __name__) (
           label_join(
             label_replace(
               label_join(
@@ -3556,15 +3679,19 @@ groups:
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} ran out of memory (namespace {{ $labels.namespace
         }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if
-        match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ else }}In the last hour, the
-        kernel killed a task that reached its memory limit.{{ end }} `outrider why -namespace {{ template "word" $labels.namespace
+      description: '{{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{
+        if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ else }}In the last hour,
+        the kernel killed a task that reached its memory limit.{{ end }} `outrider why -namespace {{ template "word" $labels.namespace
         }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely
         cause. `nomad alloc logs -stderr{{ with reReplaceAll "(?s) / .*" "" (index $labels "__name__") }} -task {{ template
         "word" . }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job
         }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs. Raise `memory` in the task''s `resources`,
         or fix the leak.{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{
         printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadJobOutOfMemory&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery
+        }}&incident={{ $labels.incident | urlquery }}
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobOutOfMemory.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
@@ -3576,9 +3703,9 @@ groups:
   # A record of `outrider serve` is open unless a newer judgement lacks it.
   - alert: NomadDeploymentFailed
     expr: |-
-      topk by (cluster, region, namespace, exported_job, incident, together, team, severity, runbook) (
+      topk without (__name__) (
         1,
-        max by (cluster, region, namespace, exported_job, incident, together, team, severity, runbook, __name__) (
+        max by (cluster, region, namespace, exported_job, incident, together, about, team, severity, runbook, __name__) (
           label_join(
             label_replace(
               label_join(
@@ -3606,8 +3733,8 @@ groups:
     annotations:
       summary: The last deployment of Nomad job {{ $labels.exported_job }} failed (namespace {{ $labels.namespace }}, cluster
         {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if
-        match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} Without `auto_revert`,
+      description: '{{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{
+        if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} Without `auto_revert`,
         old and new allocations run side by side until the next deployment. `outrider why -namespace {{ template "word" $labels.namespace
         }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely
         cause. `nomad alloc logs -stderr{{ with reReplaceAll "(?s) / .*" "" (index $labels "__name__") }} -task {{ template
@@ -3615,6 +3742,10 @@ groups:
         }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs.{{ define "word" }}{{ if not (match "[^\\w./-]"
         .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll
         "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadDeploymentFailed&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery
+        }}&incident={{ $labels.incident | urlquery }}
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadDeploymentFailed.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}{{ end }}'
@@ -3626,9 +3757,9 @@ groups:
   # A record of `outrider serve` is open unless a newer judgement lacks it.
   - alert: NomadDeploymentStuck
     expr: |-
-      topk by (cluster, region, namespace, exported_job, incident, together, team, severity, runbook) (
+      topk without (__name__) (
         1,
-        max by (cluster, region, namespace, exported_job, incident, together, team, severity, runbook, __name__) (
+        max by (cluster, region, namespace, exported_job, incident, together, about, team, severity, runbook, __name__) (
           label_join(
             label_replace(
               label_join(
@@ -3656,14 +3787,18 @@ groups:
     annotations:
       summary: The deployment of Nomad job {{ $labels.exported_job }} is stuck (namespace {{ $labels.namespace }}, cluster
         {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if
-        match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} `outrider why -namespace
+      description: '{{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{
+        if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} `outrider why -namespace
         {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
         }}` shows the likely cause. `nomad alloc logs -stderr{{ with reReplaceAll "(?s) / .*" "" (index $labels "__name__")
         }} -task {{ template "word" . }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-"
         $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs.{{ define "word" }}{{
         if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0"
         }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadDeploymentStuck&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery
+        }}&incident={{ $labels.incident | urlquery }}
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadDeploymentStuck.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}{{ end }}'
@@ -3675,9 +3810,9 @@ groups:
   # A record of `outrider serve` is open unless a newer judgement lacks it.
   - alert: NomadAllocationNotStarting
     expr: |-
-      topk by (cluster, region, namespace, exported_job, task_group, incident, together, team, severity, runbook) (
+      topk without (__name__) (
         1,
-        max by (cluster, region, namespace, exported_job, task_group, incident, together, team, severity, runbook, __name__) (
+        max by (cluster, region, namespace, exported_job, task_group, incident, together, about, team, severity, runbook, __name__) (
           label_join(
             label_replace(
               label_join(
@@ -3705,13 +3840,17 @@ groups:
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} is not starting (namespace {{ $labels.namespace
         }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if
-        match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} `outrider why -namespace
+      description: '{{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{
+        if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} `outrider why -namespace
         {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
         }}` shows the likely cause. `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-"
         $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` lists the allocations.{{ define "word"
         }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".."
         "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadAllocationNotStarting&cluster={{ $labels.cluster | urlquery
+        }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job
+        | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadAllocationNotStarting.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
@@ -3723,9 +3862,9 @@ groups:
   # A record of `outrider serve` is open unless a newer judgement lacks it.
   - alert: NomadJobAllocationsMissing
     expr: |-
-      topk by (cluster, region, namespace, exported_job, task_group, incident, together, team, severity, runbook) (
+      topk without (__name__) (
         1,
-        max by (cluster, region, namespace, exported_job, task_group, incident, together, team, severity, runbook, __name__) (
+        max by (cluster, region, namespace, exported_job, task_group, incident, together, about, team, severity, runbook, __name__) (
           label_join(
             label_replace(
               label_join(
@@ -3753,14 +3892,18 @@ groups:
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} has too few running allocations (namespace
         {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if
-        match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} `outrider why -namespace
+      description: '{{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{
+        if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} `outrider why -namespace
         {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
         }}` shows the likely cause. `nomad alloc logs -stderr{{ with reReplaceAll "(?s) / .*" "" (index $labels "__name__")
         }} -task {{ template "word" . }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-"
         $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs.{{ define "word" }}{{
         if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0"
         }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadJobAllocationsMissing&cluster={{ $labels.cluster | urlquery
+        }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job
+        | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobAllocationsMissing.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
@@ -3772,9 +3915,9 @@ groups:
   # A record of `outrider serve` is open unless a newer judgement lacks it.
   - alert: NomadSystemJobMissing
     expr: |-
-      topk by (cluster, region, namespace, exported_job, task_group, incident, together, team, severity, runbook) (
+      topk without (__name__) (
         1,
-        max by (cluster, region, namespace, exported_job, task_group, incident, together, team, severity, runbook, __name__) (
+        max by (cluster, region, namespace, exported_job, task_group, incident, together, about, team, severity, runbook, __name__) (
           label_join(
             label_replace(
               label_join(
@@ -3802,14 +3945,18 @@ groups:
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} is missing on some clients (namespace
         {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if
-        match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} Nomad does not reschedule
+      description: '{{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{
+        if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} Nomad does not reschedule
         failed system allocations. `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
         }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause. `nomad alloc logs -stderr{{ with
         reReplaceAll "(?s) / .*" "" (index $labels "__name__") }} -task {{ template "word" . }}{{ end }} -namespace {{ template
         "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
         }}` shows the logs.{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{
         printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadSystemJobMissing&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery
+        }}&incident={{ $labels.incident | urlquery }}
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadSystemJobMissing.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
@@ -3845,9 +3992,9 @@ groups:
   # A record of `outrider serve` is open unless a newer judgement lacks it.
   - alert: NomadJobDown
     expr: |-
-      topk by (cluster, region, namespace, exported_job, task_group, incident, together, team, severity, runbook) (
+      topk without (__name__) (
         1,
-        max by (cluster, region, namespace, exported_job, task_group, incident, together, team, severity, runbook, __name__) (
+        max by (cluster, region, namespace, exported_job, task_group, incident, together, about, team, severity, runbook, __name__) (
           label_join(
             label_replace(
               label_join(
@@ -3875,7 +4022,7 @@ groups:
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} is down (namespace {{ $labels.namespace
         }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: The group stopped serving. {{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") | reReplaceAll
+      description: The group stopped serving. {{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll
         "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }}
         `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end
         }}{{ template "word" $labels.exported_job }}` shows the likely cause. `nomad alloc logs -stderr{{ with reReplaceAll
@@ -3883,6 +4030,10 @@ groups:
         $labels.namespace }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
         }}` shows the logs.{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$'{{
         printf "%x" . | reReplaceAll ".." "\\x$0" }}'{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}
+      affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadJobDown&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
+        | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery }}&incident={{
+        $labels.incident | urlquery }}
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobDown.md?cluster={{ $labels.cluster
         | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
@@ -3894,9 +4045,9 @@ groups:
   # A record of `outrider serve` is open unless a newer judgement lacks it.
   - alert: NomadJobSidecarDown
     expr: |-
-      topk by (cluster, region, namespace, exported_job, task_group, incident, together, team, severity, runbook) (
+      topk without (__name__) (
         1,
-        max by (cluster, region, namespace, exported_job, task_group, incident, together, team, severity, runbook, __name__) (
+        max by (cluster, region, namespace, exported_job, task_group, incident, together, about, team, severity, runbook, __name__) (
           label_join(
             label_replace(
               label_join(
@@ -3924,14 +4075,18 @@ groups:
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} has a sidecar that is down (namespace
         {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if
-        match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} The main tasks are still
-        running. `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}--
-        {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause. `nomad alloc logs -stderr{{ with reReplaceAll
-        "(?s) / .*" "" (index $labels "__name__") }} -task {{ template "word" . }}{{ end }} -namespace {{ template "word"
-        $labels.namespace }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
+      description: '{{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{
+        if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} The main tasks are
+        still running. `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
+        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause. `nomad alloc logs -stderr{{ with
+        reReplaceAll "(?s) / .*" "" (index $labels "__name__") }} -task {{ template "word" . }}{{ end }} -namespace {{ template
+        "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
         }}` shows the logs.{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{
         printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadJobSidecarDown&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery
+        }}&incident={{ $labels.incident | urlquery }}
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobSidecarDown.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
@@ -3943,9 +4098,9 @@ groups:
   # A record of `outrider serve` is open unless a newer judgement lacks it.
   - alert: NomadJobServiceFailing
     expr: |-
-      topk by (cluster, region, namespace, exported_job, task_group, incident, together, team, severity, runbook) (
+      topk without (__name__) (
         1,
-        max by (cluster, region, namespace, exported_job, task_group, incident, together, team, severity, runbook, __name__) (
+        max by (cluster, region, namespace, exported_job, task_group, incident, together, about, team, severity, runbook, __name__) (
           label_join(
             label_replace(
               label_join(
@@ -3973,8 +4128,8 @@ groups:
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} is failing its health checks (namespace
         {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if
-        match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} The checks have been
+      description: '{{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{
+        if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} The checks have been
         failing for 5m. Outrider has never seen them pass. `outrider why -namespace {{ template "word" $labels.namespace }}
         {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause.
         `nomad alloc logs -stderr{{ with reReplaceAll "(?s) / .*" "" (index $labels "__name__") }} -task {{ template "word"
@@ -3983,6 +4138,10 @@ groups:
         and path for the task.{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" .
         }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{
         end }}'
+      affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadJobServiceFailing&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery
+        }}&incident={{ $labels.incident | urlquery }}
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobServiceFailing.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
@@ -3994,9 +4153,9 @@ groups:
   # A record of `outrider serve` is open unless a newer judgement lacks it.
   - alert: NomadJobAllocationsUnknown
     expr: |-
-      topk by (cluster, region, namespace, exported_job, task_group, incident, together, team, severity, runbook) (
+      topk without (__name__) (
         1,
-        max by (cluster, region, namespace, exported_job, task_group, incident, together, team, severity, runbook, __name__) (
+        max by (cluster, region, namespace, exported_job, task_group, incident, together, about, team, severity, runbook, __name__) (
           label_join(
             label_replace(
               label_join(
@@ -4024,14 +4183,18 @@ groups:
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} has allocations in an unknown state
         (namespace {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if
-        match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} Nomad cannot tell whether
-        these allocations are still running, so they do not trigger NomadJobDown. `outrider why -namespace {{ template "word"
-        $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}`
-        shows the likely cause. `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
-        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows their clients.{{ define "word" }}{{ if not (match
-        "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{
-        else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      description: '{{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{
+        if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} Nomad cannot tell
+        whether these allocations are still running, so they do not trigger NomadJobDown. `outrider why -namespace {{ template
+        "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
+        }}` shows the likely cause. `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-"
+        $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows their clients.{{ define "word"
+        }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".."
+        "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadJobAllocationsUnknown&cluster={{ $labels.cluster | urlquery
+        }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job
+        | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobAllocationsUnknown.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
@@ -4048,9 +4211,9 @@ groups:
   # A record of `outrider serve` is open unless a newer judgement lacks it.
   - alert: NomadBatchJobFailed
     expr: |-
-      topk by (cluster, region, namespace, exported_job, incident, together, team, severity, runbook) (
+      topk without (__name__) (
         1,
-        max by (cluster, region, namespace, exported_job, incident, together, team, severity, runbook, __name__) (
+        max by (cluster, region, namespace, exported_job, incident, together, about, team, severity, runbook, __name__) (
           label_join(
             label_replace(
               label_join(
@@ -4078,14 +4241,18 @@ groups:
     annotations:
       summary: A run of Nomad job {{ $labels.exported_job }} failed (namespace {{ $labels.namespace }}, cluster {{ $labels.cluster
         }}, region {{ $labels.region }}).
-      description: '{{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if
-        match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} Nomad will not retry
+      description: '{{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{
+        if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} Nomad will not retry
         a failed run. `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
         }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause. {{ with reReplaceAll "(?s) / .*"
         "" (index $labels "__name__") }}`nomad alloc logs -stderr -namespace {{ template "word" $labels.namespace }} -job
         {{ if match "^-" . }}-- {{ end }}{{ template "word" . }}` shows the logs of that run.{{ end }}{{ define "word" }}{{
         if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0"
         }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadBatchJobFailed&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery
+        }}&incident={{ $labels.incident | urlquery }}
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadBatchJobFailed.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}{{ end }}'
@@ -4097,9 +4264,9 @@ groups:
   # A record of `outrider serve` is open unless a newer judgement lacks it.
   - alert: NomadPeriodicJobMissed
     expr: |-
-      topk by (cluster, region, namespace, exported_job, incident, together, team, severity, runbook) (
+      topk without (__name__) (
         1,
-        max by (cluster, region, namespace, exported_job, incident, together, team, severity, runbook, __name__) (
+        max by (cluster, region, namespace, exported_job, incident, together, about, team, severity, runbook, __name__) (
           label_join(
             label_replace(
               label_join(
@@ -4127,13 +4294,17 @@ groups:
     annotations:
       summary: Nomad job {{ $labels.exported_job }} did not start when it was due (namespace {{ $labels.namespace }}, cluster
         {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if
-        match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} `outrider why -namespace
+      description: '{{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{
+        if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} `outrider why -namespace
         {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
         }}` shows the likely cause. `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-"
         $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` lists the runs.{{ define "word" }}{{
         if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0"
         }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadPeriodicJobMissed&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery
+        }}&incident={{ $labels.incident | urlquery }}
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadPeriodicJobMissed.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}{{ end }}'
@@ -4145,9 +4316,9 @@ groups:
   # A record of `outrider serve` is open unless a newer judgement lacks it.
   - alert: NomadBatchJobSlow
     expr: |-
-      topk by (cluster, region, namespace, exported_job, incident, together, team, severity, runbook) (
+      topk without (__name__) (
         1,
-        max by (cluster, region, namespace, exported_job, incident, together, team, severity, runbook, __name__) (
+        max by (cluster, region, namespace, exported_job, incident, together, about, team, severity, runbook, __name__) (
           label_join(
             label_replace(
               label_join(
@@ -4175,14 +4346,18 @@ groups:
     annotations:
       summary: A run of Nomad job {{ $labels.exported_job }} is taking far longer than usual (namespace {{ $labels.namespace
         }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if
-        match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} The alert fires at 3
-        times the longest of the last ten successful runs. `outrider why -namespace {{ template "word" $labels.namespace }}
-        {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause.
-        `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{
-        end }}{{ template "word" $labels.exported_job }}` lists the runs.{{ define "word" }}{{ if not (match "[^\\w./-]" .)
-        }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll
+      description: '{{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{
+        if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} The alert fires at
+        3 times the longest of the last ten successful runs. `outrider why -namespace {{ template "word" $labels.namespace
+        }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely
+        cause. `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
+        }}-- {{ end }}{{ template "word" $labels.exported_job }}` lists the runs.{{ define "word" }}{{ if not (match "[^\\w./-]"
+        .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll
         "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadBatchJobSlow&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery
+        }}&incident={{ $labels.incident | urlquery }}
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadBatchJobSlow.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}{{ end }}'
@@ -4194,9 +4369,9 @@ groups:
   # A record of `outrider serve` is open unless a newer judgement lacks it.
   - alert: NomadBatchJobNotStarting
     expr: |-
-      topk by (cluster, region, namespace, exported_job, incident, together, team, severity, runbook) (
+      topk without (__name__) (
         1,
-        max by (cluster, region, namespace, exported_job, incident, together, team, severity, runbook, __name__) (
+        max by (cluster, region, namespace, exported_job, incident, together, about, team, severity, runbook, __name__) (
           label_join(
             label_replace(
               label_join(
@@ -4224,13 +4399,17 @@ groups:
     annotations:
       summary: A run of Nomad job {{ $labels.exported_job }} has not started (namespace {{ $labels.namespace }}, cluster {{
         $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if
-        match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} `outrider why -namespace
+      description: '{{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{
+        if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} `outrider why -namespace
         {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
         }}` shows the likely cause. {{ with reReplaceAll "(?s) / .*" "" (index $labels "__name__") }}`nomad job status -namespace
         {{ template "word" $labels.namespace }} {{ if match "^-" . }}-- {{ end }}{{ template "word" . }}` shows the details.{{
         end }}{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{ printf
         "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadBatchJobNotStarting&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery
+        }}&incident={{ $labels.incident | urlquery }}
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadBatchJobNotStarting.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}{{ end }}'
@@ -4242,9 +4421,9 @@ groups:
   # A record of `outrider serve` is open unless a newer judgement lacks it.
   - alert: NomadPeriodicJobBlocked
     expr: |-
-      topk by (cluster, region, namespace, exported_job, incident, together, team, severity, runbook) (
+      topk without (__name__) (
         1,
-        max by (cluster, region, namespace, exported_job, incident, together, team, severity, runbook, __name__) (
+        max by (cluster, region, namespace, exported_job, incident, together, about, team, severity, runbook, __name__) (
           label_join(
             label_replace(
               label_join(
@@ -4272,14 +4451,18 @@ groups:
     annotations:
       summary: A run of Nomad job {{ $labels.exported_job }} is blocking all later runs (namespace {{ $labels.namespace }},
         cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if
-        match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} An earlier run has not
-        finished, and the job sets `prohibit_overlap`. `outrider why -namespace {{ template "word" $labels.namespace }} {{
-        if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause.
+      description: '{{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{
+        if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} An earlier run has
+        not finished, and the job sets `prohibit_overlap`. `outrider why -namespace {{ template "word" $labels.namespace }}
+        {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause.
         `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{
         end }}{{ template "word" $labels.exported_job }}` lists the runs.{{ define "word" }}{{ if not (match "[^\\w./-]" .)
         }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll
         "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadPeriodicJobBlocked&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery
+        }}&incident={{ $labels.incident | urlquery }}
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadPeriodicJobBlocked.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}{{ end }}'
@@ -4430,6 +4613,8 @@ groups:
       description: Free up space on this disk. Look for large logs, old allocations and unused images. The disk is {{ $value
         | printf "%.0f" }} % full. The forecast assumes that the disk keeps filling as fast as in the last 30 minutes. Allocations
         fail when the disk is full. `outrider why` shows an overview of the cluster's problems.
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadClientDiskFilling&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadClientDiskFilling.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -4458,6 +4643,8 @@ groups:
       description: 'Run `free -m` and `df -i` on this client, then stop tasks or delete files. The client is using {{ $value
         | printf "%.0f" }} % of its memory or inodes (alert threshold: 95 %). When memory runs out, the kernel kills tasks.
         When inodes run out, tasks cannot create files. `outrider why` shows an overview of the cluster''s problems.'
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadClientExhausted&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadClientExhausted.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -4488,6 +4675,9 @@ groups:
         `cpu_hard_limit = false` to let it use idle CPU.{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else
         if match "[`\\pC\\pZ]" . }}$'{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}'{{ else }}{{ reReplaceAll "[^\\w./-]"
         "\\$0" . }}{{ end }}{{ end }}
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadTaskThrottled&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery
+        }}&task={{ $labels.task | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadTaskThrottled.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery
         }}&task_group={{ $labels.task_group | urlquery }}&task={{ $labels.task | urlquery }}
@@ -4515,6 +4705,8 @@ groups:
         clients will not have room for all of its allocations. Some jobs would then stay down. To prevent that, the amount
         of free memory or CPU must grow by a factor of {{ $value | printf "%.1f" }}. Spare capacity has been too low for longer
         than 15m. `outrider why` shows an overview of the cluster's problems.
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadNoRoomForLostClient&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&node_pool={{ $labels.node_pool | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadNoRoomForLostClient.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&node_pool={{ $labels.node_pool | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -4544,6 +4736,9 @@ groups:
         or restart the task if it leaks memory.{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match
         "[`\\pC\\pZ]" . }}$'{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}'{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" .
         }}{{ end }}{{ end }}
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadTaskMemoryFilling&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery
+        }}&task={{ $labels.task | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadTaskMemoryFilling.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery
         }}&task_group={{ $labels.task_group | urlquery }}&task={{ $labels.task | urlquery }}
@@ -4555,9 +4750,9 @@ groups:
   # A record of `outrider serve` is open unless a newer judgement lacks it.
   - alert: NomadJobAtMaximum
     expr: |-
-      topk by (cluster, region, namespace, exported_job, task_group, incident, together, team, severity, runbook) (
+      topk without (__name__) (
         1,
-        max by (cluster, region, namespace, exported_job, task_group, incident, together, team, severity, runbook, __name__) (
+        max by (cluster, region, namespace, exported_job, task_group, incident, together, about, team, severity, runbook, __name__) (
           label_join(
             label_replace(
               label_join(
@@ -4585,13 +4780,17 @@ groups:
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} has reached its autoscaling maximum
         (namespace {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if
-        match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} The autoscaler cannot
+      description: '{{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{
+        if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} The autoscaler cannot
         add allocations. `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
         }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the state of the job. Raise `max` in the group''s
         `scaling` block if the cluster has capacity.{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if
         match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]"
         "\\$0" . }}{{ end }}{{ end }}'
+      affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadJobAtMaximum&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery
+        }}&incident={{ $labels.incident | urlquery }}
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobAtMaximum.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
@@ -4603,7 +4802,7 @@ groups:
   # A record of `outrider serve` is open unless a newer judgement lacks it.
   - alert: NomadCsiUnhealthy
     expr: |-
-      topk by (cluster, region, plugin, incident) (
+      topk without (__name__) (
         1,
         max by (cluster, region, plugin, incident, __name__) (
           label_join(
@@ -4628,12 +4827,14 @@ groups:
       summary: CSI plugin {{ $labels.plugin }} of Nomad cluster {{ $labels.cluster }} is unhealthy in region {{ $labels.region
         }}.
       description: Run `nomad plugin status {{ if match "^-" $labels.plugin }}-- {{ end }}{{ template "word" $labels.plugin
-        }}`, and read the logs of the allocations that it lists. {{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__")
-        | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{
-        end }}{{ end }} This has lasted longer than 10m. Tasks that need the plugin's volumes may not start. `outrider why`
-        shows an overview of the cluster's problems.{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if
-        match "[`\\pC\\pZ]" . }}$'{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}'{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0"
-        . }}{{ end }}{{ end }}
+        }}`, and read the logs of the allocations that it lists. {{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels
+        "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else
+        }}{{ . }}{{ end }}{{ end }} This has lasted longer than 10m. Tasks that need the plugin's volumes may not start. `outrider
+        why` shows an overview of the cluster's problems.{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else
+        if match "[`\\pC\\pZ]" . }}$'{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}'{{ else }}{{ reReplaceAll "[^\\w./-]"
+        "\\$0" . }}{{ end }}{{ end }}
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadCsiUnhealthy&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&plugin={{ $labels.plugin | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadCsiUnhealthy.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&plugin={{ $labels.plugin | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-jobs?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -4656,6 +4857,8 @@ groups:
       summary: Prometheus {{ $labels.instance }} is down.
       description: Start the Prometheus that is down. Your other Prometheus cannot scrape it (`up` is {{ $value }}). All alerts
         now depend on that other Prometheus.
+      incident_url: http://127.0.0.1:4650/incident?alert=OutriderPrometheusDown&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderPrometheusDown.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -4676,6 +4879,8 @@ groups:
       description: 'Start the Alertmanager, or check the `alerting` section of Prometheus''s configuration. Either Prometheus
         cannot scrape the Alertmanager, or Prometheus has discovered too few Alertmanagers (value: {{ $value }}). Without
         a working Alertmanager, you get no notifications. Only your dead-man''s switch would then warn you.'
+      incident_url: http://127.0.0.1:4650/incident?alert=OutriderAlertmanagerDown&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderAlertmanagerDown.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -4696,6 +4901,8 @@ groups:
       description: Read the error in this instance's log. You can also find the error with `promtool check config` (for Prometheus)
         or `amtool check-config` (for Alertmanager). The last reload failed (`config_last_reload_successful` is {{ $value
         }}). Your recent changes have no effect. If you restart the instance now, it will fail to start.
+      incident_url: http://127.0.0.1:4650/incident?alert=OutriderConfigRejected&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderConfigRejected.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -4723,6 +4930,7 @@ groups:
       summary: Prometheus {{ $labels.instance }} is failing to evaluate some of its rules.
       description: Open the "Rules" page of this Prometheus to see the rules and their errors. {{ $value | printf "%.0f" }}
         rule evaluations failed or were skipped within 5m. Alerts that depend on these rules fire late or not at all.
+      incident_url: http://127.0.0.1:4650/incident?alert=OutriderRulesFailing&instance={{ $labels.instance | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderRulesFailing.md?instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-instance={{ $labels.instance | urlquery }}&viewPanel=189485
       __dashboardUid__: outrider-telemetry
@@ -4745,6 +4953,8 @@ groups:
       description: Read this instance's log to find the failing receiver, then run `outrider alert test`. {{ $value | printf
         "%.0f" }} notifications failed within 5m. Either Prometheus cannot deliver to Alertmanager, or Alertmanager cannot
         deliver to a receiver. Alerts may not reach anyone.
+      incident_url: http://127.0.0.1:4650/incident?alert=OutriderNotificationsFailing&instance={{ $labels.instance | urlquery
+        }}
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderNotificationsFailing.md?instance={{ $labels.instance | urlquery
         }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-instance={{ $labels.instance | urlquery }}&viewPanel=977050

@@ -1,0 +1,96 @@
+"""The incidents of a region, open and ended, and the jobs that were submitted just before each."""
+
+import logging
+from bisect import bisect_left
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+
+import msgspec
+
+from telemetry.judging.causes import JobKey
+from telemetry.judging.records import Record
+from telemetry.shared.whole_files import File, Way, write_files
+
+log = logging.getLogger("outrider.serve")
+
+KEPT_SECONDS = 30 * 86_400.0
+KEPT_MAX = 10_000
+"""Ended alerts, and submissions."""
+BEFORE_SECONDS = 900.0
+"""How long before an alert a submission counts as "just before"."""
+
+Submission = tuple[float, JobKey]
+
+
+class _Stored(msgspec.Struct, frozen=True, tag_field="version", tag=1):
+    ended: list[Record] = []
+    submissions: list[Submission] = []
+
+
+@dataclass(frozen=True, slots=True)
+class Incident:
+    """The records that were notified together, the oldest first."""
+
+    records: list[Record]
+
+    @property
+    def first(self) -> Record:
+        """The record that opened it."""
+        return self.records[0]
+
+    @property
+    def ended_at(self) -> float:
+        """0 while it is open."""
+        return max(each.ended_at for each in self.records) if all(each.ended_at for each in self.records) else 0.0
+
+
+class Chronicle:
+    """One thread writes it, and any thread reads."""
+
+    def __init__(self, file: Path) -> None:
+        self._file = file
+        self._stored = self._written = _Stored()
+        try:
+            self._stored = self._written = msgspec.json.decode(file.read_bytes(), type=_Stored)
+        except FileNotFoundError:
+            pass
+        except (OSError, ValueError, msgspec.MsgspecError, RecursionError) as error:
+            log.warning("cannot read the past incidents, starting without them file=%s error=%r", file, error)
+
+    def take(self, records: Iterable[Record], submitted: Mapping[JobKey, float], now: float) -> None:
+        """Keep the ended ones of the ledger's *records*. Raises NotWritten."""
+        known = self._with(records)
+        starts = [*(each.opened_at for each in known), now]
+
+        def is_needed(at: float) -> bool:
+            return starts[min(bisect_left(starts, at), len(starts) - 1)] - at <= BEFORE_SECONDS
+
+        submissions = {*self._stored.submissions, *((at, job) for job, at in submitted.items())}
+        self._stored = _Stored(
+            [each for each in known if each.ended_at and now - each.ended_at <= KEPT_SECONDS][-KEPT_MAX:],
+            sorted(each for each in submissions if is_needed(each[0]))[-KEPT_MAX:],
+        )
+        if self._stored != self._written:
+            write_files([File(self._file, msgspec.json.encode(self._stored), Way.REPLACE, mode=0o600)])
+            self._written = self._stored
+
+    def incidents(self, records: Iterable[Record]) -> list[Incident]:
+        """Return the past incidents and those of the ledger's *records*, the newest first."""
+        found: list[Incident] = []
+        latest: dict[object, Incident] = {}
+        for each in self._with(records):
+            key = each.incident if each.shared else (each.alert, each.job or each.subject)
+            if key not in latest or (not each.shared and 0 < latest[key].ended_at < each.opened_at):
+                latest[key] = Incident([])
+                found.append(latest[key])
+            latest[key].records.append(each)
+        return found[::-1]
+
+    def before(self, at: float) -> list[Submission]:
+        """Return the submissions just before *at*, the newest first."""
+        return [each for each in reversed(self._stored.submissions) if 0 <= at - each[0] <= BEFORE_SECONDS]
+
+    def _with(self, records: Iterable[Record]) -> list[Record]:
+        known = {(each.opened_at, each.alert, each.subject): each for each in (*self._stored.ended, *records)}
+        return [known[key] for key in sorted(known) if known[key].is_known]

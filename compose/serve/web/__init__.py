@@ -1,0 +1,1 @@
+"""The pages that people open on `outrider serve`. They only read."""

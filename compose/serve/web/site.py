@@ -1,0 +1,104 @@
+"""From a visitor's request to its answer. All links are relative, so that they work behind a proxy."""
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from functools import partial
+from http import HTTPStatus
+from importlib.resources import files
+from urllib.parse import urlencode
+
+from jinja2 import Environment, PackageLoader, StrictUndefined
+
+from alert_rules.alerts import BY_NAME
+from compose.serve.plan import chosen_by
+from compose.serve.service import Service
+from compose.serve.web.views import RegionView
+from compose.serve.web.visitors import SESSION_SECONDS, Sessions
+from compose.why.answer import clock_time, moment, span
+from telemetry.apis.tokens import can_be_sent
+
+HTML = "text/html; charset=utf-8"
+POLICY = "default-src 'none'; style-src 'self'; form-action 'self'; frame-ancestors 'none'"
+STYLE = files(__package__).joinpath("style.css").read_bytes()
+ROWS_MAX = 100
+"""Of each list on a page."""
+
+_COOKIE = "outrider_session"
+_TEMPLATES = Environment(
+    loader=PackageLoader(__package__, ""), autoescape=True, undefined=StrictUndefined, trim_blocks=True
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Request:
+    """*form* is None unless the request is a POST. *is_secure* says that the browser uses TLS."""
+
+    path: str
+    query: Mapping[str, str]
+    cookies: str
+    now: float
+    is_secure: bool
+    form: Mapping[str, str] | None = None
+
+    @property
+    def session(self) -> str:
+        """Other programs on the host set cookies that `http.cookies` refuses."""
+        found = re.search(rf"(?:^|; *){_COOKIE}=([\w-]+)", self.cookies)
+        return found[1] if found else ""
+
+
+@dataclass(frozen=True, slots=True)
+class Response:
+    """A page, or a redirection."""
+
+    status: HTTPStatus
+    body: str = ""
+    headers: Mapping[str, str] = field(default_factory=dict)
+
+
+class Site:
+    """The pages `/` and `/incident`. A form on either one signs in or out."""
+
+    def __init__(self) -> None:
+        self._sessions = Sessions()
+
+    def answer(self, service: Service, request: Request) -> Response:
+        """Answer from any thread."""
+        tokens = self._sessions.tokens(request.session, request.now)
+        if request.form is None:
+            return _page(service, request, tokens)
+        cluster, token = request.form.get("cluster", ""), request.form.get("token", "").strip()
+        regions = (RegionView(service, key, token, request.now) for key in service.regions if key[0] == cluster)
+        if token and not (can_be_sent(token) and any(each.rights.has_token() for each in regions)):
+            error = "Nomad did not accept this token. Enter the Secret ID of an ACL token, not its Accessor ID."
+            return Response(HTTPStatus.FORBIDDEN, _page(service, request, tokens, error).body)
+        name = self._sessions.replace(request.session, tokens | {cluster: token} if token else {}, request.now)
+        cookie = f"{_COOKIE}={name}; Max-Age={SESSION_SECONDS * bool(name)}; HttpOnly; SameSite=Lax{'; Secure' * request.is_secure}"
+        back = f".{request.path}?{urlencode(request.query)}".removesuffix("?")
+        return Response(HTTPStatus.SEE_OTHER, headers={"Set-Cookie": cookie, "Location": back})
+
+
+def _page(service: Service, request: Request, tokens: Mapping[str, str], error: str = "") -> Response:
+    now, query = request.now, request.query
+    views = [RegionView(service, key, tokens.get(key[0], ""), now) for key in chosen_by(query, service.regions)]
+    values = {
+        "views": views,
+        "query": query,
+        "request": request,
+        "error": error,
+        "is_signed_in": bool(tokens),
+        "moment": partial(moment, now=now),
+        "clock": partial(clock_time, now=now),
+        "span": span,
+        "rows": ROWS_MAX,
+    }
+    if not views or (request.path != "/" and query.get("alert") not in BY_NAME):
+        values["error"] = "This link names an alert or a region that Outrider does not know."
+        return Response(HTTPStatus.NOT_FOUND, _TEMPLATES.get_template("layout.html").render(values))
+    if request.path == "/":
+        return Response(HTTPStatus.OK, _TEMPLATES.get_template("overview.html").render(values))
+    view = next((each for each in views if each.find(query)), views[0])
+    spec = BY_NAME[query["alert"]]
+    page = _TEMPLATES.get_template("incident.html").render(values, view=view, incident=view.find(query), spec=spec)
+    return Response(HTTPStatus.OK, page)

@@ -1,0 +1,153 @@
+"""What one visitor sees of one region."""
+
+import json
+from collections.abc import Mapping
+from functools import cached_property
+from urllib.parse import quote, urlencode
+
+from alert_rules.alerts import BY_NAME as SPECS
+from alert_rules.recording.series import subject_of
+from alert_rules.views import dashboard_address
+from compose.serve.chronicle import Incident, Submission
+from compose.serve.history import KeptHistory
+from compose.serve.plan import Key
+from compose.serve.service import Service
+from compose.serve.web.visitors import Rights
+from compose.why.answer import Answer
+from compose.why.gather import CannotExplain, Gatherer
+from compose.why.job import explain
+from telemetry.judging.alerts import BY_NAME, JOB_DOWN
+from telemetry.judging.causes import counted
+from telemetry.judging.records import Record
+from telemetry.shared.address import watcher
+
+CHANGES_MAX = 8
+_MATCHED = ("namespace", "exported_job", "instance", "datacenter", "server", "client", "plugin")
+
+
+class RegionView:
+    """Asks Nomad only for what a template uses."""
+
+    def __init__(self, service: Service, key: Key, token: str, now: float) -> None:
+        self.cluster, self.region = key
+        self.is_signed_in = bool(token)
+        self._service, self._watched, self._now = service, service.regions[key], now
+        self.board = self._watched.exporter.board
+        self.status = self._watched.exporter.status()
+        self.problems = self._watched.problems()
+        own = self._watched.exporter.leader_first(service.plan.regions[key].exporter)
+        self.rights = Rights(own, token, allows_anonymous=service.plan.history.anonymous)
+        self._all = self._watched.chronicle.incidents(self.board.ledger.records())
+        self._down = {subject[:2] for subject in self.board.ledger.open(JOB_DOWN)}
+        self._sizes = {each.first.incident: len(each.records) for each in self._all if each.first.shared}
+
+    @property
+    def shows_servers(self) -> bool:
+        """Without a leader, no token may be verifiable. Nomad itself tells anybody that it has no leader."""
+        return self.status.tolerated is None or self.rights.reads_agents
+
+    @cached_property
+    def incidents(self) -> list[Incident]:
+        """The incidents, each with the records that the visitor may see."""
+        is_on = self.board.ledger.thresholds.is_enabled
+        shown = (
+            [one for one in each.records if is_on(BY_NAME[one.alert]) and self.rights.reads(one)] for each in self._all
+        )
+        return [Incident(records) for records in shown if records]
+
+    def find(self, query: Mapping[str, str]) -> Incident | None:
+        """Return the newest incident that a link names."""
+
+        def is_named(record: Record) -> bool:
+            if record.incident != query.get("incident", ""):
+                return False
+            own = self._labels(record) | {"alert": record.alert, "at": f"{record.opened_at:.0f}"}
+            return bool(record.shared) or all(query.get(name, value) == value for name, value in own.items())
+
+        found = next((each for each in self.incidents if any(map(is_named, each.records))), None)
+        # The fall-back's alerts have no number. Their link must not show an earlier outage as resolved.
+        is_stale = found and found.ended_at and "at" not in query and not found.first.incident
+        return None if found and is_stale and not self.board.ledger.is_judged(BY_NAME[found.first.alert]) else found
+
+    def title(self, incident: Incident) -> str:
+        """The title of a shared incident tells of all its parts, so it needs the right to see them."""
+        first = incident.first
+        if first.shared and len(incident.records) < self._sizes[first.incident]:
+            return f"{counted(len(incident.records), 'alert')} of a larger incident"
+        return first.about.removesuffix(".") or " ".join((first.alert, *first.subject[:1]))
+
+    def tone(self, incident: Incident) -> str:
+        """Return "resolved", "critical" or "warning"."""
+        is_page = self.board.ledger.thresholds.is_page
+        pages = [is_page(BY_NAME[each.alert], each.owner[1]) for each in incident.records if not each.ended_at]
+        return "critical" if any(pages) else "warning" if pages else "resolved"
+
+    def state(self, record: Record) -> str:
+        """Return how the job of *record* is now. It may be down again in another incident."""
+        if record.ended_at:
+            return "is down again" if record.job in self._down else "resolved"
+        return BY_NAME[record.alert].phrase
+
+    def link(self, record: Record) -> str:
+        """Return the relative address of the incident of *record*, with its job explained."""
+        more = {"alert": record.alert, "incident": record.incident, "at": f"{record.opened_at:.0f}"}
+        return f"incident?{urlencode(self._labels(record) | more)}"
+
+    def changes(self, incident: Incident) -> list[Submission]:
+        """Return the jobs that were submitted just before."""
+        before = self._watched.chronicle.before(incident.first.opened_at)
+        return [each for each in before if self.rights.reads_jobs(each[1][0])][:CHANGES_MAX]
+
+    @staticmethod
+    def time_line(incident: Incident) -> list[tuple[float, str, Record]]:
+        """Return each start and end of an alert."""
+        events = (
+            (at, word, each)
+            for each in incident.records
+            for at, word in ((each.opened_at, "fired"), (each.ended_at, "resolved"))
+        )
+        return sorted((each for each in events if each[0]), key=lambda each: each[0])
+
+    def why(self, incident: Incident | None, query: Mapping[str, str]) -> Answer | None:
+        """Return what `outrider why` says about the job of the link, or else about the incident's first job."""
+        jobs = (
+            [each.job for each in sorted(incident.records, key=lambda each: each.ended_at) if each.job]
+            if incident
+            else []
+        )
+        linked = (query.get("namespace") or "default", query["exported_job"]) if query.get("exported_job") else ()
+        job = next((each for each in (linked, *jobs) if each and self.rights.reads_jobs(each[0])), ())
+        if not job:
+            return None
+        history = KeptHistory(url="", cluster=self.cluster, service=self._service, region=self.region)
+        reader = Gatherer(self.rights.nomad, history, lambda: self._now)
+        try:
+            return explain(reader.evidence(*job), reader.stderr)
+        except CannotExplain as error:
+            return Answer(state=f"Outrider cannot explain {'/'.join(job)}: {error}", is_well=False)
+
+    def actions(self, incident: Incident | None, query: Mapping[str, str]) -> dict[str, str]:
+        """Return the addresses of the runbook, the dashboard and a new silence."""
+        settings, first = self._service.plan.settings, incident.first if incident else None
+        links, dialect, alert = settings.rules.links, settings.rules.dialect, first.alert if first else query["alert"]
+        place = {"cluster": self.cluster, "region": self.region}
+        labels = self._labels(first) if first else place | {name: query[name] for name in _MATCHED if query.get(name)}
+        silenced = place | {"incident": first.incident} if first and first.shared else labels | {"alertname": alert}
+        matchers = (
+            f"{dialect.label(name)}={json.dumps(value, ensure_ascii=False)}"
+            for name, value in silenced.items()
+            if dialect.label(name)
+        )
+        alertmanager = links.alertmanager_url or watcher(settings.description.alertmanagers[0]).url
+        owners = first.owner[2] if first and not first.shared else ""
+        return {
+            "Runbook": owners
+            if owners.startswith(("http://", "https://"))
+            else f"runbooks/{alert}.md?{urlencode(labels)}",
+            "Dashboard": dashboard_address(SPECS[alert].dashboard, links.dashboard_url, labels),
+            "Silence": f"{alertmanager}/#/silences/new?filter={quote('{' + ','.join(matchers) + '}', safe='')}",
+        }
+
+    def _labels(self, record: Record) -> dict[str, str]:
+        named = zip(subject_of(BY_NAME[record.alert]), (self.cluster, self.region, *record.subject), strict=True)
+        return {name: value for name, value in named if name != "task_group"}

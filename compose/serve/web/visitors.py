@@ -1,0 +1,104 @@
+"""Who a visitor is, and what the visitor may read. Nomad decides that at each request, with the visitor's token."""
+
+import secrets
+import threading
+from dataclasses import replace
+
+from compose.serve.history import token_type
+from telemetry.apis.nomad_api import ApiFailure
+from telemetry.exporting.settings import ExporterSettings
+from telemetry.exporting.source import Source
+from telemetry.judging.alerts import BROKER_PAUSED, CSI_UNHEALTHY, DRAIN_STUCK, SECRETS_UNAVAILABLE
+from telemetry.judging.records import Record
+from telemetry.nomad.refusals import is_refusal
+
+SESSION_SECONDS = 12 * 3_600
+SESSIONS_MAX = 1_000
+_UNVERIFIED = "No Nomad server can verify your rights now, so jobs and clients are hidden."
+_NAME_ANY_JOB = frozenset(each.name for each in (CSI_UNHEALTHY, DRAIN_STUCK, SECRETS_UNAVAILABLE))
+"""Alerts about the cluster whose text can name a job or volume of any namespace."""
+
+
+class Sessions:
+    """Keeps tokens in memory. A cookie has only a random name, because browsers send it to every port of the host."""
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._sessions: dict[str, tuple[float, dict[str, str]]] = {}
+
+    def tokens(self, name: str, now: float) -> dict[str, str]:
+        """Return the session's token for each cluster. No token goes to another cluster."""
+        with self._lock:
+            self._sessions = {key: each for key, each in self._sessions.items() if now < each[0]}
+            return self._sessions.get(name, (0.0, {}))[1]
+
+    def replace(self, name: str, tokens: dict[str, str], now: float) -> str:
+        """End a session; return the name of a new one with *tokens*, if there are any."""
+        with self._lock:
+            self._sessions.pop(name, None)
+            if not tokens:
+                return ""
+            if len(self._sessions) >= SESSIONS_MAX:
+                del self._sessions[next(iter(self._sessions))]
+            name = secrets.token_urlsafe(32)
+            self._sessions[name] = now + SESSION_SECONDS, tokens
+            return name
+
+
+class Rights:
+    """The rights of one token in one region, for one request. Whatever cannot be verified is hidden."""
+
+    def __init__(self, own: ExporterSettings, token: str, *, allows_anonymous: bool) -> None:
+        # Also an empty token replaces that of `serve`.
+        self.nomad = replace(own, api=replace(own.api, token=token)).reader()
+        self.problem = ""
+        """Why no right can be verified."""
+        self._answers: dict[tuple[str, str], bool] = {}
+        if (own.api.client_cert or own.api.http_auth) and not allows_anonymous and not self.has_token():
+            self.problem = self.problem or (
+                "Nomad requires a client certificate or a proxy login, but Outrider can verify only ACL tokens."
+                " Sign in with a token, or set serve.history.anonymous in outrider.yaml."
+            )
+
+    def has_token(self) -> bool:
+        """Say whether Nomad knows the token."""
+        try:
+            return bool(self.nomad.ask(token_type))
+        except ApiFailure:
+            self.problem = _UNVERIFIED
+            return False
+
+    @property
+    def reads_agents(self) -> bool:
+        """Nomad shows servers and clients to a token with `node:read`."""
+        return self._allows("/v1/nodes")
+
+    def reads_jobs(self, namespace: str) -> bool:
+        """Nomad answers with an empty list for a job that does not exist, if the token has `read-job`."""
+        return self._allows("/v1/job/-/allocations", namespace)
+
+    def reads(self, record: Record) -> bool:
+        """Say whether the visitor may see *record*."""
+        if record.job:
+            return self.reads_jobs(record.job[0])
+        return self._allows(Source.SCHEDULER.path) if record.alert == BROKER_PAUSED.name else self.reads_agents
+
+    def cause(self, record: Record) -> str:
+        """Return the text of a record that the visitor may see; nothing if it can name what the visitor may not."""
+        return "" if record.alert in _NAME_ANY_JOB and not self._is_management() else record.cause
+
+    def _is_management(self) -> bool:
+        return self._allows("/v1/acl/tokens")
+
+    def _allows(self, path: str, namespace: str = "default") -> bool:
+        if not self.problem and (path, namespace) not in self._answers:
+            try:
+                self.nomad.ask(
+                    lambda api: api.get(path, {"namespace": namespace, "per_page": 1}, stale=True, decode=len)
+                )
+            except ApiFailure as error:
+                self._answers[path, namespace] = "ACL support disabled" in str(error)
+                self.problem = "" if is_refusal(error) or self._answers[path, namespace] else _UNVERIFIED
+            else:
+                self._answers[path, namespace] = True
+        return self._answers.get((path, namespace), False)

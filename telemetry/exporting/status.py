@@ -1,0 +1,31 @@
+"""The servers and clients of a region as they are now, for a person. Pure."""
+
+from collections.abc import Mapping
+from typing import NamedTuple
+
+from telemetry.judging.clients import Clients
+from telemetry.judging.servers import Answer
+from telemetry.nomad.bodies import NodeCounts
+
+
+class Status(NamedTuple):
+    """*tolerated* is None without a leader. *clients* has the name and state of each one in trouble; None if unknown."""
+
+    leader: str
+    is_leaderless: bool
+    tolerated: int | None
+    servers: Mapping[str, Answer]
+    clients: list[tuple[str, str]] | None
+
+
+def troubled_clients(nodes: NodeCounts, judge: Clients) -> list[tuple[str, str]]:
+    """Return the name and the state of each client in trouble."""
+    names = judge.signs.names
+    return sorted(
+        [
+            *((each.name, "is unreachable" if each.takes_work else f"is {each.status}") for each in judge.missing),
+            *((name, f"has an unhealthy driver {driver}") for name, _, driver, _ in nodes.unhealthy_drivers),
+            *((names.get(node, node), "has a full disk") for node in judge.signs.full_disks),
+            *((name, "is draining") for name, _ in nodes.drains),
+        ]
+    )

@@ -1,0 +1,108 @@
+"""What can break several jobs at once, the evidence for it, and the words for it."""
+
+import re
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field
+from datetime import UTC, datetime
+from enum import Enum
+from typing import NamedTuple
+
+from telemetry.nomad.diagnosis import Fault, Kind, is_about_vault
+
+JobKey = tuple[str, str]
+"""Namespace and ID."""
+
+_NAME_LETTERS_MAX = 80
+_NO_DOCKER = re.compile(r"connect to the docker (daemon|API)|dial unix \S*docker\.sock", re.IGNORECASE)
+_IMAGE = re.compile(r"(?:Failed to pull `|failed to create image: )(?:\w+://)?(?:(localhost|[\w-]+[.:][\w.:-]+)/)?")
+"""Only the registry is taken from the driver's message, which can hold secrets."""
+
+
+class CauseKind(Enum):
+    """The value begins the title of an incident."""
+
+    ZONE = "Zone {} is down"
+    CLIENTS = "Clients are lost"
+    CUT = "Clients are cut off from the servers"
+    DISK = "The disk of client {} is full"
+    DRIVER = "Driver {} is unhealthy"
+    REGISTRY = "Images cannot be pulled from {}"
+    VAULT = "Tasks get no secrets from Vault"
+    PREEMPTION = "Allocations were preempted"
+    VARIABLE = "Variable {} was changed"
+
+
+class Cause(NamedTuple):
+    """*since* is when it hit, in Unix seconds; 0 for the start of the finding. *hosts* is what it took down beside jobs."""
+
+    kind: CauseKind
+    name: str = ""
+    since: float = 0.0
+    hosts: str = ""
+
+    @property
+    def key(self) -> str:
+        """Equal for the same cause. Whether lost clients still run is learned later than their loss."""
+        return f"{(CauseKind.CLIENTS if self.kind is CauseKind.CUT else self.kind).name} {self.name}"
+
+    @property
+    def text(self) -> str:
+        """A sentence without its full stop."""
+        return self.kind.value.format(self.name[:_NAME_LETTERS_MAX])
+
+    @property
+    def has_own_alert(self) -> bool:
+        """Whether `serve` also reports the cause itself, so that one affected job already makes two alerts."""
+        return self.kind in {CauseKind.ZONE, CauseKind.CLIENTS, CauseKind.CUT, CauseKind.DRIVER}
+
+
+class Visit(NamedTuple):
+    """What a closer look at a lost client found. *of* is the time of the loss; *answers* is None if its agent was not asked."""
+
+    of: float
+    jobs: Collection[JobKey] = ()
+    answers: bool | None = None
+
+
+@dataclass(slots=True)
+class Signs:
+    """Evidence beyond a job's own allocations, by node ID or by job. One thread replaces each field whole."""
+
+    names: Mapping[str, str] = field(default_factory=dict)
+    lost: Mapping[str, Cause] = field(default_factory=dict)
+    """The clients that were lost lately, also those that are back."""
+    visits: Mapping[str, Visit] | None = None
+    """None until the reader of causes runs."""
+    drivers: Collection[tuple[str, str]] = ()
+    """Each client with an unhealthy driver, and that driver."""
+    full_disks: Collection[str] = ()
+    variables: Mapping[JobKey, Cause] = field(default_factory=dict)
+    """The variable of a job's templates that changed just before the job failed."""
+
+
+def cause_in(fault: Fault) -> Cause | None:
+    """Return the cause that Nomad itself states for a failure, if other jobs can share it."""
+    if fault.kind is Kind.PREEMPTED:
+        return Cause(CauseKind.PREEMPTION, since=fault.at)
+    if "no space left on device" in fault.text and fault.allocation and fault.kind is not Kind.RESTART:
+        return Cause(CauseKind.DISK, fault.allocation.NodeName, fault.at)
+    if fault.kind in {Kind.PULL, Kind.START} and _NO_DOCKER.search(fault.text):
+        return Cause(CauseKind.DRIVER, "docker", fault.at)
+    if fault.kind is Kind.PULL and (image := _IMAGE.search(fault.text)):
+        return Cause(CauseKind.REGISTRY, image[1] or "the default registry", fault.at)
+    if fault.kind is Kind.MISSING and (is_about_vault(fault.text) or "the Vault secret" in fault.text):
+        return Cause(CauseKind.VAULT, since=fault.at)
+    return None
+
+
+def sentence(cause: Cause | None) -> str:
+    """Return the cause for the text of an alert about one job; nothing where the job's own events say the same."""
+    if cause is None or cause.kind in {CauseKind.CLIENTS, CauseKind.PREEMPTION, CauseKind.VAULT}:
+        return ""
+    when = f" at {datetime.fromtimestamp(cause.since, UTC):%H:%M:%S} UTC" if cause.kind is CauseKind.VARIABLE else ""
+    return f"{cause.text}{when}."
+
+
+def counted(number: int, noun: str) -> str:
+    """Return "1 job" or "2 jobs"."""
+    return f"{number} {noun}{'s' * (number != 1)}"

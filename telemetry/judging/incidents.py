@@ -1,0 +1,87 @@
+"""Decides which alerts share an incident: those with the same cause that began at about the same time. Pure.
+
+Alertmanager sends the first message of an incident at once, and then one update in five minutes. So a page joins an
+incident only if that incident has already paged for the same cause, or has named the job.
+"""
+
+import zlib
+from bisect import bisect_left, bisect_right
+from collections.abc import Iterable
+from typing import NamedTuple
+
+from telemetry.judging.alerts import JOB_DOWN, Alert
+from telemetry.judging.causes import Cause, CauseKind, counted
+from telemetry.judging.records import Finding, Shared, Subject
+
+WAVE_JOBS = 3
+WAVE_SECONDS = 30.0
+"""This many jobs that fail so close together are one incident, also without a known cause."""
+CAUSE_SECONDS = 60.0
+"""A cause that hits again after a longer time is a new incident."""
+JOIN_SECONDS = 600.0
+"""How long an incident takes in alerts. After an election, Nomad needs five minutes to mark a zone's allocations lost."""
+JOBS_BYTES_MAX = 1_400
+"""Of the names of the affected jobs. They share a label with the cause, and Mimir allows 2,048 bytes."""
+
+
+class Trouble(NamedTuple):
+    """A job with a finding that no incident has yet, and its start."""
+
+    start: float
+    job: Subject
+    origin: Cause | None = None
+
+
+class Grouping:
+    """Places the findings of one alert that open in one judgement."""
+
+    def __init__(self, alert: Alert, recent: Iterable[Shared], troubles: Iterable[Trouble], now: float) -> None:
+        self._alert = alert
+        self._now = now
+        self._recent = sorted(
+            {each for each in recent if now - each.opened_at <= JOIN_SECONDS}, key=lambda each: each.opened_at
+        )
+        self._troubles: dict[str, list[tuple[float, Subject]]] = {}
+        for each in troubles:
+            key, since = self._place(each.origin, each.start)
+            self._troubles.setdefault(key, []).append((since, each.job))
+        for same_cause in self._troubles.values():
+            same_cause.sort()
+
+    def shared(self, finding: Finding, start: float, *, is_page: bool) -> Shared | None:
+        """Return the incident that *finding* joins or opens; None if it is an incident by itself."""
+        origin, is_of_job = finding.origin, "job" in self._alert.subject
+        key, since = self._place(origin, start)
+        window = CAUSE_SECONDS if origin else WAVE_SECONDS
+        for each in reversed(self._recent):
+            is_notified = is_of_job and each.is_page and (origin is not None or since <= each.opened_at)
+            if each.key == key and abs(since - each.since) <= window and (is_notified or not is_page):
+                return each
+        others = self._troubles.get(key, [])
+        first, last = (
+            bisect_left(others, (since - window,)),
+            bisect_right(others, since + window, key=lambda each: each[0]),
+        )
+        jobs = {job for _, job in others[first:last]} if is_of_job else {*finding.jobs}
+        if len(jobs) < (WAVE_JOBS if origin is None else 1 if origin.has_own_alert else 2):
+            return None
+        names = ", ".join(sorted("/".join(job) for job in jobs)).encode()
+        if len(names) > JOBS_BYTES_MAX:
+            names = names[:JOBS_BYTES_MAX].rpartition(b", ")[0] + b" and more"
+        number = f"{zlib.crc32(f'{key} {since:.0f} {is_page}'.encode()):08x}"
+        title = self._title(origin, len(jobs))
+        self._recent.append(Shared(number, title, key, since, self._now, is_page, names.decode()))
+        return self._recent[-1]
+
+    def _place(self, origin: Cause | None, start: float) -> tuple[str, float]:
+        return (origin.key, origin.since or start) if origin else (self._alert.name, start)
+
+    def _title(self, origin: Cause | None, jobs: int) -> str:
+        """A title never changes, so it says "at least" where more can follow."""
+        if origin is None and self._alert is JOB_DOWN:
+            return f"{jobs} jobs failed together, cause unknown"
+        if origin is None:
+            return f"{self._alert.name} for at least {jobs} jobs, cause unknown"
+        extent = ", ".join(filter(None, (origin.hosts, counted(jobs, "job"))))
+        is_whole = origin.kind is CauseKind.ZONE or (self._alert is JOB_DOWN and not origin.hosts)
+        return f"{origin.text}: {'' if is_whole else 'at least '}{extent}"
