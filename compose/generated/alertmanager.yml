@@ -245,5 +245,5 @@ inhibit_rules:
   - cluster
   - region
 time_intervals:
-- name: outrider/demo/built-222858c6
+- name: outrider/demo/built-23b09c9b
   time_intervals: []

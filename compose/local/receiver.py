@@ -102,6 +102,7 @@ def _details(alert: Alert) -> list[str]:
         "summary": alert.annotations.get("summary", ""),
         "description": alert.annotations.get("description", ""),
         "since": times,
+        "incident": alert.annotations.get("incident_url", ""),
         "runbook": alert.annotations.get("runbook_url", ""),
         "dashboard": alert.annotations.get("dashboard", ""),
         "labels": labels,

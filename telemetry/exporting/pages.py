@@ -1,6 +1,6 @@
 """From the verdicts on groups to the records of NomadJobDown, and to the series of those pages. Pure."""
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping
 
 from telemetry.catalogue import workload as series
 from telemetry.exporting.group_series import cause_of
@@ -66,7 +66,7 @@ def judge_jobs(
         Finding((*key, name), may_open=False)
         for key, (known, _) in troubled.items()
         for name, group in known.groups.items()
-        if (*key, name) in paged and known.owner.alerts and not group.running and group.verdict.state not in _WELL
+        if (*key, name) in paged and known.owner.alerts and group.streaks and group.verdict.state not in _WELL
     )
     ledger.judge({JOB_DOWN: [*kept[JOB_DOWN], *pages]}, now, is_complete=is_complete, early=early)
     judge_warnings(jobs, {key[:2] for key in outages if ledger.thresholds.is_enabled(JOB_DOWN)}, kept, ledger, now)
@@ -78,7 +78,7 @@ def page_samples(
     """Yield the series that dashboards and the rules of release 0.2 read. *namespaces* are those with a complete view."""
     pages = ledger.open(JOB_DOWN)
     yield from (Sampled(series.NAMESPACE_SEEN, now, (namespace,)) for namespace in namespaces)
-    for key, group in _outages(jobs):
+    for key, group in _outages(jobs, pages):
         if page := pages.get(key):
             yield Sampled(series.DOWN, float(group.wanted), (*key, page.together, *page.owner))
             yield Sampled(series.PAGED, group.verdict.due_at, (*key, page.together, *page.owner))
@@ -90,10 +90,12 @@ def page_samples(
             yield Sampled(series.PAGED, 0.0, (*page.subject, page.together, *page.owner))
 
 
-def _outages(jobs: Mapping[JobKey, Known]) -> Iterator[tuple[GroupKey, Group]]:
+def _outages(jobs: Mapping[JobKey, Known], paged: Container[Subject] = ()) -> Iterator[tuple[GroupKey, Group]]:
     for key, known in jobs.items():
         for name, group in known.groups.items():
-            if known.owner.alerts and (group.verdict.state.is_paged or group.verdict.state is State.INTERRUPTED):
+            if known.owner.alerts and (
+                group.verdict.state.is_paged or group.verdict.state is State.INTERRUPTED or (*key, name) in paged
+            ):
                 yield (*key, name), group
 
 

@@ -29,6 +29,8 @@ STARTING_SECONDS = 15.0
 """Until every server has been read twice after a start. Before that, a missing finding ends no stored record."""
 LEFT_SECONDS = 20.0
 """A server that Raft drops this soon after its last answer has left on purpose. Autopilot drops a dead one after 37 s."""
+JOINING_SECONDS = 90.0
+"""Added to the wait for a server that is back without data. The leader adds it within 60 s, and promotes it 20 s later."""
 
 _SMALL = 2
 _WARNINGS = (alerts.AT_RISK, alerts.SHRUNK, alerts.SERVER_DOWN, alerts.SERVER_UNHEALTHY)
@@ -126,10 +128,13 @@ class Servers:
         self._committed = 0
         self._behind_at: dict[str, int | None] = {}
         self._stuck: set[str] = set()
+        self._joining: set[str] = set()
 
     def viewed(self, name: str, own: OwnView) -> None:
         """Take in what a server says of itself. With a full disk it applies no entries, and autopilot calls it healthy."""
         self.known[name] = KnownServer(own.member, own.datacenter)
+        if not own.term:
+            self._joining.add(name)
         if own.leads:
             self._committed, self.term = own.commit_index, max(self.term, own.term)
         (self._stuck.add if self._behind_at.get(name) == own.applied_index else self._stuck.discard)(name)
@@ -199,6 +204,9 @@ class Servers:
         failed = tally.having(Answer.NO_LEADER, Answer.REFUSED) | (self._stuck & tally.having(Answer.LEADER))
         if pilot is None or pilot.voters_healthy is None:
             return max(0, tally.size - len(failed | tally.gone) - quorum)
+        members = {name for name, _, _ in pilot.members}
+        # Autopilot's count leaves out a server that Raft has dropped, and includes its unlisted successor.
+        failed -= {name for name, each in self.known.items() if members and each.member not in members}
         return max(0, min(tally.size - len(failed) - quorum, pilot.voters_healthy - quorum, pilot.failure_tolerance))
 
     def _warnings(self, evidence: Evidence, now: float) -> Findings:
@@ -228,11 +236,12 @@ class Servers:
             self._ledger.restart_wait(alerts.AT_RISK)  # A rolling restart has reached the next server.
         self._last_gone = gone or self._last_gone
         if self.tolerated or self.tally.expected <= _SMALL:
+            self._joining = set()
             return []
         # A large region tolerates a failure again when autopilot has removed its dead servers.
         is_large = (evidence.voters or self.tally.expected) > _SMALL + 1
         removal = self._ledger.thresholds.number(alerts.AT_RISK, "removal") if is_large else 0.0
-        return [Finding((), cause, wait_seconds=removal)]
+        return [Finding((), cause, wait_seconds=JOINING_SECONDS if self._joining and not gone else removal)]
 
     def _down(self, pilot: Autopilot | None, disputed: set[str], now: float) -> list[Finding]:
         members = {name for name, _, _ in pilot.members} if pilot else set()

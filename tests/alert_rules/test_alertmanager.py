@@ -53,7 +53,7 @@ def test_every_alert_reaches_the_receivers_it_should(amtool, set_up, tmp_path):
     """
     Critical alerts and warnings go to those who want them, the Watchdog to its own, all else to nobody.
 
-    Routes name only the Watchdog and three pages, so otherwise one alert of each severity stands for all.
+    Routes name only the Watchdog and four pages, so otherwise one alert of each severity stands for all.
     """
     config, document = tmp_path / "alertmanager.yml", alertmanager_config(set_up)
     config.write_text(to_yaml(document))
@@ -61,7 +61,7 @@ def test_every_alert_reaches_the_receivers_it_should(amtool, set_up, tmp_path):
     pages = ("NomadQuorumLost", "NomadZoneDown", "NomadManyClientsDown")
 
     assert WATCHDOG in alerts.values()
-    assert {f'="{WATCHDOG}"', f'=~"{"|".join(pages)}"'} >= set(
+    assert {f'="{WATCHDOG}"', '!="NomadJobDown"', f'=~"{"|".join(pages)}"'} >= set(
         re.findall(r'alertname(\W+".*?")', str(document["route"]))
     )
     for severity, alert in (*alerts.items(), *(("critical", page) for page in pages)):
@@ -203,7 +203,7 @@ def test_only_receivers_that_key_incidents_on_the_group_get_one_for_each_inciden
     """In a chat, the end of one outage could otherwise arrive after the start of the next. Jobs have one everywhere."""
     route = alertmanager_config(SET_UPS[kind][0])["route"]
 
-    assert (1 if kind in {"slack", "email"} else 2) == str(route["routes"][1]).count("'incident'")
+    assert (2 if kind in {"slack", "email"} else 3) == str(route["routes"][1]).count("'incident'")
     assert "incident" not in route["group_by"]
 
 

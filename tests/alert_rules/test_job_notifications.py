@@ -39,21 +39,15 @@ def job_routes(settings):
     return alertmanager_config(settings)["route"]["routes"][1]["routes"][:-2]
 
 
-def test_operators_get_a_list_and_teams_get_each_job():
-    """The list ignores the incident, which differs between jobs."""
-    listed = {
-        "matchers": ['together="yes"'],
-        "group_by": ["alertname", "cluster", "region"],
-        "group_interval": "10s",
-    }
-    single = {
-        "matchers": ['exported_job!=""'],
-        "group_by": ["alertname", "cluster", "region", "namespace", "exported_job", "incident"],
-        "group_interval": "10s",
-    }
+def test_operators_get_incidents_and_lists_of_warnings_and_teams_get_each_page():
+    """An incident has one update in five minutes."""
+    shared, warnings, single = job_routes(replace(NONE, receivers=(hook("ops"),)))
+    only_warnings = {"matchers": [*shared["matchers"], 'severity="warning"', 'alertname!="NomadJobDown"']}
 
-    assert [listed, single] == job_routes(replace(NONE, receivers=(hook("ops"),)))
-    assert [single] == job_routes(replace(NONE, receivers=(hook("shop", teams=("shop",)),)))
+    assert (["about", "cluster", "region", "incident"], "5m") == (shared["group_by"], shared["group_interval"])
+    assert ["alertname", "cluster", "region"] == warnings["group_by"]
+    assert ["alertname", "cluster", "region", "namespace", "exported_job", "incident", "about"] == single["group_by"]
+    assert [shared | only_warnings, single] == job_routes(replace(NONE, receivers=(hook("shop", teams=("shop",)),)))
 
 
 @pytest.mark.parametrize(
@@ -63,7 +57,7 @@ def test_the_interval_follows_the_settings(changes, interval):
     """A shorter one is kept, and that of a pair is longer than the second Alertmanager waits."""
     routes = job_routes(replace(NONE, receivers=(hook("ops"),), **changes))
 
-    assert [interval, interval] == [route["group_interval"] for route in routes]
+    assert interval == routes[-1]["group_interval"]
 
 
 def test_mute_times_hold_for_jobs_too():
@@ -71,7 +65,7 @@ def test_mute_times_hold_for_jobs_too():
     routes = alertmanager_config(SET_UPS["mute"][0])["route"]["routes"][1:]
 
     for route in routes:
-        assert 4 * [route.get("mute_time_intervals")] == [each.get("mute_time_intervals") for each in route["routes"]]
+        assert 5 * [route.get("mute_time_intervals")] == [each.get("mute_time_intervals") for each in route["routes"]]
 
 
 @pytest.mark.parametrize(
@@ -115,7 +109,7 @@ def test_every_group_is_named_with_its_cause(text, name):
     assert "Group db of Nomad job shop is down. Out of memory." in filled
     assert "Group web of Nomad job shop is down. Exit code 1." in filled
     assert ["group api"] == re.findall(r"Over\b.*?(group [^<\n]*)", filled)
-    assert 1 == filled.count("`nomad job status shop`")
+    assert 1 == filled.count("<code>nomad job status shop</code>" if name == "html" else "`nomad job status shop`")
 
 
 @pytest.mark.parametrize("name", BODIES)
@@ -132,15 +126,38 @@ def test_a_list_names_each_job_once_and_offers_no_silence(text, name):
     assert "ilence" not in filled
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("name", [*BODIES[:-1], "title", "summary"])
-def test_a_list_of_jobs_that_went_down_together_calls_no_job_back(text, name):
-    """Prometheus repeats its end for 15 minutes, also while the job is down again."""
-    back = job("shop", status="resolved", together="yes")
+def incident(*alerts, affected="prod/blog, prod/moved"):
+    for each in alerts:
+        each["annotations"] |= {"affected_jobs": affected, "incident_url": "http://serve/incident?incident=1f"}
+    return notification(*alerts) | {"groupLabels": {"about": "Zone b is down: 2 jobs", "incident": "1f"}}
 
-    assert "shop" not in text(name, notification(job("blog", together="yes"), back))
-    assert "shop" not in text(name, notification(back))
-    assert "shop" in text(name, notification(back) | {"groupLabels": {"exported_job": "shop"}})
+
+@pytest.mark.parametrize("name", BODIES[:-1])
+def test_an_incident_begins_with_its_cause_names_every_job_and_calls_none_back(text, name):
+    """Its first link is its page, and its end has the duration."""
+    zone = alert(labels={"alertname": "NomadZoneDown"}, summary="Zone b does not answer.")
+
+    firing = text(name, incident(job("blog"), job("blog", "db"), job("shop", status="resolved"), zone))
+    ended = text(name, incident(job("shop", status="resolved")))
+
+    assert re.search(
+        r"(?s)not answer.*Affected.*prod/blog, prod/moved, prod/shop.*down\b[^\n]*prod/blog(</p>)?\n", firing
+    )
+    assert "Over" not in firing + ended
+    assert ["http://serve"] * 2 == [re.search(r"https?://\w+", each)[0] for each in (firing, ended)]
+    assert "%7Bincident%3D%221f%22%7D" in firing
+    assert re.search(r"Lasted.* UTC \(\d\w*s\)", ended)
+
+
+@pytest.mark.parametrize("letters", ["job", "<&" * 100, "ü*" * 9])
+@pytest.mark.parametrize("name", ["markdown", "telegram"])
+def test_a_large_incident_fits_the_smallest_receivers(text, name, letters):
+    kinds = ({}, {"status": "resolved"}, {"alertname": "NomadJobCrashLooping"})
+    jobs = [job(f"{letters}{number}", cause=letters * 200, **kinds[number % 3]) for number in range(300)]
+
+    filled = text(name, incident(*jobs))
+
+    assert (True, 3) == (len(filled) < TELEGRAM_CHARACTERS_MAX, filled.count("and more"))
 
 
 @pytest.mark.parametrize("name", ["markdown", "telegram"])

@@ -89,7 +89,7 @@ class Browser:
     def __init__(self, send):
         self._send = send
 
-    async def open(self, url, *, width, is_dark, height=900):
+    async def open(self, url, *, width, is_dark, height=900, until='document.documentElement?.dataset.drawn === "yes"'):
         """Show *url* in a window so wide, in the theme that the system would prefer, and wait until all plots are drawn."""
         size = {"width": width, "height": height, "deviceScaleFactor": 1, "mobile": width < 700}
         await self._send("Emulation.setDeviceMetricsOverride", size)
@@ -97,12 +97,15 @@ class Browser:
         await self._send("Emulation.setEmulatedMedia", {"features": [theme]})
         # To the same address with a # there is no way but through another page.
         await self._navigate("about:blank", "true")
-        await self._navigate(url, 'document.documentElement?.dataset.drawn === "yes"')
+        await self._navigate(url, until)
 
     async def _navigate(self, url, condition):
         """Go to *url*, and wait until the page is there and the JavaScript *condition* holds."""
         await self._send("Page.navigate", {"url": url})
-        is_there = f"location.href === {json.dumps(url)} && {condition}"
+        await self.wait(f"location.href === {json.dumps(url)} && {condition}")
+
+    async def wait(self, is_there):
+        """Wait until the JavaScript condition holds."""
         async with asyncio.timeout(LOAD_SECONDS):
             while not await self.value(is_there):  # noqa: ASYNC110 - the page has no event for us
                 await asyncio.sleep(0.1)
@@ -141,6 +144,7 @@ async def browser():
         process = subprocess.Popen(  # noqa: ASYNC220 - it returns at once
             [
                 program, "--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--hide-scrollbars",
+                "--disable-background-networking", "--no-first-run",
                 "--remote-debugging-port=0", f"--user-data-dir={home}", "about:blank",
             ],
             stderr=subprocess.PIPE, stdout=subprocess.DEVNULL, env=environment, text=True,

@@ -21,6 +21,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.timeout(120)]
 
 ODD = "a #1 {{ b"
 """A comment in YAML, and half a template."""
+SHARED = {"together": "yes", "about": "11 jobs", "incident": "1f"}
 SETTINGS = """\
 cluster: demo
 group_wait: 1s
@@ -52,7 +53,7 @@ def test_each_job_is_one_incident_and_jobs_that_fail_together_are_one_list(progr
     """A team gets its own jobs of the list one by one. Nothing is resolved before all of it is back."""
     (tmp_path / "key").write_text("key")
     [port] = free_ports(1)
-    listed = [down(f"j{number}", together="yes", **({"team": "shop"} if number < 2 else {})) for number in range(11)]
+    listed = [down(f"j{number}", **SHARED, **({"team": "shop"} if number < 2 else {})) for number in range(11)]
 
     with fakes() as found:
         generate.build(parse_settings(SETTINGS.format(key=tmp_path / "key", http=found.url(""))), tmp_path / "out")
@@ -63,7 +64,8 @@ def test_each_job_is_one_incident_and_jobs_that_fail_together_are_one_list(progr
             wait_until(lambda: len(found.requests) >= len(ops) + len(shop), 30, "the notifications arrive")
             for name, expected in (("ops", ops), ("shop", shop)):
                 titles = [
-                    each.body["payload"]["summary"].partition(" in demo")[0] for each in found.to(f"/pagerduty/{name}")
+                    each.body["payload"]["summary"].partition(" in demo")[0].partition(" (demo")[0]
+                    for each in found.to(f"/pagerduty/{name}")
                 ]
                 assert sorted(expected) == sorted(title.replace(" NomadJobDown", "") for title in titles)
             return "".join(
@@ -90,15 +92,8 @@ def test_each_job_is_one_incident_and_jobs_that_fail_together_are_one_list(progr
             )
             assert 11 == text.count("prod/j")
 
-            text = after(down("j5", together="yes", ended=True), ops=["CRITICAL: 10 jobs"])
-            assert "prod/j5" not in text
-
-            after(down("j5", together="yes", incident="2"), ops=["CRITICAL: 11 jobs"])
             ends = [down("", ended=True) | {"labels": each["labels"]} for each in listed]
-            after(
-                *ends, ops=["CRITICAL: 1 job (prod/j5)"], shop=[f"RESOLVED: prod/j{each} (group web)" for each in "01"]
-            )
-            after(down("j5", together="yes", incident="2", ended=True), ops=["RESOLVED: list of jobs"])
+            after(*ends, ops=["RESOLVED: 11 jobs"], shop=[f"RESOLVED: prod/j{each} (group web)" for each in "01"])
 
 
 @pytest.mark.parametrize(("delay", "first"), [("0s", "RESOLVED"), ("3s", "CRITICAL")])
@@ -115,14 +110,14 @@ def test_only_the_start_delay_keeps_a_restarted_alertmanager_from_resolving_a_li
     with fakes() as found:
         generate.build(parse_settings(SETTINGS.format(key=tmp_path / "key", http=found.url(""))), tmp_path / "out")
         with run_alertmanager(*place):
-            post(port, down("a", together="yes"))
+            post(port, down("a", **SHARED))
             wait_until(lambda: found.requests, 30, "the page arrives")
             time.sleep(0.5)  # until Alertmanager has noted that
         found.requests.clear()
         with run_alertmanager(*place, flags=[f"{START_DELAY.partition('=')[0]}={delay}"]):
-            post(port, down("b", together="yes", ended=True) | old)
+            post(port, down("b", ended=True, **SHARED) | old)
             time.sleep(0.5)
-            post(port, *(down(job, together="yes") | old for job in "ac"))
+            post(port, *(down(job, **SHARED) | old for job in "ac"))
             wait_until(lambda: found.requests, 30, "a notification arrives")
 
     assert found.requests[0].body["payload"]["summary"].startswith(first)

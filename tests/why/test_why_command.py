@@ -231,6 +231,23 @@ def test_the_cluster_is_explained_by_the_alert_that_causes_the_others(nomad, oth
     assert set() == other.asked_with("mine")
 
 
+@pytest.mark.parametrize(("severity", "minutes"), [("critical", "02"), ("warning", "20")])
+def test_the_newest_incident_is_explained_and_older_trouble_is_listed(nomad, other, why, severity, minutes):
+    show(nomad, "bad")
+    shared = {"together": "yes", "incident": "1f", "about": "Variable db was changed: 2 jobs", "namespace": "default"}
+    new = [
+        firing("NomadJobDown", severity, exported_job=job, **shared) | {"startsAt": f"2026-01-01T00:{minutes}:00Z"}
+        for job in "ab"
+    ]
+    old = firing("NomadJobDown", "critical", namespace="default", exported_job="bad")
+    other.answers["/api/v2/alerts"] = 200, json.dumps([old, *new]).encode()
+
+    said = why("--alertmanager", other.url).output
+
+    assert "Cause    Incident: Variable db was changed: 2 jobs. Jobs: default/a, default/b.\n" in said
+    assert "\nOlder    new version: default/bad: " in said
+
+
 def test_only_addresses_that_the_settings_name_are_asked_for_alerts(nomad, other, why, tmp_path, monkeypatch):
     """The default ports of Alertmanager and Prometheus may belong to any program on the caller's machine."""
     monkeypatch.setattr("compose.settings.file._WATCHERS", dict.fromkeys(("prometheus", "alertmanager"), other.url))

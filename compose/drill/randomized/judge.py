@@ -1,7 +1,7 @@
 """Holds what the receivers got against the promises. It knows the promises, and nothing of how they are kept."""
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import Enum
 from itertools import chain
 
@@ -221,7 +221,7 @@ class _Case:
             until = min(deadline, outage.end)  # On a slower stack, the deadline can lie after the end.
             pages = (page for page in self.pages if self._is_about(page, outage))
             current = [page.opened for page in pages if page.closed > until or page.opened > outage.start]
-            if (not current or current[0] > deadline) and not self._is_shared(outage, deadline):
+            if (not current or current[0] > deadline) and not self.is_shared(outage, deadline):
                 late = f"it came at {current[0]:.0f} s" if current and current[0] < outage.end else "none came"
                 what = f"down from {outage.start:.0f} s; a page was due by {deadline:.0f} s, and {late}"
                 yield self._violation(Promise.NO_MISSED_PAGE, outage.stopped, deadline, what)
@@ -235,7 +235,7 @@ class _Case:
         """A list stays open for minutes after its job is back. It neither reports nor resolves the job's next outage."""
         return not page.is_listed or page.opened >= self._began(outage)
 
-    def _is_shared(self, outage: Outage, deadline: float) -> bool:
+    def is_shared(self, outage: Outage, deadline: float) -> bool:
         """Tell whether an incident paged in time, stayed open, and named the job. With a cause, its update may name it."""
         for each in self.threads:
             has_cause = "cause unknown" not in each.first.title
@@ -280,7 +280,8 @@ class _Case:
     def _is_superseded(self, page: Page, outage: Outage) -> bool:
         """The end of a list says that a job which is down again has its own notification."""
         others = any(each is not page and each.opened < page.closed < each.closed for each in self.pages)
-        return page.is_listed and (others or not self._is_about(page, outage) or self._is_shared(outage, page.closed))
+        later = replace(self, threads=[each for each in self.threads if each.first.at > page.opened])
+        return page.is_listed and (others or not self._is_about(page, outage) or later.is_shared(outage, page.closed))
 
 
 def _lacks(page: Page, truth: GroupTruth, slower: float) -> Iterator[str]:

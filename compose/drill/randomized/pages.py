@@ -117,7 +117,9 @@ class Reader:
     def _read_list(self, thread: Thread, message: Message, *, is_firing: bool) -> None:
         """A job that is missing from the line "Down" is back."""
         text = words(message.text)
-        down = self._named("".join(line for line in text.splitlines() if line.startswith("*Down:")))
+        down = self._named(
+            "".join(line for line in text.splitlines() if line.startswith(("*Down:", "*Confirmed down:")))
+        )
         thread.named = {job.key: message.at for job in self._named(text)} | thread.named
         thread.closed = math.inf if is_firing else min(thread.closed, message.at)
         for key in [key for key in thread.pages if all(key[1] != job.key for job in down)]:

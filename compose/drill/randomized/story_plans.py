@@ -38,7 +38,7 @@ def draw_story(story: Story, seed: int, seconds: float) -> Plan:
             client="" if is_day else CLIENTS[number % len(CLIENTS)],
             restart_attempts=5,
             restart_delay=10,
-            healthy_deadline=30,
+            healthy_deadline=120,
             reads_variable=True,
         )
         for number, name in enumerate(names)

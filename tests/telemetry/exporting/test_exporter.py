@@ -185,6 +185,7 @@ def test_what_nobody_expected_is_counted_and_the_reader_goes_on(run, servers, ca
         "test job": 0.0,
         "judge": 0.0,
         "peers": 0.0,
+        "causes": 0.0,
         "autopilot": 0.0,
         "lists": 0.0,
         "jobs": 0.0,

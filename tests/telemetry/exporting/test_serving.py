@@ -316,6 +316,21 @@ def test_a_recovery_during_blindness_ends_the_page_in_the_next_grace(served, has
     assert fires == watcher.fires(stage.after(15))
 
 
+def test_a_recovery_during_blindness_ends_no_page_if_the_job_has_failed_again():
+    """The replacement crashed a few seconds ago, so its own page is not due yet."""
+    stage = Stage(restart_delay=50)
+    nomad, watcher = stage.nomad, stage.watcher
+    stage.crash()
+    assert watcher.fires(stage.after(45))
+    watcher.blind_until = nomad.now + 60
+    stage.after(45)
+    nomad.replace(is_drain=True)
+    stage.after(10)
+    stage.crash()
+
+    assert all(watcher.fires(stage.after(1)) for _ in range(40))
+
+
 def test_an_old_result_of_a_check_opens_no_page():
     """The check failed, the exporter was blind, and the first scrape afterwards comes before the next read."""
     stage = Stage(has_check=True)
@@ -386,7 +401,7 @@ def test_a_lost_client_that_returns_does_not_move_the_start_of_an_outage():
     life.allocation(100.0, "lost", desired="stop")
     life.allocation(112.0, "complete", desired="stop")
 
-    assert 1.0 == life.said(116.0)["down"]
+    assert {("yes",): 1.0} == life.said(116.0)["down"]
 
 
 @pytest.mark.parametrize("status", ["complete", "running"])
@@ -398,7 +413,7 @@ def test_a_lost_allocation_gives_no_grace_when_only_its_late_report_is_seen(stat
     life.allocation(112.0, status, desired="stop", **more)
     life.allocation(112.0, "pending", name="a2", created=100.0)
 
-    assert [0.0, 1.0] == [life.said(at).get("down") for at in (114.0, 116.0)]
+    assert [0.0, {("yes",): 1.0}] == [life.said(at).get("down") for at in (114.0, 116.0)]
 
 
 @pytest.mark.parametrize("is_restarted", [False, True])

@@ -109,4 +109,4 @@ def test_two_processes_give_each_outage_one_new_identity(seed):
         outages[-1] |= shown
 
     assert {1} == {len(each) for each in outages[:-1]}
-    assert len(outages) - 1 == len({labels[-7] for each in outages[:-1] for labels in each})
+    assert len(outages) - 1 == len({labels[-8] for each in outages[:-1] for labels in each})

@@ -234,3 +234,11 @@ def test_verdicts_follow_a_random_history(seed):
         if all(each.has_leader and each.is_seen for each in seconds[max(0, now - HOLD) : now + 1]):
             assert 0 == second.page, f"no end at {now}"
         paged = (paged or begins) and not (second.has_leader and second.is_seen)
+
+
+@pytest.mark.parametrize(("term", "seconds"), [(0, 130), (1, 40)])
+def test_a_server_that_is_back_without_data_gets_the_time_to_join(term, seconds):
+    region = Region().wait(30).see("LLr", 10).view("s3", term=term)
+
+    assert {} == region.see("LLn", seconds - 12).open(alerts.AT_RISK)
+    assert [""] == [*region.see("LLn", 5).open(alerts.AT_RISK)]

@@ -134,7 +134,9 @@ def test_the_other_conditions_name_their_subjects():
     [plugin] = of_storage(Troubles({}), Troubles({("ebs", "shop", "data"): 2}), Ledger())[alerts.CSI_UNHEALTHY]
     paused = [of_servers([Sampled(conditions.BROKER_PAUSED, each)], [], Ledger()) for each in (0, 1)]
 
-    assert [Finding(("c", "id", "docker"), "The driver reports: no socket.")] == found[alerts.DRIVER_UNHEALTHY]
+    assert [(("c", "id", "docker"), "The driver reports: no socket.", "DRIVER docker")] == [
+        (each.subject, each.cause, each.origin.key) for each in found[alerts.DRIVER_UNHEALTHY]
+    ]
     assert [Finding(("c",), "Allocations left on the client: web[0].", "id")] == found[alerts.DRAIN_STUCK]
     assert (("ebs",), True) == (plugin.subject, "data" in plugin.cause)
     assert [0, 1] == [len(each[alerts.BROKER_PAUSED]) for each in paused]

@@ -3,7 +3,7 @@
 import pytest
 
 from compose.drill.randomized.plan import LATE_NAMESPACE, Abilities, draw
-from compose.drill.randomized.record import CUTS, PARTS, PRIMARY, TEAM, Kind
+from compose.drill.randomized.record import CUTS, MIXED, PARTS, PRIMARY, TEAM, Kind
 from compose.drill.randomized.run import abilities_of
 
 HALF_AN_HOUR = 1_800
@@ -24,7 +24,7 @@ def test_half_an_hour_has_every_kind_and_shape(seed):
     plan = draw(seed, HALF_AN_HOUR, Abilities())
     groups = [group for job in plan.jobs for group in job.groups]
 
-    assert set(Kind) - PARTS - {Kind.OLD_DEAD_CLIENT} == {step.kind for step in (plan.old_fault, *plan.steps)}
+    assert MIXED - PARTS - {Kind.OLD_DEAD_CLIENT} == {step.kind for step in (plan.old_fault, *plan.steps)}
     assert len(plan.jobs) == len({job.key for job in plan.jobs})
     assert {"prod", "prod-eu", LATE_NAMESPACE} <= {job.namespace for job in plan.jobs}
     assert all(

@@ -262,18 +262,34 @@ def test_a_page_counts_for_its_namespace_group_and_receiver():
     assert [] == broken(OUTAGE, [*TRUE_PAGE, page(142, receiver=OWNERS), over(240, receiver=OWNERS)], jobs=(owned,))
 
 
+def listed(at, down, affected=(), title="3 jobs failed together, cause unknown"):
+    lines = [
+        f"*{label}:* {', '.join(job.key for job in jobs)}" for label, jobs in (("Down", down), ("Affected", affected))
+    ]
+    lines += ["Open the incident", "<http://s/incident?alert=A&incident=0123abcd|Incident>"]
+    return Message(at, OPERATORS, f"{'CRITICAL' if down else 'RESOLVED'}: {title}", "\n".join(lines))
+
+
+def test_a_job_that_joins_an_incident_is_named_at_once_or_has_its_cause():
+    """The incident must then stay open until the job is back."""
+    other = replace(WEB, name="other")
+    lives, jobs = [*OUTAGE, *(replace(each, job=other.key) for each in OUTAGE)], (WEB, other)
+    zone = listed(142, [other], title="Zone b is down")
+
+    assert [] == broken(lives, [listed(142, [other], [WEB]), listed(442, ())], jobs=jobs)
+    assert [] == broken(lives, [zone, listed(442, (), [WEB])], jobs=jobs)
+    assert [MISSED] == broken(lives, [zone, listed(442, ())], jobs=jobs)
+    assert [MISSED] == broken(lives, [listed(142, [other]), listed(442, (), [WEB])], jobs=jobs)
+    assert MISSED in broken(lives, [listed(142, [other], [WEB]), listed(170, ())], jobs=jobs)
+
+
 def test_many_jobs_come_in_one_list():
     """A list pages each job in it while it names it, and eleven single pages are the wrong form."""
     jobs = tuple(replace(WEB, name=f"job{number}") for number in range(11))
     lives = [replace(each, job=job.key) for job in jobs for each in OUTAGE]
     mass = [act(Kind.MASS_CRASH, 100, 190)]
 
-    def listed(at, firing):
-        text = f"*Jobs:* {', '.join(job.key for job in firing)}"
-        return Message(at, OPERATORS, f"CRITICAL: NomadJobDown {len(firing)} jobs in drill/global", text)
-
-    shrunk, early = listed(240, jobs[:1]), listed(180, jobs[:-1])
-    last = Message(250, OPERATORS, "RESOLVED: NomadJobDown list of jobs in drill/global", "")
+    shrunk, early, last = listed(240, jobs[:1]), listed(180, jobs[:-1]), listed(250, ())
     singles = [message for job in jobs for message in (page(142, job=job), over(240, job=job))]
 
     assert [] == broken(lives, [listed(142, jobs), shrunk, last], mass, jobs=jobs)
@@ -283,16 +299,11 @@ def test_many_jobs_come_in_one_list():
 
 
 def test_a_list_is_read_as_a_person_reads_it():
-    """Two jobs in a title are a list, and a line `Over` is false while the job has another page open."""
+    """A line `Over` is false while the job has another page open."""
     other = replace(WEB, name="other")
     lives = [*OUTAGE, *(replace(each, job=other.key) for each in OUTAGE)]
-    both = f"{WEB.key}, {other.key}"
-    title = f"NomadJobDown 2 jobs ({both})"
-    listed = [Message(142, OPERATORS, f"CRITICAL: {title}", f"Jobs: {both}")]
-    listed.append(Message(240, OPERATORS, f"RESOLVED: {title}", f"Over: {both}"))
     stale = replace(page(170, job=other), text=f"{page(170, job=other).text}\nOver: {WEB.key}")
 
-    assert [] == broken(lives, listed, jobs=(WEB, other))
     assert [RESOLVED] == broken(
         lives, [page(142), page(142, job=other), stale, over(240, job=other)], jobs=(WEB, other)
     )

@@ -1,0 +1,63 @@
+"""What `outrider serve` does for visitors apart from the pages: its limit, TLS, and the incidents that it keeps."""
+
+import socket
+import time
+from contextlib import ExitStack
+
+import requests
+from msgspec.structs import replace
+
+from compose.local.settings import LocalSettings
+from compose.local.tls import files_of, make_certificates
+from compose.serve.chronicle import KEPT_SECONDS, Chronicle
+from compose.serve.plan import Options, read_plan
+from telemetry.apis.nomad_api import ApiSettings
+from telemetry.judging.records import Record
+from tests.compose.test_serve import running  # noqa: F401
+from tests.harness.waiting import wait_until
+
+# ruff: noqa: F811
+
+
+def test_slow_visitors_leave_connections_for_a_scrape(running):
+    with ExitStack() as stack:
+        for _ in range(70):
+            slow = stack.enter_context(socket.create_connection(running.server.server_address))
+            slow.sendall(b"POST / HTTP/1.0\r\nContent-Length: 100\r\n\r\n")
+        wait_until(lambda: running.get("/runbooks/").status_code == 503, 8, "further visitors are refused")
+
+        assert running.get("/metrics?region=east").ok
+
+
+def test_with_a_certificate_pages_need_tls_and_a_scrape_does_not(running, tmp_path):
+    """A broken renewal keeps the last certificate, and /healthz reports it."""
+    local = LocalSettings(directory=tmp_path, tls=True)
+    make_certificates(local, time.time())
+    files, address, service = files_of(local), f"127.0.0.1:{running.server.server_address[1]}", running.server.service
+    tls = f"tls: {{cert_file: {files.certificate('server-1')}, key_file: {files.key('server-1')}}}"
+    running.file.write_text(running.file.read_text().replace("{}", f'{{address: "{address}", {tls}}}'))
+    service.follow(read_plan(Options(file=running.file, api=ApiSettings())))
+    service.tend()
+    files.key("server-1").write_text("half")
+    service.tend()
+
+    page, scrape = (
+        requests.get(f"http://{address}/{path}?region=east", verify=files.authority) for path in ("", "metrics")
+    )
+
+    assert [(200, "https"), (200, "http:")] == [(each.status_code, each.url[:5]) for each in (page, scrape)]
+    assert "serve.tls: cannot use" in running.get("/healthz").text
+
+
+def test_ended_incidents_and_their_changes_outlive_a_restart_for_30_days(tmp_path):
+    """Two groups of one job are one incident, and the job's next outage is another."""
+    first = Record("NomadJobDown", ("ns", "web", "a"), 5_000.0, 1, ended_at=5_100.0)
+    records = [first, replace(first, subject=("ns", "web", "b")), replace(first, opened_at=6_000.0, ended_at=6_100.0)]
+    Chronicle(tmp_path / "f").take(records, {("ns", "web"): 4_900.0, ("ns", "old"): 10.0}, 7_000.0)
+
+    chronicle = Chronicle(tmp_path / "f")
+
+    assert [1, 2] == [len(each.records) for each in chronicle.incidents([])]
+    assert [(4_900.0, ("ns", "web"))] == chronicle.before(5_000.0)
+    chronicle.take([], {}, 6_000.0 + KEPT_SECONDS)
+    assert (1, []) == (len(chronicle.incidents([])), chronicle.before(5_000.0))

@@ -1,0 +1,163 @@
+"""Which alerts about jobs share an incident, and which cause it names."""
+
+import random
+
+import pytest
+
+from telemetry.exporting.memory import Memory, decoded, encoded
+from telemetry.judging.alerts import CRASH_LOOPING, JOB_DOWN
+from telemetry.judging.causes import Cause, CauseKind, Signs, cause_in
+from telemetry.judging.ledger import Ledger
+from telemetry.judging.records import Finding
+from telemetry.nomad.diagnosis import Fault, Kind
+from telemetry.nomad.job_bodies import Task, TaskGroup
+from tests.telemetry.exporting.workload_life import START, Life
+
+
+def live(failures, signs=None, *, seconds=400, status="failed", meta=None, **more):
+    """Let each job fail at its second, on a client of its own name; return the page of each job."""
+    life = Life()
+    for name in failures:
+        groups = [TaskGroup("g", Tasks=[Task("t", Driver="docker")])]
+        life.job(name=name, meta=(meta or {}).get(name), TaskGroups=groups)
+        life.allocation(1.0, "running", name=name, job=name, NodeID=name)
+    for now in range(90, seconds):
+        for name in (name for name, at in failures.items() if at == now):
+            life.allocation(now, status, name=name, job=name, NodeID=name, **more)
+        life.workload.judge(START + now, signs=signs)
+    return {subject[1]: record for subject, record in life.workload.ledger.open(JOB_DOWN).items()}
+
+
+def parts(pages):
+    """Return the jobs of each incident."""
+    found = {}
+    for name, record in sorted(pages.items()):
+        found.setdefault(record.incident or name, []).append(name)
+    return " ".join(map("".join, found.values()))
+
+
+@pytest.mark.parametrize(
+    ("times", "incidents"),
+    [
+        ((100, 101), "a b"),
+        ((100, 110, 129), "abc"),
+        ((100, 125, 150), "a b c"),
+        ((100, 101, 102, 140), "abc d"),
+        ((100, 101, 102, 200, 201, 202), "abc def"),
+    ],
+)
+def test_three_jobs_within_30_s_are_one_incident_which_absorbs_nothing_later(times, incidents):
+    assert incidents == parts(live(dict(zip("abcdef", times, strict=False))))
+
+
+@pytest.mark.parametrize("seed", range(15))
+def test_every_job_is_named_by_a_page_within_30_s(seed):
+    """Owners' severities are mixed in: a page never hides behind an incident that only warned."""
+    rng = random.Random(seed)
+    failures = {f"j{number}x": rng.randrange(100, 250) for number in range(rng.randint(3, 25))}
+    meta = {name: {"outrider_severity": "warning"} for name in failures if rng.random() < 0.3}
+
+    pages = live(failures, seconds=285, meta=meta)
+
+    for name in failures.keys() - meta.keys():
+        shared = pages[name].shared
+        assert START + failures[name] + 30 == pages[name].opened_at
+        assert shared is None or (shared.is_page and name in shared.jobs)
+
+
+ZONE = Cause(CauseKind.ZONE, "b", START + 80, "1 server, 2 clients")
+VARIABLE = Cause(CauseKind.VARIABLE, "db", START + 98)
+ON_AB = [("default", "a"), ("default", "b")]
+
+
+@pytest.mark.parametrize(
+    ("signs", "more", "title"),
+    [
+        (Signs(lost=dict.fromkeys("ab", ZONE)), {"status": "lost"}, "Zone b is down: 1 server, 2 clients, 2 jobs"),
+        (Signs(full_disks={"a", "b"}, names=dict.fromkeys("ab", "c1")), {}, "The disk of client c1 is full: 2 jobs"),
+        (Signs(drivers={("a", "docker"), ("b", "docker")}), {}, "Driver docker is unhealthy: 2 jobs"),
+        (Signs(variables=dict.fromkeys(ON_AB, VARIABLE)), {}, "Variable db was changed: 2 jobs"),
+    ],
+)
+def test_jobs_with_one_cause_share_its_title_and_an_unrelated_job_does_not(signs, more, title):
+    pages = live({"a": 100, "b": 105, "c": 102}, signs, **more)
+
+    assert ("ab c", title) == (parts(pages), pages["b"].about)
+    assert pages["b"].cause.startswith(title.partition(":")[0])
+
+
+@pytest.mark.parametrize(
+    "signs",
+    [
+        Signs(lost=dict.fromkeys("abc", ZONE)),
+        Signs(full_disks={"elsewhere"}),
+        Signs(drivers={(name, "podman") for name in "abc"}),
+        Signs(variables=dict.fromkeys(ON_AB, VARIABLE._replace(since=START + 110))),
+        Signs(variables=dict.fromkeys(ON_AB, VARIABLE._replace(since=START))),
+    ],
+)
+def test_no_cause_is_named_without_evidence(signs):
+    pages = live({"a": 100, "b": 101, "c": 102}, signs)
+
+    assert {"3 jobs failed together, cause unknown"} == {each.about for each in pages.values()}
+
+
+@pytest.mark.parametrize(
+    ("kind", "text", "cause"),
+    [
+        (Kind.PULL, "Failed to pull `reg.example:5000/a/b:1`: secret", "Images cannot be pulled from reg.example:5000"),
+        (Kind.PULL, "Failed to pull `redis:7.2`: a/b", "Images cannot be pulled from the default registry"),
+        (Kind.PULL, "Failed to pull `a.b/c`: Cannot connect to the Docker daemon", "Driver docker is unhealthy"),
+        (Kind.MISSING, "Vault: failed to derive vault token", "Tasks get no secrets from Vault"),
+        (Kind.MISSING, 'waits for the Nomad variable "x"', None),
+        (Kind.PREEMPTED, "", "Allocations were preempted"),
+    ],
+)
+def test_a_cause_in_an_event_quotes_only_the_registry(kind, text, cause):
+    found = cause_in(Fault(kind=kind, text=text))
+
+    assert cause == (found and found.text)
+
+
+@pytest.mark.parametrize("spread", [1, 20, 200])
+def test_200_warnings_are_a_few_notifications_also_across_a_restart(spread):
+    """They open over *spread* judgements within 50 s. Each 30 s are a wave, whose first two jobs come alone."""
+    ledger = Ledger()
+    for step in range(1, spread + 1):
+        ledger.judge(
+            {CRASH_LOOPING: [Finding(("ns", f"j{each}", "g")) for each in range(200 * step // spread)]},
+            START + step / 4,
+        )
+        ledger = Ledger(decoded(encoded(Memory(ledger.records()))).records)
+
+    assert 200 == len(ledger.records())
+    assert len({each.incident or each.subject for each in ledger.records()}) <= 6
+
+
+def test_the_younger_process_takes_the_incident_of_the_older_one():
+    """It sees one job more, and half a second sooner. A job that the older one never reports still pages."""
+    older, younger = Ledger(), Ledger()
+    found = [Finding(("ns", name, "g"), age_seconds=30) for name in "abcd"]
+    younger.older_seen_at = START
+
+    younger.judge({JOB_DOWN: found}, START)
+    older.judge({JOB_DOWN: found[:3]}, START + 0.5)
+    assert [] == younger.records()
+    younger.learn(older.current(START + 1), START + 1)
+    younger.judge({JOB_DOWN: found}, START + 3)
+
+    assert [older.records()[0].about] * 4 == [each.about for each in younger.records()]
+
+
+@pytest.mark.parametrize(("earlier", "quiet", "alone"), [(1, 60, 1), (1, 200, 0), (3, 60, 0)])
+def test_a_job_whose_own_page_has_just_ended_stays_out_of_a_wave(earlier, quiet, alone):
+    """The end of that page may arrive late, and would be the last word about the job. Three such jobs are a wave."""
+    ledger = Ledger()
+    found = [Finding(("ns", name, "g")) for name in "abcde"]
+    for count in range(earlier + 1):
+        ledger.judge({JOB_DOWN: found[:count]}, START + 40 * count)
+    ledger.judge({JOB_DOWN: []}, START + 200)
+
+    ledger.judge({JOB_DOWN: found}, START + 200 + quiet)
+
+    assert alone == sum(not each.shared for each in ledger.open(JOB_DOWN).values())
