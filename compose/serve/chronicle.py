@@ -60,7 +60,7 @@ class Chronicle:
 
     def take(self, records: Iterable[Record], submitted: Mapping[JobKey, float], now: float) -> None:
         """Keep the ended ones of the ledger's *records*. Raises NotWritten."""
-        known = self._with(records)
+        known = [each for each in self._with(records) if not 0 < each.ended_at < now - KEPT_SECONDS]
         starts = [*(each.opened_at for each in known), now]
 
         def is_needed(at: float) -> bool:
@@ -68,7 +68,7 @@ class Chronicle:
 
         submissions = {*self._stored.submissions, *((at, job) for job, at in submitted.items())}
         self._stored = _Stored(
-            [each for each in known if each.ended_at and now - each.ended_at <= KEPT_SECONDS][-KEPT_MAX:],
+            [each for each in known if each.ended_at][-KEPT_MAX:],
             sorted(each for each in submissions if is_needed(each[0]))[-KEPT_MAX:],
         )
         if self._stored != self._written:

@@ -35,7 +35,7 @@ def small_disks(directory: Path) -> Iterator[None]:
             folder = _allocations(directory, client)
             folder.mkdir(parents=True, exist_ok=True)
             subprocess.run(["mount", "-t", "tmpfs", "-o", _DISK, "drill", folder], check=True)
-            stack.callback(subprocess.run, ["umount", "--lazy", str(folder)], check=False)
+            stack.callback(subprocess.run, ["umount", "--lazy", "--quiet", str(folder)], check=False)
         yield
 
 
