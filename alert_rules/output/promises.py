@@ -26,7 +26,8 @@ Checks that never passed are ignored. When a deployment or drain replaces a heal
 `healthy_deadline`.
 
 Each page names what broke, and keeps its team and severity. It stays open while Outrider restarts or cannot see, for up
-to a day. "Resolved" arrives within 100 s.
+to a day. "Resolved" arrives within 100 s. A shared [incident](../compose/serve/INCIDENTS.md) pages once; its updates and its end can
+take five minutes longer.
 
 ### Limits
 
@@ -49,7 +50,8 @@ to a day. "Resolved" arrives within 100 s.
 8. **Two `serve` processes must reach each other,** or one outage can page twice. Their clocks, and those of Nomad's agents, must
    agree within a few seconds.
 9. **If a silence or restart hides the end of a page,** the next page can wait for `repeat_interval` in two cases: a job pages again
-   within two minutes, or `serve` did not see the cluster's outage begin.
+   within two minutes, or `serve` did not see the cluster's outage begin. A silence on the first alerts of a shared
+   incident delays its other alerts by up to five minutes.
 10. **Without `serve`,** jobs and the keyring are not watched. For 6 minutes after an election, clients that Prometheus
     cannot scrape then count as lost.
 """

@@ -62,26 +62,18 @@ first has sent "resolved".
 Each job gets its own notification. The title has the job as `namespace/job`, the text has each group with its cause,
 and the silence link covers this alert for all groups of this job.
 
-When more than ten jobs go down together, `NomadJobDown` has the label `together="yes"`. Receivers without `teams` get
-these jobs in one list for each region. Receivers with `teams` still get one notification for each job.
+Jobs that fail together, or for one cause, are one [incident](../compose/serve/INCIDENTS.md). The warnings about tasks that
+Prometheus decides come as one list for each alert. Receivers with `teams` get one page for each job.
 
-| | one job | a list |
-|---|---|---|
-| title | `CRITICAL: NomadJobDown prod/shop in eu/global` | `CRITICAL: NomadJobDown 12 jobs in eu/global` |
-| what is back | is in the line "Over" | leaves the list |
-| end | `RESOLVED: NomadJobDown prod/shop (group web) in eu/global` | `RESOLVED: NomadJobDown list of jobs in eu/global` |
-| silence link | the job | none |
-
-A change is sent within 10 s, or 18 s with several Alertmanagers. A shorter `group_interval` applies in both cases.
+A change of one job is sent within 10 s, or 18 s with several Alertmanagers. A shorter `group_interval` applies in both cases.
 Title, colour and priority follow the highest severity among the firing alerts.
 
 Limits:
 
 - A list names up to 300 jobs and counts the others. Teams, Discord and Telegram have room for about 2,500 characters
-  of names, and Slack for about 6,000.
+  of names, and Slack for about 6,000. An incident has 700 and 1,400 characters for each of its lists.
 - Prometheus repeats the end of an alert for 15 minutes. While a notification has two or more ended alerts and one that
   fires, as a list that has partly recovered does, it can be sent again at each interval for that long.
-- A list is one incident in PagerDuty and Opsgenie. A job that joins an acknowledged list does not page again there.
 - If a job's team or severity changes while a warning fires, the receiver for the old value gets "resolved".
   NomadJobDown keeps its labels until it ends.
 - Alertmanager gives a receiver one interval, and at least 10 s, to accept a notification. Then it tries again.

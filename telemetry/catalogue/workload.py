@@ -113,8 +113,8 @@ DOWN = _trouble(
     "outrider_job_down",
     Unit.COUNT,
     "0 from the moment a service group that served stops serving, and how many allocations it wants once that lasts too"
-    " long; absent otherwise, and while a healthy group is being replaced. `together` is yes if more than ten jobs went"
-    " down at about the same time.",
+    " long; absent otherwise, and while a healthy group is being replaced. `together` is yes if its page shares an"
+    " incident with other alerts.",
     *_GROUP,
     "together",
 )

@@ -274,6 +274,12 @@ class Workload:
                         found.setdefault(each.node, set()).add(key)
         return found
 
+    def serving(self, key: JobKey) -> tuple[int, int]:
+        """Return how many allocations of a job serve, and how many should."""
+        with self._lock:
+            groups = self._jobs[key].groups.values() if key in self._jobs else ()
+            return sum(each.running for each in groups), sum(each.asked for each in groups)
+
     def submitted(self) -> dict[JobKey, float]:
         """Return when each job was last submitted, in Unix seconds."""
         with self._lock:

@@ -27,7 +27,7 @@ from tests.harness.waiting import wait_until
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(400)]
 
-JOBS = ("checkout", "search", "<b>odd")
+JOBS = ("checkout", "search", "q&a")
 TITLE = "Variable nomad/jobs in namespace default was changed: 3 jobs"
 SCRIPT = "grep -q good local/db && exec sleep 600; echo 'cannot connect to the database' >&2; exit 1"
 TEMPLATE = {"EmbeddedTmpl": '{{ with nomadVar "nomad/jobs" }}{{ .db }}{{ end }}', "DestPath": "local/db", "Splay": 0}
@@ -61,7 +61,9 @@ class Scene:
             "ReschedulePolicy": {"Attempts": 0, "Unlimited": False},
         }
         for name in JOBS:
-            body = with_group(with_task(job(name, command=("/bin/sh", "-c", SCRIPT)), Templates=[TEMPLATE]), **once)
+            body = with_group(
+                with_task(job(name, command=("/bin/sh", "-c", SCRIPT)), Name="app", Templates=[TEMPLATE]), **once
+            )
             assert self.agent.put("/v1/jobs", with_job(body, Datacenters=["*"], Update=NOT_DEPLOYED)).ok
         wait_until(
             lambda: ["serving"] * 3 == [each.verdict.state.value for each in board.memory().groups], 150, "they serve"
@@ -79,7 +81,7 @@ class Scene:
     def seen(self, visitor):
         """Return which of the title, another job, the log and the server are on the two pages."""
         text = "".join(visitor.get(url, timeout=60).text for url in (self.url, self.link))
-        assert not re.search("hunter2|<b>odd", text)
+        assert not re.search("hunter2|q&a(?!mp)", text)
         return [each in text for each in (TITLE, "default/search", "cannot connect", "nomad-1")]
 
 
@@ -127,7 +129,7 @@ def test_a_wrong_token_is_refused_and_signing_out_ends_the_session(scene):
 
 
 def test_a_phone_signs_in_and_nothing_is_wider_than_its_screen(scene, tmp_path):
-    """Set SHOTS to a folder to keep the pictures."""
+    """Set SHOTS to a folder to keep the pictures. The README has incident-screen.png."""
     folder, loaded = Path(os.environ.get("SHOTS", tmp_path)), 'document.readyState === "complete"'
 
     async def visit():
@@ -144,6 +146,7 @@ def test_a_phone_signs_in_and_nothing_is_wider_than_its_screen(scene, tmp_path):
             ):
                 await browser.open(url, width=390, is_dark=is_dark, until=loaded)
                 await browser.shot(folder / f"{name}.png")
+                await browser.shot(folder / f"{name}-screen.png", width=390, height=870)
                 assert 390 == await browser.value("document.documentElement.scrollWidth")
                 assert is_dark == (
                     "rgb(17, 20, 24)" == await browser.value("getComputedStyle(document.body).backgroundColor")

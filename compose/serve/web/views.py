@@ -88,6 +88,15 @@ class RegionView:
             return "is down again" if record.job in self._down else "resolved"
         return BY_NAME[record.alert].phrase
 
+    def unalerted(self, incident: Incident) -> list[tuple[str, int, int]]:
+        """Return the affected jobs without an alert, each with its running and its wanted allocations."""
+        shared, workload, alerted = incident.first.shared, self.board.workload, {each.job for each in incident.records}
+        keys = (
+            [each.partition("/")[::2] for each in shared.jobs.removesuffix(" and more").split(", ")] if shared else []
+        )
+        shown = (key for key in keys if key[1] and key not in alerted and self.rights.reads_jobs(key[0]))
+        return [("/".join(key), *workload.serving(key)) for key in shown] if workload else []
+
     def link(self, record: Record) -> str:
         """Return the relative address of the incident of *record*, with its job explained."""
         more = {"alert": record.alert, "incident": record.incident, "at": f"{record.opened_at:.0f}"}

@@ -4,6 +4,7 @@ import pytest
 
 from telemetry.catalogue import verdicts
 from telemetry.judging.alerts import CLIENT_DOWN, MANY_CLIENTS_DOWN, ZONE_DOWN, Thresholds
+from telemetry.judging.causes import Visit
 from telemetry.judging.clients import CLIENTS_MAX
 from tests.telemetry.judging.region import Region
 
@@ -177,3 +178,17 @@ def test_a_client_in_doubt_is_back_when_it_answers(region):
     assert ["z1"] == [each.zone for each in region.ledger.open(CLIENT_DOWN).values()]
     assert ([], False, []) == alerts_of(after_an_election(region, 1, ""))
     assert {} == region.clients.doubted
+
+
+@pytest.mark.parametrize(
+    ("answers", "title"),
+    [((True, True), "Clients are cut off from the servers"), ((True, False), "Clients are lost"), ((), "")],
+)
+def test_the_page_waits_up_to_3_s_to_learn_whether_the_lost_clients_still_run(region, answers, title):
+    signs = region.clients.signs
+    signs.visits = {}
+    assert {} == region.listed("a c", "down").wait().open(MANY_CLIENTS_DOWN)
+
+    signs.visits = {node: Visit(region.now, [("ns", node)], each) for node, each in zip("ac", answers, strict=False)}
+
+    assert (title and f"{title}: at least 2 clients, 2 jobs") == region.wait(3).ledger.open(MANY_CLIENTS_DOWN)[()].about
