@@ -9,9 +9,9 @@ from urllib.parse import quote
 
 import msgspec
 
-from telemetry.apis.nomad_api import ApiFailure
+from telemetry.apis.nomad_api import ApiFailure, NomadApi
 from telemetry.exporting.origins import could_break
-from telemetry.exporting.probes import answering_server, is_alive
+from telemetry.exporting.probes import answering_server, is_alive, is_connected
 from telemetry.exporting.readers import Reading
 from telemetry.exporting.settings import CLIENTS_ASKED, ExporterSettings
 from telemetry.judging.causes import Cause, CauseKind, JobKey, Visit
@@ -26,11 +26,13 @@ ROUND_SECONDS = 5.0
 FRESH_SECONDS = 120.0
 """The age of a failure up to which its cause is looked for."""
 READS_MAX = 50
-"""Of each kind in a round: disks, lists of variables, and jobs."""
+"""Of each kind in a round: clients, disks, lists of variables, and jobs."""
 FULL_BYTES = 8 * 1024 * 1024
 """A disk with less room is full."""
 _VISIT_SECONDS = 0.25
-_THREADS = 8
+_HURRIED_SECONDS = 1.0
+"""The timeout of a question for which a page waits."""
+_THREADS = 25
 
 T = TypeVar("T")
 
@@ -101,16 +103,29 @@ class LossReader(_Asking):
         }
         if new := sorted(lost.keys() - visits.keys()):
             since = min(lost[node].since for node in new)
-            jobs = board.workload.jobs_on(set(new), since) if board.workload else {}
-            answers = _each(self._answers, new[:CLIENTS_ASKED])
-            visits |= {node: Visit(lost[node].since, jobs.get(node, ()), answers.get(node)) for node in new}
+            with ThreadPoolExecutor(1) as pool:
+                asked = pool.submit(_each, self._answers, new[:CLIENTS_ASKED])
+                silent = self._silent() if lost[new[0]].kind is not CauseKind.ZONE else set()
+            jobs = frozenset(board.workload.jobs_on({*new, *silent}, since) if board.workload else ())
+            visits |= {node: Visit(lost[node].since, jobs, asked.result().get(node)) for node in new}
         board.signs.visits = visits
         return _VISIT_SECONDS
 
+    def _silent(self) -> set[str]:
+        """Return the ready clients that no server reaches. Nomad marks clients that were lost together up to 20 s apart."""
+        if (server := answering_server(self._settings, self._reading)) is None:
+            return set()
+
+        def is_reached(node: str) -> bool:
+            with NomadApi(self._settings.api_of(server, _HURRIED_SECONDS)) as api:
+                return is_connected(api, node)
+
+        ready = self._reading.board.signs.ready[:READS_MAX]
+        return {node for node, answers in _each(is_reached, list(ready)).items() if not answers}
+
     def _answers(self, node: str) -> bool | None:
         found = self._find(f"/v1/node/{quote(node, safe='')}", NodeDetails)
-        # The page waits for this answer.
-        hurried = replace(self._settings, timeout_seconds=1.0)
+        hurried = replace(self._settings, timeout_seconds=_HURRIED_SECONDS)
         return is_alive(hurried, found.HTTPAddr) if found and is_host_port(found.HTTPAddr) else None
 
 

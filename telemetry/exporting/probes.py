@@ -156,7 +156,7 @@ class ZonesProbe:
                 address = _address(api, node_id)
             except ApiUnreachable:
                 return None
-            if _answers(api, "/v1/client/stats", {"node_id": node_id}):
+            if is_connected(api, node_id):
                 return True
         return is_alive(self._settings, address) if address else None
 
@@ -174,6 +174,11 @@ class ElectionProbe(ZonesProbe):
                 has_route = any(pool.map(partial(is_alive, self._settings), others))
             board.doubted_probed(reached, began, has_route=has_route)
         return max(PROBE_SECONDS, len(clients) / _AT_ONCE)
+
+
+def is_connected(server: NomadApi, node_id: str) -> bool:
+    """Say whether a client answers through *server*."""
+    return _answers(server, "/v1/client/stats", {"node_id": node_id})
 
 
 def is_alive(settings: ExporterSettings, address: str) -> bool:

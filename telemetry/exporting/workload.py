@@ -263,15 +263,15 @@ class Workload:
             )
             return sorted(found, key=lambda each: -each[0])
 
-    def jobs_on(self, nodes: Collection[str], lost_at: float) -> dict[str, set[JobKey]]:
-        """Return the service jobs that had an allocation on each of *nodes* until it was lost."""
-        found: dict[str, set[JobKey]] = {}
+    def jobs_on(self, nodes: Collection[str], lost_at: float) -> set[JobKey]:
+        """Return the service jobs that had an allocation on one of *nodes* until it was lost."""
+        found = set()
         with self._lock:
             for key, known in self._jobs.items():
                 groups = known.groups.values() if known.kind == "service" and known.owner.alerts else ()
                 for each in (each for group in groups for each in group.members.values() if each.node in nodes):
                     if each.is_wanted or (each.client_status == "lost" and each.since >= lost_at - WAVE_SECONDS):
-                        found.setdefault(each.node, set()).add(key)
+                        found.add(key)
         return found
 
     def serving(self, key: JobKey) -> tuple[int, int]:

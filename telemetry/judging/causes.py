@@ -60,7 +60,8 @@ class Visit(NamedTuple):
     """What a closer look at a lost client found. *of* is the time of the loss; *answers* is None if its agent was not asked."""
 
     of: float
-    jobs: Collection[JobKey] = ()
+    jobs: frozenset[JobKey] = frozenset()
+    """Of this client, and of those that were lost with it."""
     answers: bool | None = None
 
 
@@ -69,6 +70,7 @@ class Signs:
     """Evidence beyond a job's own allocations, by node ID or by job. One thread replaces each field whole."""
 
     names: Mapping[str, str] = field(default_factory=dict)
+    ready: tuple[str, ...] = ()
     lost: Mapping[str, Cause] = field(default_factory=dict)
     """The clients that were lost lately, also those that are back."""
     visits: Mapping[str, Visit] | None = None

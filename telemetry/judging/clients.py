@@ -133,6 +133,7 @@ class Clients:
         lost = sorted((each for each in nodes.clients if each.node_id in down), key=self._lost_at, reverse=True)
         self._find_replacements(lost, nodes.clients)
         self.missing = [each for each in lost if not self.known[each.node_id].replaced_by]
+        self.signs.ready = nodes.ready
         self.signs.names = {each.node_id: each.name for each in nodes.clients}
         self.signs.drivers = {each[1:3] for each in nodes.unhealthy_drivers}
 
@@ -193,7 +194,7 @@ class Clients:
                     CauseKind.ZONE, zone, since, f"{counted(len(servers), 'server')}, {counted(len(gone), 'client')}"
                 )
                 cause = f"Servers that do not answer: {listed(servers)}. Unreachable clients: {len(gone)}."
-                jobs = {job for each in self._visits(gone) for job in each.jobs}
+                jobs = _jobs(self._visits(gone))
                 found.append(Finding((zone,), cause, origin=origin, may_open=is_proven, jobs=jobs))
         return found
 
@@ -221,7 +222,7 @@ class Clients:
             origin = None  # The zone is partly back.
         is_new = self.signs.visits is not None and now - self._lost_at(lost[0]) < VISIT_SECONDS
         may_open = not (is_new and len(visits) < thresholds.number(alert, "clients"))
-        jobs = {job for each in visits for job in each.jobs}
+        jobs = _jobs(visits)
         return [Finding((), cause, origin=origin, age_seconds=self._age(lost[0], now), may_open=may_open, jobs=jobs)]
 
     def _single(self, alone: list[ListedClient], now: float) -> list[Finding]:
@@ -254,3 +255,8 @@ class Clients:
 
     def _lost_at(self, client: ListedClient) -> float:
         return self.known[client.node_id].lost_at or 0.0
+
+
+def _jobs(visits: list[Visit]) -> set[Subject]:
+    """Clients that were lost together share one set of jobs."""
+    return {job for jobs in {each.jobs for each in visits} for job in jobs}

@@ -196,6 +196,8 @@ class _Case:
             opened = next(
                 (page.opened for page in self.pages if page.closed > deadline and not self._is_update(page)), 0.0
             )
+            if opened > deadline and self.is_shared(outage, deadline):
+                continue
             # A page may have been open, or due, for an earlier outage.
             if outage.start + DUE - MARGIN < opened <= outage.end + self.slower and self._is_strict(outage, deadline):
                 yield opened - outage.start

@@ -189,6 +189,8 @@ def test_the_page_waits_up_to_3_s_to_learn_whether_the_lost_clients_still_run(re
     signs.visits = {}
     assert {} == region.listed("a c", "down").wait().open(MANY_CLIENTS_DOWN)
 
-    signs.visits = {node: Visit(region.now, [("ns", node)], each) for node, each in zip("ac", answers, strict=False)}
+    signs.visits = {
+        node: Visit(region.now, frozenset([("ns", node)]), each) for node, each in zip("ac", answers, strict=False)
+    }
 
     assert (title and f"{title}: at least 2 clients, 2 jobs") == region.wait(3).ledger.open(MANY_CLIENTS_DOWN)[()].about
