@@ -36,7 +36,7 @@ def new_signing_key() -> bytes:
 
 def workload_of(alloc: Allocation, task: str) -> Workload:
     """Return who a task is. A dispatched or periodic job counts as its parent."""
-    return Workload(alloc.namespace, (alloc.job and alloc.job.parent_id) or alloc.job_id, alloc.task_group, task)
+    return Workload(alloc.namespace, (alloc.job and alloc.job.started_by) or alloc.job_id, alloc.task_group, task)
 
 
 def claims_of(alloc: Allocation, task: str, identity: Identity, region: str, now: int) -> dict[str, Any]:

@@ -9,7 +9,8 @@ _JOB = "Job:Job Region Namespace"
 
 TYPES = JOB_TYPES | {
     "ACLAuthMethod": Names(
-        "Name Type TokenLocality TokenNameFormat MaxTokenTTL Default Config:ACLAuthMethodConfig", f"Hash {_STAMPS}"
+        "Name Type TokenLocality TokenNameFormat MaxTokenTTL Default Config:ACLAuthMethodConfig",
+        servers=f"Hash {_STAMPS}",
     ),
     "ACLAuthMethodConfig": Names(
         "JWTValidationPubKeys JWKSURL JWKSCACert OIDCDiscoveryURL OIDCClientID OIDCClientSecret OIDCEnablePKCE "
@@ -18,19 +19,19 @@ TYPES = JOB_TYPES | {
         warned="VerboseLogging",
         checked={"OIDCClientAssertion": refused()},
     ),
-    "ACLBindingRule": Names("ID Description AuthMethod Selector BindType BindName", f"Hash {_STAMPS}"),
+    "ACLBindingRule": Names("ID Description AuthMethod Selector BindType BindName", servers=f"Hash {_STAMPS}"),
     "ACLLoginRequest": Names("AuthMethodName LoginToken"),
     "ACLOIDCAuthURLRequest": Names("AuthMethodName RedirectURI ClientNonce"),
     # The issuer is checked in the ID token.
     "ACLOIDCCompleteAuthRequest": Names("AuthMethodName ClientNonce State Code RedirectURI", "Iss"),
-    "ACLPolicy": Names("Name Description Rules JobACL:JobACL", f"RulesJSON Hash {_INDEXES}"),
-    "ACLRole": Names("ID Name Description Policies:ACLRolePolicyLink", f"Hash {_INDEXES}"),
+    "ACLPolicy": Names("Name Description Rules JobACL:JobACL", servers=f"RulesJSON Hash {_INDEXES}"),
+    "ACLRole": Names("ID Name Description Policies:ACLRolePolicyLink", servers=f"Hash {_INDEXES}"),
     "ACLRolePolicyLink": Names("Name"),
     "ACLToken": Names(
-        "AccessorID SecretID Name Type Policies Roles:ACLTokenRoleLink Global ExpirationTime ExpirationTTL",
-        f"Hash CreateTime {_INDEXES}",
+        "AccessorID Name Type Policies Roles:ACLTokenRoleLink Global ExpirationTime ExpirationTTL",
+        servers=f"SecretID Hash CreateTime {_INDEXES}",
     ),
-    "ACLTokenBootstrapRequest": Names("BootstrapSecret", "Token ResetIndex"),
+    "ACLTokenBootstrapRequest": Names("BootstrapSecret", servers="Token ResetIndex"),
     "ACLTokenRoleLink": Names("ID Name"),
     "AllocSignalRequest": Names("Task Signal", "AllocID"),
     "AllocationRestartRequest": Names(
@@ -38,19 +39,19 @@ TYPES = JOB_TYPES | {
     ),
     "AutopilotConfiguration": Names(
         "CleanupDeadServers LastContactThreshold MaxTrailingLogs MinQuorum ServerStabilizationTime",
-        _INDEXES,
+        servers=_INDEXES,
         checked=dict.fromkeys(("EnableRedundancyZones", "DisableUpgradeMigration", "EnableCustomUpgrades"), refused()),
     ),
     "DeploymentAllocHealthRequest": Names("HealthyAllocationIDs UnhealthyAllocationIDs", "DeploymentID"),
     "DeploymentFailRequest": Names(inert="DeploymentID"),
     "DeploymentPauseRequest": Names("Pause", "DeploymentID"),
-    "DeploymentPromoteRequest": Names("All Groups", "DeploymentID PromotedAt"),
+    "DeploymentPromoteRequest": Names("All Groups", "DeploymentID", servers="PromotedAt"),
     "DrainSpec": Names("Deadline IgnoreSystemJobs"),
     "EvalOptions": Names(checked={"ForceReschedule": refused()}),
     "FuzzySearchRequest": Names("Text Context"),
     "HostVolume": Names(
         "Namespace Name NodePool NodeID Constraints:Constraint Parameters",
-        f"CapacityBytes HostPath State Allocations {_STAMPS}",
+        servers=f"CapacityBytes HostPath State Allocations {_STAMPS}",
         warned="RequestedCapacityMinBytes RequestedCapacityMaxBytes RequestedCapabilities",
         checked={"ID": refused(), "PluginID": refused("other than `mkdir`")},
     ),
@@ -71,16 +72,16 @@ TYPES = JOB_TYPES | {
     "KeyringRequest": Names("Key"),
     "Namespace": Names(
         "Name Description Capabilities:NamespaceCapabilities Meta",
-        f"Hash {_INDEXES}",
+        servers=f"Hash {_INDEXES}",
         refused="NodePoolConfiguration VaultConfiguration ConsulConfiguration",
         checked={"Quota": refused()},
     ),
     "NamespaceCapabilities": Names("EnabledTaskDrivers DisabledTaskDrivers EnabledNetworkModes DisabledNetworkModes"),
     "NodePool": Names(
-        "Name Description Meta", f"Hash {_INDEXES}", warned="NodeIdentityTTL", refused="SchedulerConfiguration"
+        "Name Description Meta", servers=f"Hash {_INDEXES}", warned="NodeIdentityTTL", refused="SchedulerConfiguration"
     ),
     "NodeUpdateDrainRequest": Names("DrainSpec:DrainSpec MarkEligible Meta", "NodeID"),
-    "NodeUpdateEligibilityRequest": Names("Eligibility", "NodeID NodeEvent UpdatedAt"),
+    "NodeUpdateEligibilityRequest": Names("Eligibility", "NodeID", servers="NodeEvent UpdatedAt"),
     "PreemptionConfig": Names(
         "SystemSchedulerEnabled SysBatchSchedulerEnabled",
         checked={"BatchSchedulerEnabled": refused(), "ServiceSchedulerEnabled": refused()},
@@ -88,10 +89,10 @@ TYPES = JOB_TYPES | {
     "ScalingRequest": Names("Count Target JobModifyIndex", "PolicyOverride", warned="Message Error Meta"),
     "SchedulerConfiguration": Names(
         "SchedulerAlgorithm PreemptionConfig:PreemptionConfig RejectJobRegistration PauseEvalBroker",
-        _INDEXES,
+        servers=_INDEXES,
         checked={"MemoryOversubscriptionEnabled": refused()},
     ),
     "SearchRequest": Names("Prefix Context"),
-    "VariableDecrypted": Names("Namespace Lock:VariableLock Items", f"Path {_STAMPS}"),
+    "VariableDecrypted": Names("Namespace Lock:VariableLock Items", "Path", servers=_STAMPS),
     "VariableLock": Names("ID TTL LockDelay"),
 }

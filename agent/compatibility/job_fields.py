@@ -10,9 +10,10 @@ JOB_TYPES = {
     "Job": Names(
         f"Region Namespace ID Name Type Priority Datacenters NodePool {_RULES} Spreads:Spread TaskGroups:TaskGroup Meta "
         "Update:UpdateStrategy Periodic:PeriodicConfig ParameterizedJob:ParameterizedJobConfig Stop "
-        "Reschedule:ReschedulePolicy Migrate:MigrateStrategy ParentID Dispatched DispatchIdempotencyToken Payload",
-        inert="UI NomadTokenID Status StatusDescription Stable Version SubmitTime CreateIndex ModifyIndex JobModifyIndex "
-        "VersionTag",
+        "Reschedule:ReschedulePolicy Migrate:MigrateStrategy",
+        inert="UI",
+        servers="ParentID Dispatched DispatchIdempotencyToken Payload NomadTokenID Status StatusDescription Stable "
+        "Version VersionTag SubmitTime CreateIndex ModifyIndex JobModifyIndex",
         warned="ConsulNamespace VaultNamespace",
         checked={"AllAtOnce": warned(), "Multiregion": warned()},
     ),
@@ -64,11 +65,11 @@ JOB_TYPES = {
         checked={"Cores": refused(), "Devices": refused(), "MemoryMaxMB": warned(), "DiskMB": warned()},
     ),
     "RestartPolicy": Names("Interval Attempts Delay Mode RenderTemplates"),
-    "ScalingPolicy": Names("Min Max Policy Enabled Type", inert="ID Namespace Target CreateIndex ModifyIndex"),
+    "ScalingPolicy": Names("Min Max Policy Enabled Type", servers="ID Namespace Target CreateIndex ModifyIndex"),
     "Service": Names(
         "Name Tags CanaryTags EnableTagOverride PortLabel Address Checks:ServiceCheck CheckRestart:CheckRestart Meta "
         "CanaryMeta TaggedAddresses TaskName OnUpdate Weights:ServiceWeights Provider",
-        inert="Namespace",
+        servers="Namespace",
         warned="Identity Cluster Kind",
         checked={"Connect": refused(), "AddressMode": refused("other than `auto` and `host`")},
     ),

@@ -6,7 +6,7 @@ from typing import Any
 
 from agent.compatibility.body_fields import TYPES
 from agent.compatibility.routes import EVERYWHERE
-from agent.compatibility.statuses import Names, Status
+from agent.compatibility.statuses import SILENT, Names, Status
 
 FINDINGS_MAX, _NAME_MAX, _DEPTH_MAX = 20, 60, 8
 
@@ -58,7 +58,7 @@ class Review:
 
     def _note(self, status: Status | None, noun: str, path: str, name: str) -> None:
         found = self.refusals if status is Status.REFUSED else self.warnings
-        if status in {Status.WORKS, Status.INERT} or len(found) >= FINDINGS_MAX:
+        if status in SILENT or len(found) >= FINDINGS_MAX:
             return
         subject = f"the {noun} {json.dumps(path + name[:_NAME_MAX])}"
         match status:

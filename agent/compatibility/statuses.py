@@ -11,9 +11,15 @@ class Status(Enum):
 
     WORKS = "works"
     INERT = "inert"
-    """Nothing, as in Nomad: the servers set it, the path repeats it, or it belongs to the commercial edition."""
+    """Nothing, as in Nomad: the path repeats it, it is obsolete, or it belongs to the commercial edition."""
+    SERVERS = "set by the servers"
+    """The caller's value is never used. It gets no warning, because callers send back what they have read."""
     WARNED = "warning"
     REFUSED = "refused"
+
+
+SILENT = frozenset({Status.WORKS, Status.INERT, Status.SERVERS})
+"""The statuses without a warning or a refusal."""
 
 
 @dataclass(frozen=True)
@@ -31,6 +37,7 @@ class Names:
     checked: Mapping[str, tuple[Status, str]] = field(default_factory=dict)
     body: str = ""
     """Of a route: the type of its body."""
+    servers: str = ""
 
     @cached_property
     def by_name(self) -> dict[str, tuple[Status, str]]:
@@ -38,6 +45,7 @@ class Names:
         lists = (
             (Status.WORKS, f"{self.works} {' '.join(self.checked)}"),
             (Status.INERT, self.inert),
+            (Status.SERVERS, self.servers),
             (Status.WARNED, self.warned),
             (Status.REFUSED, self.refused),
         )
@@ -52,9 +60,7 @@ class Names:
     @cached_property
     def plain(self) -> frozenset[str]:
         """The names that need no look at their values."""
-        return frozenset(
-            name for name, (status, kind) in self.by_name.items() if not kind and status in {Status.WORKS, Status.INERT}
-        )
+        return frozenset(name for name, (status, kind) in self.by_name.items() if not kind and status in SILENT)
 
 
 def warned(values: str = "") -> tuple[Status, str]:

@@ -7,6 +7,7 @@ import msgspec
 
 from agent.config.schema import JOB_COUNT_DEFAULT, VaultSettings
 from agent.endpoints.context import Context, Handlers, jobs_asked
+from agent.endpoints.job_updates import from_caller, require_same_child, require_same_kind
 from agent.endpoints.job_vault import with_vault
 from agent.endpoints.names import misplaced
 from agent.endpoints.scheduler import require_registration
@@ -14,6 +15,7 @@ from agent.endpoints.turns import Turns
 from agent.errors import NotFound, RequestRefused
 from agent.model import block_problems, blocks, bounds, limits
 from agent.model.alloc import Allocation, AllocStub, ClientStatus
+from agent.model.base import DEFAULT_NAMESPACE
 from agent.model.canonical import canonicalize
 from agent.model.command import DeregisterJob, RegisterJob
 from agent.model.evaluation import Evaluation, Trigger
@@ -65,7 +67,24 @@ class JobEndpoint:
     async def register(self, request: m.JobRegisterRequest) -> m.JobRegisterResponse:
         """Create or change a job, with the evaluation that places it; raises RequestRefused if the job is invalid."""
         require_registration(self._context, request)
+        return await self._write(request, await self.submitted(request.job))
+
+    async def register_stored(self, request: m.JobRegisterRequest) -> m.JobRegisterResponse:
+        """As `register`, for a job that the server has taken from its own state."""
+        require_registration(self._context, request)
         job = await self.checked(request.job)
+        require_same_kind(job, self._context.state.job(*job.key))
+        return await self._write(request, job)
+
+    async def submitted(self, job: Job) -> Job:
+        """Return a caller's *job* as it would be stored; raises as `checked`, also if it cannot follow the stored one."""
+        old = self._context.state.job(job.namespace or DEFAULT_NAMESPACE, job.id)
+        job = await self.checked(from_caller(job, old))
+        require_same_child(job, old)
+        require_same_kind(job, old)
+        return job
+
+    async def _write(self, request: m.JobRegisterRequest, job: Job) -> m.JobRegisterResponse:
         context = self._context
         index = request.job_modify_index if request.enforce_index else None
         if (request.preserve_counts or request.preserve_resources) and (old := context.state.job(*job.key)) is not None:

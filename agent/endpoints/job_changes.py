@@ -46,7 +46,7 @@ class JobChangesEndpoint:
 
     async def plan(self, request: changes.JobPlanRequest) -> changes.JobPlanResponse:
         """Return what registering a job would change; nothing is written. Raises RequestRefused if it is invalid."""
-        job, context = await self._jobs.checked(request.job), self._context
+        job, context = await self._jobs.submitted(request.job), self._context
         work = partial(self._dry_run, job, context.state, with_diff=request.diff)
         response = await self._plans.run(len(msgspec.msgpack.encode(job)), work)
         return context.fresh(response, response.job_modify_index)
@@ -157,7 +157,7 @@ class JobChangesEndpoint:
 
     async def _replace(self, request: m.Request, current: Job, job: Job) -> m.JobRegisterResponse:
         """Register *job* in place of *current*; refused if the job has changed meanwhile."""
-        return await self._jobs.register(
+        return await self._jobs.register_stored(
             m.JobRegisterRequest(
                 region=request.region,
                 auth_token=request.auth_token,

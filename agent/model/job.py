@@ -207,6 +207,15 @@ class Job(Model, frozen=True, dict=True, gc=True):
         return (self.namespace, self.id)
 
     @property
+    def started_by(self) -> str:
+        """The job that dispatched or launched this one, or "".
+
+        Older releases stored a caller's `parent_id`, so it counts only with the id that the servers give a child.
+        """
+        parent = self.parent_id
+        return parent if parent and self.id.startswith((f"{parent}/dispatch-", f"{parent}/periodic-")) else ""
+
+    @property
     def is_template(self) -> bool:
         """Whether only its children run: it is periodic, or waits for a dispatch."""
         return self.periodic is not None or (self.parameterized_job is not None and not self.dispatched)
@@ -219,9 +228,9 @@ class Job(Model, frozen=True, dict=True, gc=True):
     @property
     def child_labels(self) -> tuple[str, str, str]:
         """The values of `parent_id`, `periodic_id` and `dispatch_id` in metrics; empty where one does not apply."""
-        own = self.id.removeprefix(self.parent_id) if self.parent_id else ""
+        own = self.id.removeprefix(self.parent_id) if self.started_by else ""
         periodic, dispatch = (own.partition(f"/{kind}-")[2].partition("/")[0] for kind in ("periodic", "dispatch"))
-        return self.parent_id, periodic, dispatch
+        return self.started_by, periodic, dispatch
 
     def only(self, name: str) -> "Job":
         """Return the job without its other groups: all that an allocation of the group *name* needs."""

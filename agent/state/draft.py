@@ -225,7 +225,9 @@ class Draft:
     # --- below: what keeps indexes and counters in step
 
     def _count_child(self, old: Job | None, new: Job | None) -> None:
-        """Move a job between the counts of its parent; one that was removed counts as dead."""
+        """Move a job between the counts of its parent; one that was removed, or has lost its parent, counts as dead."""
+        if old is not None and new is not None and old.parent_id and not new.parent_id:
+            new = None
         either = new or old
         if either is None or not either.parent_id:
             return

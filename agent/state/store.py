@@ -237,7 +237,9 @@ class State(msgspec.Struct, frozen=True, gc=False):
     def children_of(self, parent: Job) -> list[Job]:
         """Return the jobs that *parent* started, in no order; reads all jobs."""
         return [
-            job for job in self.jobs_by_key.values() if job.parent_id == parent.id and job.namespace == parent.namespace
+            job
+            for job in self.jobs_by_key.values()
+            if job.started_by == parent.id and job.namespace == parent.namespace
         ]
 
     def count_jobs(self, status: str) -> int:

@@ -12,6 +12,8 @@ from agent.compatibility.job_fields import JOB_TYPES
 from agent.compatibility.routes import EVERYWHERE, REFUSED_ROUTES, ROUTES
 from agent.compatibility.statuses import Status
 from agent.http import server
+from agent.http.acl import BootstrapBody
+from agent.http.deployments import ChangeBody
 from agent.http.unread import WARNING_HEADER, entry_of
 from agent.model.base import nomad_name
 from agent.model.leniency import NOMAD_REFUSES
@@ -321,3 +323,48 @@ def test_parameters_choose_and_shape_what_a_list_has(agent):
         404 == agent.get("/v1/job/j/versions?diffs=true&diff_version=9").status_code,
     )
     assert 404 == agent.get(f"/v1/client/allocation/{agent.alloc_id}/stats?task=other").status_code
+
+
+def forged(kind, body):
+    """Return *body* with a conspicuous value in each field that the servers set."""
+    values = {"Dispatched": True, "Stable": True, "Payload": "forged==", "Target": {"Job": "forged"}}
+    values |= {"CreateTime": "forged"} if kind == "ACLToken" else {}
+    numbers = ("Index", "Time", "Version", "Bytes", "At")
+    return body | {
+        name: values.get(name, 4242424242 if name.endswith(numbers) else "forged")
+        for name in TYPES[kind].servers.split()
+    }
+
+
+@pytest.mark.slow
+def test_a_field_that_the_servers_set_is_never_taken_from_the_caller(agent):
+    """Neither the answer nor the stored object has the caller's value."""
+    node = f"node/{agent.get('/v1/nodes').json()[0]['ID']}"
+    inner = {"Scaling": forged("ScalingPolicy", {"Max": 1}), "Services": [forged("Service", SERVICE)]}
+    writes = {
+        "Job": ("job/own", {"ID": "own", "TaskGroups": [{"Name": "g", "Count": 0, "Tasks": [TASK], **inner}]}),
+        "ACLPolicy": ("acl/policy/own", {"Name": "own", "Rules": 'node { policy = "read" }'}),
+        "ACLRole": ("acl/role", {"Name": "own", "Policies": [{"Name": "own"}]}),
+        "ACLToken": ("acl/token", {"Type": "management"}),
+        "ACLAuthMethod": ("acl/auth-method", BODIES["ACLAuthMethod"]),
+        "ACLBindingRule": ("acl/binding-rule", {"AuthMethod": "m", "BindType": "management"}),
+        "AutopilotConfiguration": ("operator/autopilot/configuration", {}),
+        "SchedulerConfiguration": ("operator/scheduler/configuration", {"SchedulerAlgorithm": "binpack"}),
+        "HostVolume": ("volume/host/create", {"Name": "own"}),
+        "Namespace": ("namespace/own", {"Name": "own"}),
+        "NodePool": ("node/pool/own", {"Name": "own"}),
+        "NodeUpdateEligibilityRequest": (f"{node}/eligibility", {"Eligibility": "eligible"}),
+        "VariableDecrypted": ("var/own", {"Items": {"a": "b"}}),
+    }
+    undecoded = {"ACLTokenBootstrapRequest": BootstrapBody, "DeploymentPromoteRequest": ChangeBody}
+    assert {kind for kind, names in TYPES.items() if names.servers} == {*writes, *undecoded, "ScalingPolicy", "Service"}
+
+    for kind, (path, body) in writes.items():
+        around = {"Job": "Job", "HostVolume": "Volume"}.get(kind)
+        answer = agent.put(f"/v1/{path}", {around: forged(kind, body)} if around else forged(kind, body))
+        shown = answer.text + agent.get(f"/v1/{path.removesuffix('/eligibility')}").text
+
+        assert answer.ok, answer.text
+        assert [] == re.findall(r'"\w+":(?:"forged|4242424242)|"Dispatched":true', shown), kind
+    for kind, body in undecoded.items():
+        assert set(body.__struct_encode_fields__).isdisjoint(TYPES[kind].servers.split())
