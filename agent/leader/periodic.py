@@ -10,22 +10,40 @@ from agent.leader.oversized import Oversized
 from agent.leader.surroundings import Surroundings
 from agent.model import bounds
 from agent.model.base import JobID, JobKey
-from agent.model.block_problems import crons
+from agent.model.blocks import Periodic
 from agent.model.command import RegisterJob
 from agent.model.evaluation import Evaluation, Trigger
 from agent.model.job import Job
 from agent.model.records import Launch, scoped
 from agent.state.store import Changes
-from telemetry.shared.cron import CronError
+from telemetry.shared.cron import Cron, CronError
 
 PACE_SECONDS = 0.5
 
 
-def next_launch(job: Job | None, after: float) -> float:
+class Timetable:
+    """Remembers the next time of each schedule of one job, so that a launch computes only those that were due."""
+
+    def __init__(self) -> None:
+        self._after = -math.inf
+        self._times: dict[tuple[str, str], float] = {}
+
+    def next(self, periodic: Periodic, after: float) -> float:
+        """Return the first time of any schedule behind *after*; raises CronError."""
+        known = self._times if after >= self._after else {}  # the clock may have been set back
+        self._times = {
+            each: known[each] if known.get(each, after) > after else Cron(*each).next(after)
+            for each in periodic.schedules
+        }
+        self._after = after
+        return min(self._times.values())
+
+
+def next_launch(job: Job | None, after: float, timetable: Timetable | None = None) -> float:
     """Return when *job* is due after a moment, in Unix seconds; infinite for never."""
     if job is None or job.periodic is None or job.stop or (job.parameterized_job is not None and not job.dispatched):
         return math.inf
-    return min(cron.next(after) for cron in crons(job.periodic)) if job.periodic.enabled else math.inf
+    return (timetable or Timetable()).next(job.periodic, after) if job.periodic.enabled else math.inf
 
 
 class Launcher:
@@ -35,6 +53,7 @@ class Launcher:
         self._around = around
         self._oversized = oversized or Oversized(around)
         self._due: dict[JobKey, float] = {}
+        self._timetables: dict[JobKey, Timetable] = {}
 
     def on_changes(self, changes: Changes) -> None:
         """Plan the next start of the jobs that changed."""
@@ -44,7 +63,7 @@ class Launcher:
     async def run(self) -> None:
         """Start jobs until cancelled."""
         around, state = self._around, self._around.state()
-        self._due = {}
+        self._due, self._timetables = {}, {}
         for job in state.periodic_jobs():
             last = state.get(Launch, scoped(*job.key))
             self._plan(job.key, max(job.submit_time, last.at if last else 0) / 1e9)
@@ -102,9 +121,10 @@ class Launcher:
         self._due.pop(key, None)
         job = self._around.state().job(*key)
         if job is None or job.periodic is None or self._oversized.excess(job):
+            self._timetables.pop(key, None)
             return
         try:
-            due = next_launch(job, after)
+            due = next_launch(job, after, self._timetables.setdefault(key, Timetable()))
         except CronError as error:  # this server lacks a time zone that the last leader had
             self._around.logger.warning(
                 "cannot compute the next launch of a periodic job: job=%s reason=%s", key[1], error

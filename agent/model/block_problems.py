@@ -27,7 +27,7 @@ _OPERATORS = (
 
 def crons(periodic: blocks.Periodic) -> list[Cron]:
     """Return the schedules of a periodic job; raises CronError."""
-    return [Cron(text, periodic.time_zone) for text in periodic.specs or [periodic.spec]]
+    return [Cron(*each) for each in periodic.schedules]
 
 
 def of_job(job: Job) -> Iterator[str]:

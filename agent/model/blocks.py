@@ -304,6 +304,11 @@ class Periodic(Block, frozen=True):
     time_zone: str = "UTC"
     prohibit_overlap: bool = False
 
+    @property
+    def schedules(self) -> list[tuple[str, str]]:
+        """Each cron expression with the time zone."""
+        return [(text, self.time_zone) for text in self.specs or [self.spec]]
+
 
 class Parameterized(Block, frozen=True):
     """What a dispatch may and must bring."""

@@ -31,6 +31,7 @@ _RANGE = re.compile(r"(?:\*|(\w+)(?:-(\w+))?)(?:/([0-9]{1,4}))?", re.ASCII)
 _NUMBER = re.compile(r"[0-9]{1,4}")
 _SUNDAY, _SATURDAY = 0, 6
 _LAST = -1
+_LEAP_YEAR = 2000
 
 
 class CronError(ValueError):
@@ -107,23 +108,25 @@ class _Days:
                 f"the days {of_month!r} and {of_week!r} match nothing: write the lower end of a range first"
             )
 
+    def occur_in(self, month: int) -> bool:
+        """Return whether *month* has one of the days in any year."""
+        longest = calendar.monthrange(_LEAP_YEAR, month)[1]
+        return bool(self._weekdays or self._nth_weekdays) or min(self._days | self._workdays) <= longest
+
     def of(self, year: int, month: int) -> Iterator[date]:
         """Yield the days of a month that match."""
-        length = calendar.monthrange(year, month)[1]
+        begins, length = calendar.monthrange(year, month)
+
+        def each(weekday: int) -> range:
+            return range((weekday - begins - 1) % 7 + 1, length + 1, 7)  # `calendar` counts from Monday
+
         wanted = (length if day == _LAST else day for day in self._workdays)
-        workdays = {_nearest_workday(date(year, month, day), length) for day in wanted if day <= length}
-        for number in range(1, length + 1):
-            day = date(year, month, number)
-            weekday = day.isoweekday() % 7
-            if (
-                number in self._days
-                or number in workdays
-                or (number == length and _LAST in self._days)
-                or weekday in self._weekdays
-                or (weekday, (number + 6) // 7) in self._nth_weekdays
-                or (number + 7 > length and (weekday, _LAST) in self._nth_weekdays)
-            ):
-                yield day
+        numbers = {_nearest_workday(date(year, month, day), length) for day in wanted if day <= length}
+        numbers.update(length if day == _LAST else day for day in self._days)
+        numbers.update(*map(each, self._weekdays))
+        for weekday, week in self._nth_weekdays:
+            numbers.update(each(weekday)[-1:] if week == _LAST else each(weekday)[week - 1 : week])
+        return (date(year, month, number) for number in sorted(numbers) if number <= length)
 
     def _add_day(self, entry: str) -> None:
         if entry == "l":
@@ -153,7 +156,8 @@ class Cron:
         # Nomad ignores what follows the seventh field.
         second, minute, hour, day, month, weekday, year = (fields if len(fields) >= 7 else ["0", *fields, "*"])[:7]
         self._seconds, self._minutes, self._hours = _SECOND.values(second), _MINUTE.values(minute), _HOUR.values(hour)
-        self._days, self._months, self._years = _Days(day, weekday), _MONTH.values(month), _YEAR.values(year)
+        self._days = _Days(day, weekday)
+        self._months, self._years = list(filter(self._days.occur_in, _MONTH.values(month))), _YEAR.values(year)
         self._zone = _zone(zone)
 
     def next(self, after: float) -> float:
@@ -177,13 +181,20 @@ class Cron:
         """Return the first moment of *day* behind *after*. *fold* chooses between the two passes of a repeated time."""
         for hour in self._hours:
             end = datetime(day.year, day.month, day.day, hour, 59, 59, tzinfo=self._zone, fold=fold)
-            for minute in self._minutes if max(end.timestamp(), end.replace(fold=0).timestamp()) > after else ():
+            is_over = max(end.timestamp(), end.replace(fold=0).timestamp()) <= after
+            if is_over or not (self._exists(end) or self._exists(end.replace(minute=0, second=0))):
+                continue
+            for minute in self._minutes:
                 local = end.replace(minute=minute, second=0)
                 start = local.timestamp()
                 position = bisect_right(self._seconds, after - start)
-                if position < len(self._seconds) and datetime.fromtimestamp(start, self._zone) == local:
+                if position < len(self._seconds) and self._exists(local):
                     return start + self._seconds[position]
         return math.inf
+
+    def _exists(self, local: datetime) -> bool:
+        """Return False for a time that daylight saving omits."""
+        return datetime.fromtimestamp(local.timestamp(), self._zone) == local
 
 
 def _entries(field: str) -> list[str]:
