@@ -4,6 +4,8 @@ import asyncio
 import gc
 import os
 import sys
+from importlib import import_module
+from importlib.util import find_spec
 from pathlib import Path
 
 import click
@@ -61,6 +63,7 @@ def agent(configs: tuple[str, ...], meta: tuple[str, ...], **given: object) -> N
     os.environ.setdefault("GRPC_VERBOSITY", "NONE")
     # Modules stay until the process ends, so a garbage collection would only slow their import.
     gc.disable()
+    _require_packages()
     with system.not_loaded():
         from agent.config.load import AgentFlags, LoadedConfig, load  # noqa: PLC0415 - `outrider --help` needs none
         from agent.process.process import run  # noqa: PLC0415
@@ -87,6 +90,14 @@ def agent(configs: tuple[str, ...], meta: tuple[str, ...], **given: object) -> N
     except ConfigError as error:
         say_lines(f"==> Error: {error}", err=True)
         sys.exit(1)
+
+
+def _require_packages() -> None:
+    """Raise ModuleNotFoundError also for a package that is loaded on first use; the command line names the remedy."""
+    import_module("re2")  # Its compiled part can be present and still fail to load.
+    for name in ("aiohttp", "cryptography", "dns", "grpc", "immutables", "jwt", "psutil", "pysyncobj"):
+        if find_spec(name) is None:
+            raise ModuleNotFoundError(f"No module named {name!r}", name=name)
 
 
 def _bool(value: object) -> bool | None:

@@ -1,11 +1,15 @@
 """What an agent leaves out of its start, and loads on first use."""
 
 import os
+import re
 import ssl
 import subprocess
 import sys
 import threading
+import tomllib
 from http.server import BaseHTTPRequestHandler, HTTPServer
+from importlib.metadata import packages_distributions
+from pathlib import Path
 
 import pytest
 
@@ -50,3 +54,21 @@ print(asyncio.run(probe(Check(type="http", protocol="https", timeout=60 * 10**9)
         server.shutdown()
 
     assert [["True"], ["False"]] == passes
+
+
+@pytest.mark.slow
+def test_an_agent_that_lacks_a_package_does_not_start(tmp_path):
+    """This holds for each package of the extra `agent`, and comes before the configuration is read."""
+    extra = tomllib.loads((Path(__file__).parents[2] / "pyproject.toml").read_text())["project"][
+        "optional-dependencies"
+    ]
+    wanted = {re.match(r"[\w-]+", each)[0] for each in extra["agent"]}
+    modules = {owners[0].lower(): name for name, owners in packages_distributions().items() if name.isalnum()}
+    for name in (modules[each] for each in wanted):
+        code = f"import sys; sys.modules[{name!r}] = None; from compose.cli import main; main()"
+        words = [sys.executable, "-c", code, "agent", "-config", tmp_path / "absent.hcl"]
+
+        done = subprocess.run(words, capture_output=True, text=True, check=False)
+
+        assert 1 == done.returncode
+        assert re.fullmatch(rf"Error: .* package {name}.* pip install '\.\[agent\]'\n", done.stderr)
