@@ -44,6 +44,7 @@ from agent.endpoints.system import SystemEndpoint
 from agent.endpoints.variables import VariablesEndpoint
 from agent.endpoints.volumes import VolumesEndpoint
 from agent.errors import OutriderError, RequestRefused
+from agent.gossip.members import MemberView
 from agent.gossip.service import Gossip
 from agent.leader.duties import LeaderDuties
 from agent.leader.heartbeats import HeartbeatSettings
@@ -170,8 +171,9 @@ class ServerAgent:
             identity.version,
             config.region,
             float(config.server.raft_multiplier),
-            self._serf_status,
+            lambda peer: view.status.value if (view := self._in_gossip(peer)) else "",
             lambda: self.replicated.state.autopilot,
+            lambda peer: view.tags.get("build", "") if (view := self._in_gossip(peer)) else "",
         )
         self._membership = self._make_membership()
         self._remote = outside.remote
@@ -465,10 +467,9 @@ class ServerAgent:
         except OutriderError as error:
             self._logger.warning("cannot take a snapshot after the restore: reason=%s", error)
 
-    def _serf_status(self, peer: Peer) -> str:
-        """Return the status of *peer* in gossip; empty if gossip does not know it."""
+    def _in_gossip(self, peer: Peer) -> MemberView | None:
         views = self.gossip.members() if self.gossip is not None else []
-        return next((view.status.value for view in views if view.tags.get("id") == peer.server_id), "")
+        return next((view for view in views if view.tags.get("id") == peer.server_id), None)
 
     def _member(self, peer: Peer, *, alive: bool) -> Member:
         serf = self._identity.serf_address if peer == self._identity.peer else _serf_of(peer.rpc_address)
