@@ -49,6 +49,7 @@ def task_env(
     from_templates: Mapping[str, str] | None = None,
     *,
     bridge_address: str = "",
+    fills_meta: bool = True,
 ) -> dict[str, str]:
     """Return the whole environment of *task*; its `env` block wins over Nomad's variables, and its templates over that."""
     job = alloc.job
@@ -70,8 +71,8 @@ def task_env(
         "NOMAD_DC": node.datacenter,
         "NOMAD_REGION": region,
     }
-    if job is not None and job.parent_id:
-        env["NOMAD_JOB_PARENT_ID"] = job.parent_id
+    if job is not None and job.started_by:
+        env["NOMAD_JOB_PARENT_ID"] = job.started_by
     if resources is not None:
         env["NOMAD_CPU_LIMIT"] = str(resources.cpu)
         env["NOMAD_MEMORY_LIMIT"] = str(resources.memory_mb)
@@ -88,7 +89,7 @@ def task_env(
         env |= {f"NOMAD_{name}_{label}": str(value) for label in _names(port.label) for name, value in values.items()}
     optional = job.parameterized_job.meta_optional if job and job.dispatched and job.parameterized_job else None
     meta = dict.fromkeys(optional or (), "") | combined_metadata(job, alloc.task_group, task)
-    env |= _meta_env(Words(env | _meta_env(meta), node, region).fill_all(meta))
+    env |= _meta_env(Words(env | _meta_env(meta), node, region).fill_all(meta) if fills_meta else meta)
     known = Words({**env, **(from_templates or {})}, node, region)
     return env | {name: known.fill_all(value) for name, value in (task.env or {}).items()} | dict(from_templates or {})
 

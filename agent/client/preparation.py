@@ -22,6 +22,7 @@ from agent.client.task_identities import TaskIdentities
 from agent.client.task_vault import TaskVault, TokenFile
 from agent.client.template.files import TemplateFiles
 from agent.client.template.sources import CALL_SECONDS, Sources
+from agent.client.template.takeover import Takeover
 from agent.model import blocks
 from agent.model.alloc import Allocation
 from agent.model.groups import identities_of, network_of, ports_seen_by
@@ -115,12 +116,15 @@ class Preparation:
         node, consul, limits = context.node(), context.consul.api if context.consul else None, context.settings.template
         as_task = WithToken(context.caller, partial(node_token, node.id, node.secret_id, alloc.id, task.name))
         # The jobs that one job dispatches or launches take their turns as one.
-        job = f"{alloc.namespace}/{(alloc.job and alloc.job.parent_id) or alloc.job_id}"
+        job = f"{alloc.namespace}/{(alloc.job and alloc.job.started_by) or alloc.job_id}"
         vault = self._vault_sessions.get(task.name)
         sources = Sources(
             as_task, context.settings.region, alloc.namespace, consul, context.watches, job, limits, vault
         )
-        return TemplateFiles(task.templates, self._files(task), self.words(task), sources, context.renderers)
+        takeover = Takeover(
+            context.store.rendered_file(alloc.id, task.name), partial(self.words, task, fills_meta=False)
+        )
+        return TemplateFiles(task.templates, self._files(task), self.words(task), sources, context.renderers, takeover)
 
     def identities(self, task: Task) -> TaskIdentities:
         """Return what gives *task* its workload identities."""
@@ -142,7 +146,7 @@ class Preparation:
         asked = SignRequest(self._context.settings.region, alloc_id=self._alloc.id, task=task.name, name=name)
         return (await self._context.caller.call(SIGN_IDENTITY, asked, CALL_SECONDS)).jwt
 
-    def words(self, task: Task, more: dict[str, str] | None = None) -> Words:
+    def words(self, task: Task, more: dict[str, str] | None = None, *, fills_meta: bool = True) -> Words:
         """Return the environment of *task*, with the variables *more* from its templates."""
         context, directory, driver = self._context, self.directory, self._context.drivers.get(task.driver)
         paths = TaskPaths("/alloc", "/local", "/secrets")
@@ -153,7 +157,17 @@ class Preparation:
         more = self._identity_env.get(task.name, {}) | (more or {})
         if self.network.mode == blocks.BRIDGE and not self._bridge_address:
             self._bridge_address = bridge.address_of(self._alloc.id)
-        env = task_env(self._alloc, task, node, region, paths, inherited, more, bridge_address=self._bridge_address)
+        env = task_env(
+            self._alloc,
+            task,
+            node,
+            region,
+            paths,
+            inherited,
+            more,
+            bridge_address=self._bridge_address,
+            fills_meta=fills_meta,
+        )
         return Words(env, node, region)
 
     async def spec(self, task: Task, run: int) -> TaskSpec:
@@ -186,7 +200,7 @@ class Preparation:
 
     async def _fetch(self, task: Task, artifact: blocks.Artifact) -> None:
         job = self._alloc.job
-        async with self._context.downloads.slot(self._alloc.namespace, (job and job.parent_id) or self._alloc.job_id):
+        async with self._context.downloads.slot(self._alloc.namespace, (job and job.started_by) or self._alloc.job_id):
             await fetch(artifact, self._files(task), self._context.settings.artifact)
 
     def _mount_secrets(self, task: Task) -> None:

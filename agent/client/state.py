@@ -81,6 +81,10 @@ class StateStore:
         """Return the file for the Vault token of a task that must not have the token in its own directory."""
         return self._status / f"{alloc_id}.{task}.vault"
 
+    def rendered_file(self, alloc_id: AllocID, task: str) -> Path:
+        """Return the file that says by which rules the templates of *task* were written."""
+        return self._status / f"{alloc_id}.{task}.rendered"
+
     def forget_run(self, status_file: str) -> None:
         """Remove the file of one run, after its end was recorded."""
         if status_file:

@@ -71,6 +71,16 @@ class Answers:
             "nomadServices": self._services,
         }
 
+    def are_older_than(self, moment_ns: int) -> bool:
+        """Return whether every answer that was used is known to be older. Only a variable says when it has changed."""
+        return all(
+            isinstance(question, Query)
+            and question.method == r.VARIABLE_READ.name
+            and found
+            and found[0].modify_time < moment_ns
+            for question, found in self._decoded.items()
+        )
+
     def _answer(self, question: Question) -> Any:
         if question not in self._decoded:
             self._admit(question)

@@ -40,6 +40,10 @@ class Place(msgspec.Struct, frozen=True):
         env = {name: _encoded(value) for name, value in words.env.items()}
         return cls(os.fsencode(files.directory.root), files.task, files.isolated, env, words.node, words.region)
 
+    def words(self) -> Words:
+        """Return the environment."""
+        return Words({name: _decoded(value) for name, value in self.env.items()}, self.node, self.region)
+
 
 class Order(msgspec.Struct, frozen=True):
     """Renders `templates` with what is `known`. Without that, it reads the variables in their files."""
@@ -48,6 +52,8 @@ class Order(msgspec.Struct, frozen=True):
     place: Place
     templates: list[Template]
     known: Known | None = None
+    former: Place | None = None
+    """In a takeover: the environment that the earlier release had."""
 
 
 class Result(msgspec.Struct, frozen=True):
@@ -58,12 +64,14 @@ class Result(msgspec.Struct, frozen=True):
     used: list[Question] = []
     missing: str | None = None
     error: str = ""
+    same_data: list[str] = []
+    """In a takeover: the destinations whose files were written from the present data."""
 
 
 def carry_out(order: Order, on_begin: Callable[[int], None]) -> Result:
     """Return the result of *order*; *on_begin* gets the number of each template before the work on it."""
     place = order.place
-    words = Words({name: _decoded(value) for name, value in place.env.items()}, place.node, place.region)
+    words = place.words()
     files = TaskFiles(AllocDir(Path(os.fsdecode(place.root))), place.task, words.fill, isolated=place.isolated)
     answers = None if order.known is None else Answers(order.known)
     try:
@@ -80,7 +88,7 @@ def message(problem: object) -> str:
     return text[:MESSAGE_MAX].encode(errors="replace").decode() + "…" * (len(text) > MESSAGE_MAX)
 
 
-def _texts(order: Order, files: TaskFiles, words: Words, answers: Answers, on_begin: Callable[[int], None]) -> Result:
+def _text(template: Template, files: TaskFiles, words: Words, answers: Answers) -> bytes:
     def read(path: str) -> str:
         return _decoded(files.read(path, SIZE_MAX))
 
@@ -89,12 +97,30 @@ def _texts(order: Order, files: TaskFiles, words: Words, answers: Answers, on_be
         "envOrDefault": words.lookup,
         "file": read,
     }
-    texts, size, missing = [], 0, None
+    parsed = Parser(template.embedded_tmpl or read(template.source_path), template.left_delim, template.right_delim)
+    return _encoded(render(parsed, functions, strict=template.err_missing_key))
+
+
+def _has_same_data(template: Template, text: bytes, files: TaskFiles, former: Place, known: Known) -> bool:
+    """Return whether the file of *template* differs from *text* only because another release wrote it."""
+    try:
+        if (written := files.read(template.dest_path, SIZE_MAX)) == text:
+            return True
+        answers = Answers(known)
+        is_reproduced = written == _text(template, files, former.words(), answers)
+        return is_reproduced or answers.are_older_than(files.written_at(template.dest_path))
+    except (OSError, ValueError, MissingError):
+        return False
+
+
+def _texts(order: Order, files: TaskFiles, words: Words, answers: Answers, on_begin: Callable[[int], None]) -> Result:
+    texts, same_data, size, missing = [], [], 0, None
     for number, each in enumerate(order.templates):
         on_begin(number)
         try:
-            parsed = Parser(each.embedded_tmpl or read(each.source_path), each.left_delim, each.right_delim)
-            texts.append(_encoded(render(parsed, functions, strict=each.err_missing_key)))
+            texts.append(_text(each, files, words, answers))
+            if order.former and order.known and _has_same_data(each, texts[-1], files, order.former, order.known):
+                same_data.append(each.dest_path)
             size += len(texts[-1])
         except MissingError as error:
             missing = missing or message(error)
@@ -105,7 +131,7 @@ def _texts(order: Order, files: TaskFiles, words: Words, answers: Answers, on_be
                 f"{each.dest_path}: the templates write more than {order.limits.data_bytes_max >> 20} MiB together; "
                 "write less, or raise client.template.max_render_memory"
             )
-    return Result(texts if missing is None else [], used=answers.used, missing=missing)
+    return Result(texts if missing is None else [], used=answers.used, missing=missing, same_data=same_data)
 
 
 def _environment(order: Order, files: TaskFiles, on_begin: Callable[[int], None]) -> Result:
