@@ -81,7 +81,7 @@ class VolumesEndpoint:
             raise RequestRefused(f'no ready node meets the constraints and has no volume "{volume.name}" yet', 400)
         return replace(
             volume, id=self._context.new_id(), plugin_id="mkdir", node_id=node.id, node_pool=node.node_pool,
-            host_path="", state=VolumeState.PENDING, create_time=now_ns, modify_time=now_ns,
+            host_path="", capacity_bytes=0, state=VolumeState.PENDING, create_time=now_ns, modify_time=now_ns,
         )  # fmt: skip
 
 
