@@ -3,6 +3,8 @@
 import re
 from functools import partial
 
+from msgspec.structs import replace
+
 from agent.endpoints.context import Context, Handlers
 from agent.errors import RequestRefused
 from agent.model.groups import network_of
@@ -48,7 +50,7 @@ class NamesEndpoint:
             raise RequestRefused(f'modifying node pool "{record.name}" is not allowed', 400)
         if isinstance(record, Namespace) and record.quota:
             raise RequestRefused("quotas belong to Nomad's commercial edition; leave out the quota", 501)
-        return await self._context.put(record)
+        return await self._context.put(replace(record, hash=None))
 
     async def _delete(self, kind: type[Named], noun: str, request: r.Asked) -> Response:
         if _is_built_in(kind, request.key):
