@@ -6,6 +6,7 @@ After each step it waits until both agents have nothing left to do and agree, so
 
 import argparse
 import contextlib
+import random
 import re
 import shutil
 import sys
@@ -19,7 +20,8 @@ from pathlib import Path
 import psutil
 
 from tests.jobs.stage import stage
-from tests.sequences import listed
+from tests.sequences import listed, probes
+from tests.sequences.events import Follower
 from tests.sequences.generator import sequence
 from tests.sequences.side import Side, Unanswered, Unsettled
 
@@ -73,16 +75,27 @@ class Scraper:
 class Comparison:
     """One sequence on both agents. `met` counts the listed differences."""
 
-    def __init__(self, seed, agents, scrapers, folder, patience):
+    def __init__(self, seed, agents, scrapers, followers, probers, folder, patience):
         self.seed, self.met, self.done = seed, Counter(), []
         self._sides = [
             Side(name, agent.ports.http, f"s{seed}-main", folder)
             for name, agent in zip(("Nomad", "ours"), agents, strict=True)
         ]
         self._scrapers, self._patience = scrapers, patience
+        self._followers, self._probers = followers, probers
 
     def run(self):
-        """Return the first difference that is not listed, or ""."""
+        """Return the differences of the probe and the first one of the steps that are not listed, or ""."""
+        return "\n    ".join(filter(None, (self.probe(), self._steps())))
+
+    def probe(self):
+        """As `run`, for the probe alone."""
+        asked = probes.drawn(random.Random(self.seed))
+        found = [each.run(f"s{self.seed}-probe", **asked) for each in self._probers]
+        keys = listed.unlisted(*found)
+        return "\n    ".join(_rows(["failure"] if "failure" in keys else keys, *found))
+
+    def _steps(self):
         states = [{}, {}]
         try:
             for step in sequence(self.seed):
@@ -92,6 +105,7 @@ class Comparison:
                     states = self._agreed(lambda: [side.state() for side in self._sides], before)
             if "job0/job/Status" in states[0]:
                 self._agreed(self._metrics)
+            self._agreed(lambda: [each.of(f"s{self.seed}-main") for each in self._followers])
         except (Differs, Unanswered) as difference:
             text, *found = difference.args
             reason = next(
@@ -151,28 +165,37 @@ class Comparison:
             elif not differences:
                 return found
             elif time.monotonic() - since > self._patience:
-                rows = [f"{key}: Nomad {found[0].get(key)!r}, ours {found[1].get(key)!r}" for key in differences]
+                rows = _rows(differences, *found)
                 raise Differs("\n    ".join([row for row in rows if "/env/" not in row][:8] or rows[:8]), *found)
 
 
-def compare(nomad, seeds, at_once=12, patience=30):
+def _rows(keys, nomad, ours):
+    return [f"{key}: Nomad {nomad.get(key)!r}, ours {ours.get(key)!r}" for key in keys]
+
+
+def compare(nomad, seeds, at_once=12, patience=30, run=Comparison.run):
     """Yield each seed's `Comparison` with its difference, from one pair of agents."""
     with contextlib.ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         folder.chmod(0o1777)  # some tasks run as nobody
-        shutil.copy(Path(__file__).with_name("task.sh"), folder)
+        for name in ("task.sh", "probe.sh"):
+            shutil.copy(Path(__file__).with_name(name), folder)
         stack.callback(_stop_workers, folder)
         agents = [
             stack.enter_context(stage(nomad, 61_000, acl=True, more=_TELEMETRY + _NO_CONSUL)),
             stack.enter_context(stage(None, 62_000, acl=True, more=_TELEMETRY)),
         ]
         scrapers = [Scraper(agent, stack) for agent in agents]
-        comparisons = [Comparison(seed, agents, scrapers, folder, patience) for seed in seeds]
+        followers, probers = list(map(Follower, agents)), [probes.Prober(agent, nomad, folder) for agent in agents]
+        comparisons = [Comparison(seed, agents, scrapers, followers, probers, folder, patience) for seed in seeds]
         # While a static port passes from one allocation to the next, Nomad places nothing on the node.
         alone = [each for each in comparisons if any(step.kind == "stop_rival" for step in sequence(each.seed))]
         for some, threads in (([each for each in comparisons if each not in alone], at_once), (alone, 1)):
             with ThreadPoolExecutor(threads) as pool:
-                yield from zip(some, pool.map(Comparison.run, some), strict=True)
+                yield from zip(some, pool.map(run, some), strict=True)
+        theirs, ours = (dict(each.fields) for each in followers)
+        if lacking := [key for key in listed.unlisted(theirs, ours) if key in theirs]:
+            yield Comparison("all", agents, (), (), (), folder, 0), "\n    ".join(_rows(lacking, theirs, ours))
         assert "Traceback" not in agents[1].text() + agents[1].errors(), agents[1].text()[-5000:]
 
 
@@ -193,12 +216,14 @@ def main():
     parser.add_argument("--only", type=int, nargs="+", help="run these seeds")
     parser.add_argument("--at-once", type=int, default=12)
     parser.add_argument("--patience", type=float, default=30, help="seconds for which a difference must last")
+    parser.add_argument("--probes", action="store_true", help="run only the probes: templates, folders and reads")
     options = parser.parse_args()
+    run = Comparison.probe if options.probes else Comparison.run
     seeds = options.only or range(options.seed, options.seed + options.count)
     met, failed = Counter(), []
     for at in range(0, len(seeds), SEQUENCES_OF_A_PAIR):
         some = seeds[at : at + SEQUENCES_OF_A_PAIR]
-        for comparison, difference in compare(options.nomad, some, options.at_once, options.patience):
+        for comparison, difference in compare(options.nomad, some, options.at_once, options.patience, run):
             met += comparison.met
             print(".", end="", flush=True)
             if difference:

@@ -42,7 +42,10 @@ _TEXTS = [
 ]  # fmt: skip
 _METAS = [None, *({key: text} for key in ("k", "c-d", "a.b") for text in _TEXTS), {"${meta.rack}": "v"}]
 _LIKES = [None, [{**_condition("${meta.rack}", "=", "r1"), "Weight": 50}], [{**_condition("${meta.rack}", "=", "r2"), "Weight": -9}]]  # fmt: skip
-_SPREADS = [None, [{"Attribute": "${node.datacenter}", "Weight": 50}]]
+_SPREADS = [
+    None,
+    [{"Attribute": "${node.datacenter}", "Weight": 50, "SpreadTarget": [{"Value": "dc1", "Percent": 60}]}],
+]
 _MET = [
     None, [_condition("${attr.kernel.name}", "=", "linux")], [_condition("${meta.rack}", "regexp", "^r[0-9]$")],
     [_condition("${meta.none}", "is_not_set")], [_condition("${meta.rack}", "set_contains_any", "r1,r2")],
@@ -52,6 +55,34 @@ _MET = [
 CHANGES = {
     "job.Meta": _METAS,
     "job.Priority": [30, 50, 60],
+    "job.Name": ["other"],
+    "job.Region": ["global"],
+    "job.Namespace": ["default"],
+    "job.NodePool": ["default", "all"],
+    "job.ParentID": ["fixed"],
+    "job.Dispatched": [True],
+    "job.Version": [7],
+    "job.Update": [None, {"HealthyDeadline": 400 * SECOND}],
+    "group.Migrate": [None, {"MaxParallel": 2, "HealthCheck": "task_states", "MinHealthyTime": SECOND, "HealthyDeadline": 99 * SECOND}],
+    "group.Volumes": [None, *({"v": {"Name": "v", "Type": "host", "Source": "shared", "ReadOnly": each}} for each in (True, False))],
+    "group.RestartPolicy.Delay": [SECOND // 5],
+    "group.RestartPolicy.Interval": [7200 * SECOND],
+    "group.ReschedulePolicy.Interval": [7200 * SECOND],
+    "group.ReschedulePolicy.MaxDelay": [60 * SECOND],
+    "group.Update.HealthCheck": ["task_states", "checks"],
+    "group.Update.MinHealthyTime": [SECOND // 5],
+    "group.Update.ProgressDeadline": [900 * SECOND],
+    "group.Update.Stagger": [2 * SECOND],
+    "task.Resources.SecretsMB": [2, 4],
+    "job.Stop": [True, False],
+    "task.Leader": [True, False],
+    "task.DispatchPayload": [None, {"File": "payload"}],
+    "task.Identity": [None, {"File": True}, {"File": True, "Filepath": "local/jwt"}],
+    "task.Identities": [None, [{"Name": "i", "Audience": ["a"], "File": True, "TTL": 3600 * SECOND, "ChangeMode": "noop"}]],
+    "task.Artifacts": [
+        None, [{"GetterSource": "${meta.files}/note.txt", "GetterMode": "file", "RelativeDest": "local/note", "Chown": True}],
+        [{"GetterSource": "${meta.files}/app.zip", "GetterOptions": {"archive": "false"}, "GetterHeaders": {"A": "b"}, "GetterInsecure": True}],
+    ],
     "job.Datacenters": [["dc1"], ["dc*"], ["*", "other"]],
     "job.Constraints": _MET,
     "job.Affinities": _LIKES,
@@ -65,7 +96,9 @@ CHANGES = {
     "group.EphemeralDisk": [None, {"SizeMB": 200}],
     "group.ShutdownDelay": [None, SECOND // 10],
     "group.Networks": [None, [{"DynamicPorts": [{"Label": "http"}]}], [{"DynamicPorts": [{"Label": "p", "To": 80}]}]],
-    "group.Services": [None, *([_service(Tags=[text])] for text in _TEXTS if text)],
+    "group.Services": [None, *([_service(Tags=[text])] for text in _TEXTS if text), [_service(
+        Address="127.0.0.2", PortLabel="80", CanaryTags=["c"], Meta={"a": "b"}, CanaryMeta={"a": "c"}, OnUpdate="ignore",
+    )]],
     "group.RestartPolicy.Attempts": [0, 1, 2],
     "group.Update.MaxParallel": [0, 1, 2],
     "group.Update.Canary": [0, 1, 1],
@@ -89,12 +122,14 @@ CHANGES = {
     "task.Services": [None, [_service(Name="own", Tags=["${NOMAD_TASK_NAME}", "${X_T}"])]],
     "task.Templates": [
         None, [_template(ChangeMode="signal")],
+        [_template(EmbeddedTmpl="[[ 1 ]]", LeftDelim="[[", RightDelim="]]", Perms="755", Uid=1, Gid=1, ErrMissingKey=True, Once=True)],
+        [_template(ChangeMode="script", Splay=SECOND, ChangeScript={"Command": "/bin/true", "Args": ["a"], "Timeout": SECOND, "FailOnError": True})],
         [_template(EmbeddedTmpl='{{ env "NOMAD_ALLOC_INDEX" }} {{ env "meta.rack" }} {{ env "NOMAD_META_k" }}')],
         [_template(DestPath="${NOMAD_TASK_DIR}/file", EmbeddedTmpl='X_T={{ env "node.datacenter" }}', Envvars=True)],
     ],
     "task.Config.args.2": [
         "", "${NOMAD_ALLOC_INDEX}", "${node.datacenter}-${attr.kernel.name}", "$${KEPT} $1", '${env["NOMAD_DC"]}',
-        "${node.meta.rack}",
+        "${node.meta.rack}", 8080, 0.5, True,
     ],
 }  # fmt: skip
 """Values that are valid in most jobs, by their place."""
@@ -172,9 +207,26 @@ def sequence(seed):
         elif draw < 0.55:
             wrong = copy.deepcopy(job)
             steps.append(Step("run", {"job": wrong}, _change(rng, wrong, MISTAKES)))
+        elif draw < 0.6:
+            steps.append(_other_kind(rng, job))
         else:
             steps.append(_command(rng, job))
     return steps + _rivalry(rng, job)
+
+
+def _other_kind(rng, job):
+    """Return the step that submits a valid job of another kind under the id of *job*."""
+    periodic = {
+        "Specs": ["0 3 29 2 *"],
+        "SpecType": "cron",
+        "Enabled": True,
+        "TimeZone": "UTC",
+        "ProhibitOverlap": True,
+    }
+    kinds = [{"Type": each} for each in ("service", "batch", "system", "sysbatch") if each != job["Type"]]
+    kinds += [{"Type": "batch", "Periodic": periodic}, {"Type": "batch", "ParameterizedJob": None if "ParameterizedJob" in job else {}}]  # fmt: skip
+    kind = rng.choice(kinds)
+    return Step("run", {"job": {"ID": job["ID"], "TaskGroups": [_group(rng, "g", kind["Type"])], **kind}}, str(kind))
 
 
 def invalid_jobs():
@@ -263,7 +315,9 @@ def _change(rng, job, table):
 
 def _fits(place, kind):
     """Return whether jobs of *kind* have *place*. With one that they lack, every later step would be refused."""
-    if "Update" in place:
+    if "Reschedule" in place:
+        return not kind.startswith("sys")
+    if "Update" in place or "Migrate" in place:
         return kind == "service"
     return not kind.startswith("sys") or not place.endswith(("Affinities", "Spreads", "Count", "Scaling"))
 
@@ -272,15 +326,18 @@ def _command(rng, job):
     group, last = rng.choice(job["TaskGroups"])["Name"], rng.random() < 0.5
     if "ParameterizedJob" in job and rng.random() < 0.6:
         return Step("dispatch", {"meta": rng.choice([{}, {"k": "${NOMAD_DC}"}, {"size": "9"}, {"other": "1"}])})
+    if len(job["TaskGroups"][0]["Tasks"]) > 1 and rng.random() < 0.3:
+        return Step("restart", {"last": False, "task": "", "all_tasks": True})
     return rng.choice([
         Step("scale", {"group": group, "count": rng.randint(0, 3)}),
-        Step("scale", {"group": group, "count": rng.choice([-1, 1, 2])}),
+        Step("scale", {"group": group, "count": rng.choice([-1, 1, 2, None, None])}),
         Step("revert", {"version": rng.randint(0, 2)}),
         Step("stop", {"purge": rng.random() < 0.3}),
         Step("evaluate"),
         Step("promote"),
-        Step("signal", {"last": last, "name": rng.choice(["SIGHUP", "SIGUSR1"])}),
+        Step("signal", {"last": last, "name": rng.choice(["SIGHUP", "SIGUSR1"]), "task": rng.choice(["t", "t", "", "none"])}),
         Step("signal", {"last": last, "name": rng.choice(["SIGKILL", "SIGTERM", "SIGNONE"])}),
         Step("restart", {"last": last, "task": rng.choice(["", "t", "t", "none"])}),
-        Step("stop_allocation", {"last": last}),
+        Step("restart", {"last": last, "task": "", "all_tasks": True}),
+        Step("stop_allocation", {"last": last, "query": rng.choice(["", "", "?no_shutdown_delay=false", "?no_shutdown_delay=true"])}),
     ])  # fmt: skip

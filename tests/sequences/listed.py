@@ -6,13 +6,19 @@ import re
 from agent.model.leniency import NOMAD_REFUSES
 
 STEPS = {
-    "A stopped job cannot be scaled": lambda step, job, _: step.kind == "scale" and job["Stop"],
+    "A stopped job cannot be scaled": lambda step, job, _: (
+        step.kind == "scale" and job["Stop"] and step.arguments["count"] is not None
+    ),
     "A sysbatch group runs once on each node, whatever its count": lambda step, job, _: (
-        step.kind == "scale" and job["Type"] == "sysbatch" and step.arguments["count"] > 1
+        step.kind == "scale" and job["Type"] == "sysbatch" and (step.arguments["count"] or 0) > 1
     ),
     "Scaling to the current count makes no new version": lambda step, _, state: (
         step.kind == "scale" and state.get(f"job0/groups/{step.arguments['group']}/0") == step.arguments["count"]
     ),
+    "A scaling request without a count changes nothing, also for a system job": lambda step, job, _: (
+        step.kind == "scale" and step.arguments["count"] is None and job["Type"] == "system"
+    ),
+    "`?no_shutdown_delay`": lambda step, *_: "no_shutdown_delay=true" in step.arguments.get("query", ""),
     "Stopping a stopped job makes no new version": lambda step, job, _: (
         step.kind == "stop" and job["Stop"] and not step.arguments["purge"]
     ),
@@ -25,6 +31,35 @@ STEPS = {
 """Steps that are left out."""
 
 KEYS = {
+    "`fs/cat` and `fs/readat` answer 404 for a missing file": lambda key, _: re.match(
+        r"(cat|readat)/@\?path=absent", key
+    ),
+    "A log that is read from its end with offset 0 has only new output": lambda key, _: re.fullmatch(
+        r"logs/.*&offset=0&origin=end", key
+    ),
+    "The checks of an allocation without any are `{}`": lambda key, state: (
+        state.get(key) == "0 null\n" and key.startswith("checks ")
+    ),
+    "`resources.secrets` is part of the task's memory": lambda key, state: (
+        key.endswith("/NOMAD_MEMORY_LIMIT")
+        and state.get(key) in {str(memory + more) for memory in (16, 32) for more in (2, 4)}
+    ),
+    "A blocked evaluation has no `ClassEligibility` and no `NodeID`": lambda key, _: (
+        key in {"Evaluation.ClassEligibility", "Evaluation.NodeID"}
+    ),
+    "In an event, a job's `Payload` is as in the API": lambda key, _: key == "Job.Payload",
+    "A task's folders and files belong to its user, and the shared folders to the agent's": lambda key, _: (
+        key.startswith("owner of ")
+    ),
+    "Only the task's user and root can open `secrets/`": lambda key, _: re.fullmatch(
+        r"(mode of|another user \w+ in) secrets", key
+    ),
+    "The task's directory, `alloc/` and `alloc/logs` have the sticky bit": lambda key, _: re.fullmatch(
+        r"(mode of|another user renames in) (\.|\.\./alloc|\.\./alloc/logs)", key
+    ),
+    "Allocations have no `NetworkStatus` and no `SigningKeyID`": lambda key, _: (
+        key in {"Allocation.NetworkStatus", "Allocation.SigningKeyID"}
+    ),
     "Tasks get no `NOMAD_CPU_CORES`, `NOMAD_PARENT_CGROUP`": lambda key, _: re.search(
         r"/env/NOMAD_(CPU_CORES|PARENT_CGROUP)$", key
     ),

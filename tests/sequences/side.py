@@ -84,14 +84,14 @@ class Side:
         body = found and {"DeploymentID": found["ID"], "All": True}
         return self.ask("PUT", f"/v1/deployment/promote/{found['ID']}", body) if found else (0, "")
 
-    def signal(self, last, name):
-        return self._to_allocation(last, "/v1/client/allocation/{}/signal", {"Task": "t", "Signal": name})
+    def signal(self, last, name, task="t"):
+        return self._to_allocation(last, "/v1/client/allocation/{}/signal", {"Task": task, "Signal": name})
 
-    def restart(self, last, task):
-        return self._to_allocation(last, "/v1/client/allocation/{}/restart", {"TaskName": task})
+    def restart(self, last, task, all_tasks=False):
+        return self._to_allocation(last, "/v1/client/allocation/{}/restart", {"TaskName": task, "AllTasks": all_tasks})
 
-    def stop_allocation(self, last):
-        return self._to_allocation(last, "/v1/allocation/{}/stop", {})
+    def stop_allocation(self, last, query=""):
+        return self._to_allocation(last, "/v1/allocation/{}/stop" + query, {})
 
     def _to_allocation(self, last, path, body):
         running = [each for each in self._get(f"{self._main}/allocations") if each["ClientStatus"] == "running"]
@@ -137,7 +137,7 @@ class Side:
             # Until then, Nomad would replace a failed allocation of a system job.
             raise Unsettled("the deployment of a system job runs")
         return {
-            "job": {key: job[key] for key in ("Type", "Version", "Stop", "Status", "Priority")},
+            "job": {key: job[key] for key in ("Type", "Version", "Stop", "Status", "Priority", "Name", "ParentID", "Dispatched")},
             "groups": {each["Name"]: [each["Count"], [task["Resources"]["MemoryMB"] for task in each["Tasks"]]] for each in job["TaskGroups"]},
             "allocations": allocations,
             "deployments": [
