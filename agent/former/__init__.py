@@ -93,6 +93,7 @@ FORMER_NAMES = {
     "members": "server.members",
     "membership": "server.membership",
     "metrics_bodies": "metrics.bodies",
+    "client.template.functions:*": "client.template.values",
     "model.blocks:*": "model.groups",
     "model.blocks:Block.__contains__": "former.blocks:block_contains",
     "model.blocks:Block.__getitem__": "former.blocks:block_getitem",

@@ -1,14 +1,15 @@
 """The functions with which templates read variables, keys, services and secrets, from the answers that have arrived. Pure."""
 
 import hashlib
+import json
 from collections.abc import Callable
 from typing import Any
 
 import msgspec
 
 from agent.client.template.consul import ConsulFunctions, ConsulQuery
-from agent.client.template.functions import Items, Text
 from agent.client.template.parser import MissingError, TemplateError
+from agent.client.template.values import Items, Number, Struct, Text, text_with
 from agent.client.template.vault import VaultFunctions
 from agent.model.records import ServiceRegistration, Variable
 from agent.rpc import records as r
@@ -67,6 +68,7 @@ class Answers:
             "nomadVar": self._variable,
             "nomadVarExists": lambda path: bool(self._answer(Query(r.VARIABLE_READ.name, *self._scoped(path)))),
             "nomadVarList": self._variables,
+            "nomadVarListSafe": self._some_variables,
             "nomadService": self._service,
             "nomadServices": self._services,
         }
@@ -84,10 +86,7 @@ class Answers:
     def _answer(self, question: Question) -> Any:
         if question not in self._decoded:
             self._admit(question)
-            kind = _RECORDS[question.method] if isinstance(question, Query) else Any
-            self._decoded[question] = (
-                msgspec.json.decode(self._answers[question], type=kind) if question in self._answers else None
-            )
+            self._decoded[question] = _decode(question, self._answers[question]) if question in self._answers else None
         if question not in self._answers:
             raise MissingError(self._errors.get(question, ""))
         return self._decoded[question]
@@ -114,12 +113,15 @@ class Answers:
         if not found:
             raise MissingError(f"Missing: nomad.var.block({path}@{namespace}.{self._region})")
         pairs = sorted((found[0].items or {}).items())
-        items = Items({key: _text(value, {"Key": key, "Value": value}) for key, value in pairs})
-        tuples, about = [{"K": key, "V": value} for key, value in pairs], _metadata(found[0])
+        about = _metadata(found[0])
+        items = Items(
+            {key: text_with(value, Key=key, Value=value, Metadata=about, Parent=about) for key, value in pairs}
+        )
         items.fields = {
             "Keys": [*items],
-            "Values": [*items.values()],
-            "Tuples": tuples,
+            "Values": [value for _, value in pairs],
+            "Tuples": [Struct(K=key, V=value) for key, value in pairs],
+            "ItemsMap": dict(pairs),
             "Metadata": about,
             "Parent": about,
         }
@@ -128,6 +130,11 @@ class Answers:
     def _variables(self, text: str = "") -> list[Text]:
         namespace, prefix = self._scoped(text)
         return [_metadata(each) for each in self._answer(Query(r.VARIABLE_LIST.name, namespace, prefix=prefix))]
+
+    def _some_variables(self, text: str = "") -> list[Text]:
+        if not (found := self._variables(text)):
+            raise MissingError(f"Missing: nomad.var.list({text})")
+        return found
 
     def _service(self, *arguments: Any) -> list[dict[str, Any]]:
         """Take "NAME" or "TAG.NAME"; before it, optionally how many instances, and a key that chooses them."""
@@ -151,10 +158,13 @@ class Answers:
 
 def _metadata(variable: Variable) -> Text:
     names = ("Namespace", "Path", "CreateIndex", "ModifyIndex", "CreateTime", "ModifyTime")
-    return _text(variable.path, {name: value for name, value in msgspec.to_builtins(variable).items() if name in names})
+    return text_with(
+        variable.path, **{name: value for name, value in msgspec.to_builtins(variable).items() if name in names}
+    )
 
 
-def _text(value: str, fields: dict[str, Any]) -> Text:
-    text = Text(value)
-    text.fields = fields
-    return text
+def _decode(question: Question, answer: bytes) -> Any:
+    found = msgspec.json.decode(answer, type=_RECORDS[question.method] if isinstance(question, Query) else Any)
+    if isinstance(question, VaultQuery):
+        found["data"] = json.loads(answer, parse_int=Number, parse_float=Number).get("data")
+    return found

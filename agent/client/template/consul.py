@@ -33,6 +33,8 @@ class ConsulFunctions:
             "keyOrDefault": lambda path, default: self._value(path) or default,
             "ls": lambda prefix: [each for each in self._tree(prefix) if "/" not in each["Key"]],
             "tree": self._tree,
+            "safeLs": lambda prefix: _some(prefix, self.functions["ls"](prefix)),
+            "safeTree": lambda prefix: _some(prefix, self._tree(prefix)),
             "service": self._service,
             "services": self._services,
         }
@@ -75,6 +77,12 @@ class ConsulFunctions:
     def _services(self, text: str = "") -> list[dict[str, Any]]:
         found = self._ask("/v1/catalog/services", text.removeprefix("@"))
         return [{"Name": name, "Tags": sorted(found[name] or ())} for name in sorted(found)]
+
+
+def _some(prefix: str, pairs: list[dict[str, str]]) -> list[dict[str, str]]:
+    if not pairs:
+        raise MissingError(f"Missing: kv.list({prefix})")
+    return pairs
 
 
 def _decoded(pair: dict[str, Any]) -> str:

@@ -9,12 +9,12 @@ from agent.client.environment import Words
 from agent.client.task_files import TaskFiles
 from agent.client.template.answers import Known
 from agent.client.template.env_file import read_env
-from agent.client.template.functions import SIZE_MAX
 from agent.client.template.orders import Order, Place, Result
 from agent.client.template.parser import TemplateError
 from agent.client.template.renderers import Renderers
 from agent.client.template.sources import Sources
 from agent.client.template.takeover import Takeover
+from agent.client.template.values import SIZE_MAX
 from agent.model.blocks import Template
 
 __all__ = ["TemplateFiles", "read_env"]

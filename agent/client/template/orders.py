@@ -2,6 +2,7 @@
 
 import os
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 
 import msgspec
@@ -11,12 +12,14 @@ from agent.client.environment import Words
 from agent.client.task_files import TaskFiles
 from agent.client.template.answers import Answers, Known, Question
 from agent.client.template.env_file import read_env
-from agent.client.template.functions import SIZE_MAX
 from agent.client.template.parser import MissingError, Parser, TemplateError
 from agent.client.template.render import render
+from agent.client.template.timestamp import timestamp
+from agent.client.template.values import SIZE_MAX
 from agent.config.schema import TemplateLimits
 from agent.model.blocks import Template
 from agent.model.node import Node
+from telemetry.shared.clock import SystemClock
 
 VARIABLES_MAX = 10_000
 """From the templates of one task; the client's event loop handles each of them."""
@@ -92,9 +95,16 @@ def _text(template: Template, files: TaskFiles, words: Words, answers: Answers) 
     def read(path: str) -> str:
         return _decoded(files.read(path, SIZE_MAX))
 
+    def required(name: str) -> str:
+        if not (value := words.lookup(name, "")):
+            raise TemplateError(f"{name} is empty; set it in the task's env block")
+        return value
+
     functions = answers.functions | {
         "env": lambda name: words.lookup(name, ""),
         "envOrDefault": words.lookup,
+        "mustEnv": required,
+        "timestamp": partial(timestamp, SystemClock().wall()),
         "file": read,
     }
     parsed = Parser(template.embedded_tmpl or read(template.source_path), template.left_delim, template.right_delim)

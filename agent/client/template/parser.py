@@ -3,17 +3,19 @@
 import re
 from collections import deque
 from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
 
 DEPTH_MAX = 50
 
 _TOKEN = re.compile(
-    r"""(?P<text>"(?:[^"\\\n]|\\.)*"|`[^`]*`)|(?P<number>[-+]?\d+(?:\.\d+)?)|(?P<sign>:=|[=|,(])"""
+    r"""(?P<text>"(?:[^"\\\n]|\\.)*"|`[^`]*`)|(?P<letter>'(?:[^'\\\n]|\\.)')|(?P<sign>:=|[=|,(])"""
+    r"|(?P<number>[-+]?(?:0[xXoObB]\w+|(?:\d[\d_]*(?:\.\d*)?|\.\d+)(?:[eE][-+]?\d+)?))"
     r"|(?P<close>\)(?:\.\w+)*)|(?P<path>\$\w*(?:\.\w+)*|(?:\.\w+)+|\.)|(?P<word>\w+(?:\.\w+)*)"
 )
 _SPACE = re.compile(r"\s*")
-_ESCAPE = re.compile(r"\\(x[0-9a-fA-F]{2}|u[0-9a-fA-F]{4}|.)")
+_ESCAPE = re.compile(r"\\(x[0-9a-fA-F]{2}|u[0-9a-fA-F]{4}|[0-3][0-7]{2}|.)")
 _ESCAPED = dict(zip('abfnrtv\\"', '\a\b\f\n\r\t\v\\"', strict=True))
 _CONSTANTS = {"true": True, "false": False, "nil": None}
 
@@ -158,7 +160,9 @@ class Parser:
             case "text":
                 return Operand("constant", self._unquoted(text))
             case "number" if len(text) < 25:
-                return Operand("constant", float(text) if fields else int(text))
+                return Operand("constant", self._number(text))
+            case "letter":
+                return Operand("constant", ord("'" if text[-2] == "'" else self._unquoted(text)))
             case "path":
                 return Operand("variable", first, tuple(fields))
             case "word" if text in _CONSTANTS:
@@ -174,11 +178,19 @@ class Parser:
             case _:
                 raise self._error(f"unexpected {text[:25]}")
 
+    def _number(self, text: str) -> int | float:
+        for base in (0, 8):  # Python refuses a leading zero, which means octal in Go.
+            with suppress(ValueError):
+                return int(text, base)
+        with suppress(ValueError):
+            return float(text)
+        raise self._error(f"{text} is not a number")
+
     def _unquoted(self, text: str) -> str:
         def unescaped(found: re.Match[str]) -> str:
             if len(found[1]) == 1 and found[1] not in _ESCAPED:
                 raise self._error(f"unknown escape {found[0]}; write a backslash twice")
-            return _ESCAPED.get(found[1]) or chr(int(found[1][1:], 16))
+            return _ESCAPED.get(found[1]) or chr(int(found[1], 8) if found[1].isdigit() else int(found[1][1:], 16))
 
         return text[1:-1] if text[0] == "`" else _ESCAPE.sub(unescaped, text[1:-1])
 

@@ -4,8 +4,10 @@ from collections import ChainMap
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from agent.client.template.functions import FUNCTIONS, SIZE_MAX, Items, Text, shown
+from agent.client.template.functions import FUNCTIONS
+from agent.client.template.maps import scratch
 from agent.client.template.parser import Action, MissingError, Operand, Parser, Pipeline, TemplateError
+from agent.client.template.values import SIZE_MAX, Items, Text, entry, is_true, numeric, shown
 from agent.shared.patterns import PatternError
 
 STEPS_MAX = 500_000
@@ -16,11 +18,10 @@ Scope = ChainMap[str, Any]
 
 def render(template: Parser, functions: Mapping[str, Callable[..., Any]], *, strict: bool = False) -> str:
     """Return the text; *functions* add to the usual ones. With *strict* a missing key is an error. Raises TemplateError."""
-    known = {**FUNCTIONS, **functions}
+    run = _Run(template, functions, strict=strict)
     for name, line in template.functions.items():
-        if name not in known and name not in {"and", "or"}:
+        if name not in run.functions and name not in {"and", "or"}:
             raise TemplateError(f'line {line}: function "{name}" not defined; JOBS.md lists the functions')
-    run = _Run(template, known, strict=strict)
     try:
         run.block(template.body, ChainMap({"": None, "$": None}))
     except RecursionError:
@@ -38,7 +39,8 @@ class _Run:
         self.out: list[str] = []
         self.missing: MissingError | None = None
         self._defines = template.defines
-        self._functions = functions
+        store = scratch()
+        self.functions = {**FUNCTIONS, "scratch": lambda: store, **functions}
         self._strict = strict
         self._line = 1
         self._size = self._steps = 0
@@ -76,10 +78,8 @@ class _Run:
             case "break" | "continue":
                 return action.keyword
             case "template" | "block":
-                if action.name not in self._defines:
-                    raise self.error(f'template "{action.name}" not defined')
-                self.block(self._defines[action.name], ChainMap({"": value, "$": value}))
-            case "if" | "with" | "range" if not value:
+                self._include(action.name, value)
+            case "if" | "with" | "range" if not is_true(value):
                 return self.block(action.otherwise, scope)
             case "if" | "with":
                 return self.block(action.body, scope.new_child({"": value}) if action.keyword == "with" else scope)
@@ -89,7 +89,13 @@ class _Run:
                 pass
         return ""
 
+    def _include(self, name: str, value: Any) -> None:
+        if name not in self._defines:
+            raise self.error(f'template "{name}" not defined')
+        self.block(self._defines[name], ChainMap({"": value, "$": value}))
+
     def _range(self, action: Action, value: Any, scope: Scope) -> None:
+        value = int(value) if isinstance(value, float) and value.is_integer() else numeric(value)
         if not isinstance(value, dict | list | int):
             raise self.error("range needs a list, a map or a number")
         pairs = (
@@ -115,9 +121,8 @@ class _Run:
 
     def _value(self, operand: Operand, arguments: list[Operand], scope: Scope) -> Any:
         if operand.kind == "function":
-            value = self._call(operand.value, arguments, scope)
-        elif arguments:
-            raise self.error("can't give argument to non-function")
+            # As in `scratch.Get "a"`, arguments after a field belong to that field.
+            value = self._call(operand.value, [] if operand.fields else arguments, scope)
         elif operand.kind == "variable":
             if operand.value not in scope:
                 raise self.error(f'undefined variable "{operand.value}"')
@@ -126,6 +131,10 @@ class _Run:
             value = self._pipeline(operand.value, scope) if operand.kind == "pipeline" else operand.value
         for name in operand.fields:
             value = self._field(value, name)
+        if callable(value):
+            return self._call(".".join(operand.fields), arguments, scope, value)
+        if arguments and (operand.fields or operand.kind != "function"):
+            raise self.error("can't give argument to non-function")
         return value
 
     def _field(self, value: Any, name: str) -> Any:
@@ -135,16 +144,16 @@ class _Run:
             return value[name]
         if self._strict or not (value is None or isinstance(value, dict)):
             raise self.error(f'there is no field or key "{name}"')
-        return "" if isinstance(value, Items) else None
+        return None if value is None else entry(value, name)
 
-    def _call(self, name: str, arguments: list[Operand], scope: Scope) -> Any:
+    def _call(self, name: str, arguments: list[Operand], scope: Scope, method: Callable[..., Any] | None = None) -> Any:
         values = []
         for argument in arguments:
             values.append(self._value(argument, [], scope))
-            if name in {"and", "or"} and (bool(values[-1]) == (name == "or") or len(values) == len(arguments)):
+            if name in {"and", "or"} and (is_true(values[-1]) == (name == "or") or len(values) == len(arguments)):
                 return values[-1]
         try:
-            result = self._functions[name](*values)
+            result = (method or self.functions[name])(*values)
         except (TemplateError, OSError) as error:
             raise self.error(f"error calling {name}: {error}") from None
         except PatternError as error:
