@@ -65,8 +65,8 @@ class AllocDir:
     def build_shared(self) -> None:
         """Make the directories that the tasks share; raises OSError."""
         self.root.parent.mkdir(0o711, parents=True, exist_ok=True)
-        # Tasks may run as different users. The sticky bit keeps them from replacing the agent's directories.
-        shared = {self.shared / name: 0o755 if name == "logs" else 0o1777 for name in SHARED}
+        # Tasks may run as different users. The sticky bit keeps them from replacing the agent's directories and logs.
+        shared = {self.shared / name: 0o1777 if name == "logs" else 0o777 for name in SHARED}
         for path, mode in {self.root: 0o755, self.shared: 0o1777, **shared}.items():
             path.mkdir(0o700, exist_ok=True)
             _set_rights(path, mode, (-1, -1))
@@ -82,7 +82,8 @@ class AllocDir:
         # A container that runs as root can replace it, and the docker driver lets tasks mount what is in it.
         if (self.shared / "data").is_symlink():
             raise ValueError("a task has replaced alloc/data with a link; it must stay a directory")
-        modes = (0o700, 0o777, 0o777, 0o777) if for_any_user else (0o755, 0o755, 0o700, 0o755)
+        # A task that starts as root may become any user. Its secrets stay closed to the users of the host.
+        modes = (0o700, 0o777, 0o777, 0o777) if for_any_user else (0o1777, 0o777, 0o700, 0o1777)
         for path, mode in zip(
             (self.task(task), self.local(task), self.secrets(task), self.task(task) / "tmp"), modes, strict=True
         ):

@@ -8,6 +8,7 @@ import contextlib
 import fcntl
 import os
 import shutil
+import stat
 import sys
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -28,10 +29,11 @@ class TaskLog:
 
 
 def rotate_all(logs: Iterable[TaskLog]) -> None:
-    """Rotate every file that is too large and has no writer; blocks while it copies. Missing files are skipped."""
+    """Rotate every file that is too large and has no writer; blocks while it copies."""
     for log in logs:
-        with contextlib.suppress(FileNotFoundError, BlockingIOError):
-            if log.path.stat().st_size > log.file_bytes_max:
+        with contextlib.suppress(OSError):  # Tasks can write to the folder. One must not stop the rotation of others.
+            status = log.path.lstat()
+            if stat.S_ISREG(status.st_mode) and status.st_size > log.file_bytes_max:
                 rotate(log, max(0, log.files_max * log.file_bytes_max))
 
 
@@ -39,6 +41,8 @@ def rotate(log: TaskLog, bytes_max: int = sys.maxsize) -> None:
     """Copy the current file to ".1", and drop the oldest output beyond *bytes_max* in all; raises OSError."""
     path = str(log.path)
     with os.fdopen(os.open(path, os.O_RDWR | os.O_NOFOLLOW), "r+b", buffering=0) as file:
+        if os.fstat(file.fileno()).st_nlink > 1:
+            raise OSError(f"{path} is a link to another file")
         fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
         size, kept = file.seek(0, os.SEEK_END), b""
         if log.files_max > 1:

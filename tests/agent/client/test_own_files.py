@@ -198,11 +198,11 @@ async def test_a_dynamic_volume_belongs_to_its_namespace(tmp_path):
 
 @pytest.mark.parametrize("umask", [0, 0o077])
 def test_the_modes_of_an_allocation_do_not_depend_on_the_umask(tmp_path, umask):
-    """Tasks of any user reach their directories, and only the agent writes beside them or among the logs."""
+    """Tasks of any user reach their directories, and only the agent writes beside them or replaces a log."""
     directory, before = AllocDir(tmp_path / "a1"), os.umask(umask)
     try:
         directory.build_shared()
     finally:
         os.umask(before)
 
-    assert [0o755, 0o755] == [path.stat().st_mode & 0o7777 for path in (directory.root, directory.shared / "logs")]
+    assert [0o755, 0o1777] == [path.stat().st_mode & 0o7777 for path in (directory.root, directory.shared / "logs")]

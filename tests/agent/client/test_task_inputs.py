@@ -79,3 +79,11 @@ def test_a_path_stays_in_its_task(files, path):
         with pytest.raises((ValueError, NotADirectoryError)):
             use()
     assert "theirs" == (files.directory.secrets("other") / "key").read_text()
+
+
+def test_every_user_can_write_to_a_tasks_folders_except_its_secrets(files):
+    """Where the agent keeps folders or logs, a user can only replace its own files."""
+    modes = dict.fromkeys(("alloc/data", "alloc/tmp", "t/local"), 0o777) | {"t/secrets": 0o700}
+    modes |= dict.fromkeys(("alloc", "alloc/logs", "t", "t/tmp"), 0o1777)
+
+    assert modes == {name: (files.directory.root / name).stat().st_mode & 0o7777 for name in modes}

@@ -116,3 +116,15 @@ def test_output_that_cannot_be_written_is_reported_in_the_log(tmp_path, link):
 
     assert b"" == other.read_bytes()
     assert re.fullmatch(rb"\noutrider: 5 bytes of output were lost: .*\nnext\n", path.read_bytes())
+
+
+def test_a_link_that_a_task_made_is_not_rotated(tmp_path):
+    """The other logs are."""
+    for name in ("other", "plain.0"):
+        (tmp_path / name).write_text("x" * 99)
+    (tmp_path / "soft.0").symlink_to(tmp_path / "other")
+    (tmp_path / "hard.0").hardlink_to(tmp_path / "other")
+
+    rotate_all(TaskLog(tmp_path / f"{name}.0", 10, 2) for name in ("soft", "hard", "plain"))
+
+    assert [99, 0] == [(tmp_path / name).stat().st_size for name in ("other", "plain.0")]
