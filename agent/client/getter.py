@@ -23,7 +23,7 @@ import msgspec
 
 from agent.client.alloc_dir import AllocDir
 from agent.client.task_files import TaskFiles
-from agent.client.unpacking import COUNT_LIMIT, Disk, Placing, within
+from agent.client.unpacking import COUNT_LIMIT, Disk, Placing, has_folders, within
 from agent.config.schema import ArtifactLimits
 from agent.model.blocks import Artifact
 from agent.shared.redaction import without_credentials, without_words
@@ -89,10 +89,12 @@ def _get(order: Order) -> None:
     options = {key: unquote_plus(value) for key, _, value in pairs if key in known} | given
     files = TaskFiles(AllocDir(Path(order.root)), order.task, owner=order.owner, isolated=order.isolated)
     disk = Disk(Path(order.scratch))
-    placing = Placing(artifact, files, limits, disk)
+    source, folder = _split_folder(address)
     if is_git(artifact.getter_source):
-        _clone(address, options, order, placing, disk)
+        _clone(source, folder, options, order, Placing(artifact, files, limits, disk), disk)
         return
+    # In the path of any other file, two slashes have no meaning.
+    address, folder = (source, folder) if has_folders(source, options) else (address, "")
     if address.startswith(("http://", "https://")):
         # The rest of the query stays as it is written: it may be signed.
         rest = "&".join("".join(pair) for pair in pairs if pair[0] not in known)
@@ -103,7 +105,14 @@ def _get(order: Order) -> None:
     else:
         got = _open_local(address, order)
     name = options.get("filename") or unquote(urlsplit(address).path).rpartition("/")[2] or "artifact"
-    placing.place(got, name, options)
+    Placing(artifact, files, limits, disk, folder).place(got, name, options)
+
+
+def _split_folder(address: str) -> tuple[str, str]:
+    """Return the two parts of `SOURCE//FOLDER`."""
+    scheme, sign, rest = address.rpartition("://")
+    source, _, folder = rest.partition("//")
+    return f"{scheme}{sign}{source}", folder
 
 
 async def _download(address: str, query: str, more: dict[str, str], order: Order, to: IO[bytes], disk: Disk) -> None:
@@ -164,12 +173,11 @@ def _allowed(address: str, order: Order) -> Path:
     return path
 
 
-def _clone(address: str, options: dict[str, str], order: Order, placing: Placing, disk: Disk) -> None:
-    """Place the files of a commit; `REPOSITORY//FOLDER` names a part of them. Submodules are not fetched."""
+def _clone(address: str, folder: str, options: dict[str, str], order: Order, placing: Placing, disk: Disk) -> None:
+    """Place the files of a commit, or those in *folder*. Submodules are not fetched."""
     if options.get("sshkey") or options.get("ref", "").startswith("-"):
         raise ValueError("the option sshkey is not supported, and a ref cannot begin with a dash")
-    scheme, sign, rest = address.rpartition("://")
-    repository, _, folder = rest.partition("//")
+    scheme, sign, repository = address.rpartition("://")
     url = f"{scheme}{sign}{repository}" if sign or repository.startswith("git@") else f"https://{repository}"
     protocols = "http:https:ssh:git"
     if address.startswith(("file://", "/")):

@@ -10,6 +10,7 @@ import shutil
 import tarfile
 import zipfile
 from collections.abc import Callable
+from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import IO, Any
 
@@ -24,6 +25,7 @@ COUNT_LIMIT = "decompression_file_count_limit"
 
 _TARS = ("tar", "tar.gz", "tgz", "tar.bz2", "tbz2", "tar.xz", "txz")
 _COMPRESSED: dict[str, Callable[[Path], Any]] = {"gz": gzip.open, "bz2": bz2.open, "xz": lzma.open}
+_KINDS = (*_TARS, "zip", *_COMPRESSED)
 _DIGESTS = {32: "md5", 40: "sha1", 64: "sha256", 128: "sha512"}
 _PART_BYTES = 1 << 20
 _ZIP_ENTRY_BYTES = 1024
@@ -34,6 +36,15 @@ def within(value: int, most: int, setting: str) -> None:
     """Raise ValueError if *value* exceeds the limit *most*; 0 is no limit."""
     if 0 < most < value:
         raise ValueError(f"it exceeds client.artifact.{setting}, which is {most}")
+
+
+def has_folders(name: str, options: dict[str, str]) -> bool:
+    """Return whether the file *name* is unpacked as a tar or zip file."""
+    return _kind(name, options) in {*_TARS, "zip"}
+
+
+def _kind(name: str, options: dict[str, str]) -> str:
+    return options.get("archive") or next((each for each in _KINDS if name.endswith(f".{each}")), "false")
 
 
 class Disk:
@@ -62,7 +73,12 @@ class _ZipSource(io.BufferedReader):
 class Placing:
     """Places one artifact. Methods raise ValueError, OSError and the errors of the archive formats."""
 
-    def __init__(self, artifact: Artifact, files: TaskFiles, limits: ArtifactLimits, disk: Disk) -> None:
+    def __init__(
+        self, artifact: Artifact, files: TaskFiles, limits: ArtifactLimits, disk: Disk, folder: str = ""
+    ) -> None:
+        """Of an archive, place only what is in *folder*, which may have wildcards."""
+        self._wanted = _parts(folder)
+        self._found: list[str] = []
         self._artifact = artifact
         self._files = files
         self._limits = limits
@@ -74,10 +90,9 @@ class Placing:
         """Verify the file *got*, and unpack it as its *name* or the option `archive` says."""
         if "checksum" in options:
             _verify(got, options["checksum"])
-        kinds = (*_TARS, "zip", *_COMPRESSED)
-        kind = options.get("archive") or next((each for each in kinds if name.endswith(f".{each}")), "false")
-        if kind not in {*kinds, "false", "0"}:
-            raise ValueError(f'archive is "{kind}"; it must be false or one of {", ".join(kinds)}')
+        kind = _kind(name, options)
+        if kind not in {*_KINDS, "false", "0"}:
+            raise ValueError(f'archive is "{kind}"; it must be false or one of {", ".join(_KINDS)}')
         if kind == "zip":
             self._unzip(got)
             return
@@ -100,6 +115,8 @@ class Placing:
             entries = ((self._entry(archive, member), member) for member in archive)
             # Where possible, check the whole archive before anything is written.
             for path, member in entries if is_stream else list(entries):
+                if not path:
+                    continue
                 self._disk.need(member.size)
                 if member.isdir():
                     self._files.make_directory(path)
@@ -107,6 +124,7 @@ class Placing:
                     self._files.link(path, member.linkname)
                 elif (content := archive.extractfile(member)) is not None:
                     self._files.write(path, content, member.mode & 0o755)
+        self._require_folder()
 
     def _entry(self, archive: tarfile.TarFile, member: tarfile.TarInfo) -> str:
         # A hard link has no size in its header, and may point to another link.
@@ -123,11 +141,28 @@ class Placing:
                 # zipfile returns no more than the size in the index.
                 self._add(sum(member.file_size for member in archive.infolist()))
                 for path, member in zip(paths, archive.infolist(), strict=True):
+                    if not path:
+                        continue
                     if member.is_dir():
                         self._files.make_directory(path)
                     else:
                         with archive.open(member) as source:
                             self._files.write(path, source, (member.external_attr >> 16) & 0o755 or 0o644)
+        self._require_folder()
+
+    def _require_folder(self) -> None:
+        if self._wanted and not self._found:
+            raise ValueError(f'the archive has no files in a folder "{"/".join(self._wanted)}"')
+
+    def _inside(self, name: str) -> str:
+        """Return the path of an entry below the wanted folder; "" if it is elsewhere."""
+        parts, depth = _parts(name), len(self._wanted)
+        if len(parts) <= depth or not all(map(fnmatchcase, parts, self._wanted)):
+            return ""
+        if self._found not in ([], parts[:depth]):
+            raise ValueError(f'several folders of the archive match "{"/".join(self._wanted)}"; name one')
+        self._found = parts[:depth]
+        return "/".join(parts[depth:])
 
     def _add(self, size: int) -> None:
         if size < 0:
@@ -137,17 +172,22 @@ class Placing:
         self._disk.need(size)
 
     def _path(self, name: str) -> str:
-        """Count an entry and the directories above it, and return its path in the task's directory."""
+        """Count an entry and the directories above it, and return its path in the task's directory; "" to skip it."""
         if ".." in name.split("/"):
             raise ValueError(f'the entry "{name}" leads out of the destination')
-        path = f"{self._artifact.relative_dest}/{name}"
+        inside = self._inside(name) if self._wanted else name
+        path = f"{self._artifact.relative_dest}/{inside}"
         self._files.locate(f"{path}/any")
         self._count += 1
         folder = posixpath.normpath(name).strip("/")
         while (folder := folder.rpartition("/")[0]) and folder not in self._folders:
             self._folders.add(folder)
         within(max(self._count, len(self._folders)), self._limits.decompression_file_count_limit, COUNT_LIMIT)
-        return path
+        return path if inside else ""
+
+
+def _parts(path: str) -> list[str]:
+    return [each for each in path.split("/") if each not in {"", "."}]
 
 
 def _verify(got: Path, checksum: str) -> None:

@@ -292,3 +292,17 @@ async def test_one_job_cannot_take_all_downloads(cpus, slots):
     assert slots == (running["greedy"], running.total())
     for task in tasks:
         task.cancel()
+
+
+@pytest.mark.parametrize("kind", ["gztar", "zip"])
+def test_two_slashes_name_a_folder_of_an_archive(files, served, kind):
+    """The folder must exist, and a wildcard must match one. The path of a plain file may have two slashes."""
+    for name in ("bin", "doc"):
+        (served / "in/pkg" / name).mkdir(parents=True)
+        (served / "in/pkg" / name / f"of-{name}").write_text("text")
+    archive = shutil.make_archive(served / "a", kind, served / "in")
+
+    assert "no files in a folder" in refusal(files, f"{archive}//bin", served)
+    assert "several folders" in refusal(files, f"{archive}//pkg/*", served)
+    assert ["", ""] == [refusal(files, each, served) for each in (f"{archive}//*/bin/", f"{served}//note")]
+    assert ["note", "of-bin"] == placed(files)
