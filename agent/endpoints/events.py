@@ -1,7 +1,7 @@
 """What changed, for those who follow the stream of events. Source: nomad/state/events.go, nomad/stream.
 
-A server remembers the ids of its last changes, and shows the objects as they are when somebody asks. Removed
-evaluations and allocations are not told, as in Nomad.
+A server keeps its last changes with their objects. Of older ones it keeps the ids, and shows the objects as they are when
+somebody asks. Removed evaluations and allocations have no events, as in Nomad.
 """
 
 import asyncio
@@ -13,17 +13,25 @@ from itertools import takewhile
 import msgspec
 
 from agent.endpoints.context import Context, Handlers
+from agent.model.alloc import Allocation
+from agent.model.evaluation import Evaluation
+from agent.model.job import Job
 from agent.model.node import Node
 from agent.model.records import Deployment, ServiceRegistration
-from agent.rpc.events import EVENT_STREAM, Change, EventsResponse
+from agent.rpc.events import EVENT_STREAM, Change, EventsRequest, EventsResponse
 from agent.rpc.methods import Request
-from agent.state.store import Changes
+from agent.state.store import Changes, State
 
 KEPT_MAX = 4096
 """Some seconds of the most writes that a cluster takes. A reader that is slower starts over."""
 
+WHOLE_MAX = 100
+"""Changes that keep their objects, and that a new reader gets first; as many as Nomad keeps. A job can have megabytes."""
+
 ENOUGH = 256
 """After so many an answer ends with the index: allocations of some kilobytes, well below the largest message."""
+
+_ENOUGH_JOB_BYTES = 1 << 20
 
 _KINDS = {
     "register_node": "NodeRegistration",
@@ -41,6 +49,8 @@ _KINDS = {
     "apply_deployment_status_update": "DeploymentStatusUpdate",
 }
 """Nomad's word for each command that changes something."""
+
+_OUTLINE = ("id", "name", "namespace", "region", "type", "priority", "version", "status", "stop", "parent_id")
 
 _COLLECTED = "JobBatchDeregistered"
 """The word for a job that went with its garbage; nothing else is told of a collection."""
@@ -64,6 +74,8 @@ class EventsEndpoint:
     async def stream(self, request: Request) -> EventsResponse:
         """Return what changed after the index of *request*; wait for something if nothing has."""
         newest, after = self._context.state.index, request.min_query_index
+        if after == 0 and self._kept and isinstance(request, EventsRequest) and request.replays:
+            return self._context.fresh(self._since(self._kept[-min(WHOLE_MAX, len(self._kept))].index - 1), newest)
         if after == 0:
             return self._context.fresh(EventsResponse(after=newest), newest)
         if not self._kept or self._kept[-1].index <= after:
@@ -78,20 +90,24 @@ class EventsEndpoint:
         found: list[Change] = []
         # From the newest back: most readers lack the last few alone.
         newer = list(takewhile(lambda changes: changes.index > index, reversed(self._kept)))
-        while newer and len(found) < ENOUGH:
+        size = 0
+        while newer and len(found) < ENOUGH and size < _ENOUGH_JOB_BYTES:
             changes = newer.pop()
-            found += self._changes(changes)
+            found += (more := list(self._changes(changes)))
+            size += sum(len(msgspec.msgpack.encode(each.job)) for each in more if each.job)
             after = changes.index
         return EventsResponse(changes=found, after=after, gap=gap)
 
     def _changes(self, changes: Changes) -> Iterator[Change]:
         state, index, kind = self._context.state, changes.index, _KINDS.get(changes.kind)
-        for key in changes.jobs:
-            job = state.job(*key)
-            if job is None:
-                yield Change(index=index, kind=kind or _COLLECTED, removed=key)
+        for gone in changes.removed:
+            if isinstance(gone, Job):
+                yield Change(index=index, kind=kind or _COLLECTED, job=gone, removed=gone.key)
             elif kind is not None:
-                yield Change(index=index, kind=kind, job=job)
+                yield _change(index, kind, gone)
+        if kind is not None:
+            written = _current(state, changes) if changes.written is None else changes.written
+            yield from (_change(index, kind, each) for each in written)
         for record in changes.records:
             if isinstance(record, Deployment) and kind is not None:
                 yield Change(index=index, kind=kind, deployment=record)
@@ -100,16 +116,6 @@ class EventsEndpoint:
                 yield Change(
                     index=index, kind="ServiceRegistration" if is_there else "ServiceDeregistration", service=record
                 )
-        if kind is None:
-            return
-        for evaluation in filter(None, map(state.eval, changes.evals)):
-            yield Change(index=index, kind=kind, evaluation=evaluation)
-        for allocation in filter(None, map(state.alloc, changes.allocs)):
-            # As in Nomad: a job is many times as large as its allocation.
-            yield Change(index=index, kind=kind, allocation=msgspec.structs.replace(allocation, job=None))
-        for node_id in changes.nodes:
-            if node := Node(id=node_id) if changes.kind == "deregister_node" else state.node(node_id):
-                yield Change(index=index, kind=kind, node=msgspec.structs.replace(node, secret_id=""))
 
     def _on_changes(self, changes: Changes) -> None:
         if changes.replaced:
@@ -117,9 +123,41 @@ class EventsEndpoint:
             self._forgotten = changes.index
         elif changes.jobs or changes.evals or changes.allocs or changes.nodes or changes.records:
             self._kept.append(changes)
+            if len(self._kept) > WHOLE_MAX:
+                self._kept[-WHOLE_MAX - 1] = _slim(self._kept[-WHOLE_MAX - 1])
             if len(self._kept) > KEPT_MAX:
                 self._forgotten = self._kept.popleft().index
         else:
             return
         self._news.set()
         self._news.clear()
+
+
+def _change(index: int, kind: str, subject: Job | Evaluation | Allocation | Node) -> Change:
+    match subject:
+        case Job():
+            return Change(index, kind, job=subject)
+        case Evaluation():
+            return Change(index, kind, evaluation=subject)
+        case Allocation():
+            # As in Nomad: a job is many times as large as its allocation.
+            return Change(index, kind, allocation=msgspec.structs.replace(subject, job=None))
+        case Node():
+            return Change(index, kind, node=msgspec.structs.replace(subject, secret_id=""))
+
+
+def _current(state: State, changes: Changes) -> Iterator[Job | Evaluation | Allocation | Node]:
+    purged = {each.key for each in changes.removed if isinstance(each, Job)}
+    yield from filter(None, (state.job(*key) for key in changes.jobs if key not in purged))
+    yield from filter(None, map(state.eval, changes.evals))
+    yield from filter(None, map(state.alloc, changes.allocs))
+    yield from filter(None, map(state.node, changes.nodes if changes.kind != "deregister_node" else ()))
+
+
+def _slim(changes: Changes) -> Changes:
+    """Return *changes* with ids instead of objects. A removed job keeps what a list shows of it."""
+    removed = tuple(
+        Job(**{name: getattr(each, name) for name in _OUTLINE}) if isinstance(each, Job) else each
+        for each in changes.removed
+    )
+    return msgspec.structs.replace(changes, written=None, removed=removed)

@@ -15,6 +15,7 @@ from agent.http.api import AgentApi
 from agent.http.bodies import allocation_body, evaluation_body, node_body
 from agent.http.query import CALL_TIMEOUT_SECONDS, Query, read_query
 from agent.http.reply import Reply, get
+from agent.model.job import Job
 from agent.rpc.events import EVENT_STREAM, Change, EventsRequest, EventsResponse
 
 HEARTBEAT_SECONDS = 10.0
@@ -28,7 +29,7 @@ Topics = Mapping[str, set[str]]
 
 
 async def stream(api: AgentApi, request: web.Request) -> Reply:
-    """Answer with what changes from now on, or from an index on, for as long as the reader stays."""
+    """Answer with the last changes, or those from an index on, and with new ones for as long as the reader stays."""
     query = read_query(api, request)
     topics = read_topics(request.query.getall("topic", [ALL]))
     # The index itself is included; nothing of interest happens at the first.
@@ -55,6 +56,7 @@ async def _fetch_events(api: AgentApi, query: Query, topics: Topics, after: int,
         region=query.region,
         namespace=query.namespace,
         topics=tuple(topics),
+        replays=True,
         allow_stale=True,
         min_query_index=after,
         max_query_time_seconds=seconds,
@@ -85,8 +87,7 @@ def event_body(change: Change) -> dict[str, Any]:
         case Change(job=job) if job is not None:
             return _event(change, "Job", job.id, job.namespace, None, job)
         case Change(removed=(namespace, job_id)):
-            # All that is left of a purged job is its name.
-            gone = {"ID": job_id, "Namespace": namespace, "Type": "", "Stop": True}
+            gone = Job(id=job_id, name=job_id, namespace=namespace, type="", stop=True)
             return _event(change, "Job", job_id, namespace, None, gone)
         case Change(evaluation=found) if found is not None:
             keys = [found.job_id, found.deployment_id]
@@ -110,7 +111,7 @@ def _event(
 ) -> dict[str, Any]:
     return {
         "Topic": topic, "Type": change.kind, "Key": key, "Namespace": namespace, "FilterKeys": filter_keys,
-        "Index": change.index, "Payload": {topic: payload},
+        "Index": change.index, "Payload": {topic: payload} | ({"Deleted": True} if change.removed else {}),
     }  # fmt: skip
 
 

@@ -12,9 +12,9 @@ from agent.rpc.methods import Access, Method, Request, Response
 
 
 class Change(Model, frozen=True):
-    """Something that changed, as it is now, in the field of its type.
+    """Something that changed, in the field of its type.
 
-    `kind` is Nomad's word for what changed it. Of a job that was removed, only `removed` is left.
+    `kind` is Nomad's word for what changed it. A job that was removed also has `removed`; older servers send only that.
     """
 
     index: int
@@ -32,6 +32,8 @@ class EventsRequest(Request, frozen=True, kw_only=True):
     """The topics that the reader follows, and needs the rights for."""
 
     topics: tuple[str, ...] = ("*",)
+    replays: bool = False
+    """Without an index: begin with the last changes instead of the next one."""
 
 
 class EventsResponse(Response, frozen=True, kw_only=True):

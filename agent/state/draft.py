@@ -199,10 +199,19 @@ class Draft:
         state = self.state
         for key in self._jobs if self.upgraded else ():
             self._count_child(state.jobs_by_key.get(key), self.jobs.get(key))
+        written = (
+            *map(self.jobs.get, self._jobs), *map(self.evals.get, self._evals), *map(self.allocs.get, self._allocs),
+            *map(self.nodes.get, self._nodes),
+        )  # fmt: skip
+        removed = (
+            *[state.job(*key) for key in self._jobs if self.jobs.get(key) is None],
+            *[state.node(key) for key in self._nodes if key not in self.nodes],
+        )
         changes = Changes(
             self.index, frozenset(self._tables),
             tuple(self._nodes), tuple(self._jobs), tuple(self._evals), tuple(self._allocs), command.kind,
             records=tuple(self._changed_records.values()),
+            written=tuple(filter(None, written)), removed=tuple(filter(None, removed)),
         )  # fmt: skip
         indexes = state.table_indexes
         for table in sorted(self._tables):

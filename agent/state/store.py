@@ -331,6 +331,10 @@ class Changes(msgspec.Struct, frozen=True, gc=False):
     """It is an older one, which an operator chose."""
     records: tuple[Record, ...] = ()
     """As they were written, or before they were removed."""
+    written: tuple[Job | Evaluation | Allocation | Node, ...] | None = None
+    """The jobs, evaluations, allocations and nodes that remain, as they were written; None if they are not kept."""
+    removed: tuple[Job | Node, ...] = ()
+    """As they were before."""
 
 
 def in_order(keys: Iterable[K]) -> Iterator[K]:

@@ -7,7 +7,7 @@ import pytest
 from agent.endpoints import events
 from agent.model.job import Job
 from agent.rpc import methods as m
-from agent.rpc.events import EVENT_STREAM
+from agent.rpc.events import EVENT_STREAM, EventsRequest
 from tests.agent.endpoints.test_server_endpoints import call, job, node
 
 pytestmark = pytest.mark.slow
@@ -19,7 +19,7 @@ async def changes(server, after, seconds=5.0):
 
 
 async def test_a_job_is_told_from_its_registration_to_its_purge(start_server):
-    """Each change comes once, in the order of the log, with Nomad's word for it; of a purged job the name is left."""
+    """Each change comes once, in the order of the log, with Nomad's word for it."""
     told = []
     async with start_server() as server:
         begun = await changes(server, 0)
@@ -78,3 +78,21 @@ async def test_a_reader_that_is_too_slow_learns_that_it_missed_something(start_s
 
 def _named(name):
     return {"id": name, "task_groups": job(count=0).task_groups}
+
+
+@pytest.mark.parametrize("whole_max", [100, 1])
+async def test_a_purged_job_keeps_its_body(start_server, monkeypatch, whole_max):
+    """A new reader gets each version as it was written. A reader that is far behind still gets the purge."""
+    monkeypatch.setattr(events, "WHOLE_MAX", whole_max)
+    async with start_server() as server:
+        for count in (1, 2):
+            await call(server, m.JOB_REGISTER, m.JobRegisterRequest(job=job(count=count)))
+        await call(server, m.JOB_DEREGISTER, m.JobDeregisterRequest(job_id="web", purge=True))
+        await call(server, m.NODE_REGISTER, m.NodeRegisterRequest(node=node("1")))
+        replayed, behind = await call(server, EVENT_STREAM, EventsRequest(replays=True)), await changes(server, 1)
+
+    versions = [each.job.version for each in replayed.changes if each.job and each.kind.startswith("Job")]
+    assert ([0, 1, 1] if whole_max > 1 else []) == versions
+    assert [("web", "service", 1)] == [
+        (each.job.name, each.job.type, each.job.version) for each in behind.changes if each.removed
+    ]

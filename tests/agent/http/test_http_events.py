@@ -83,7 +83,7 @@ def test_bodies_have_nomads_shape():
     body = event_body(NODE)
     assert "" == body["Payload"]["Node"].secret_id
     assert ["web", ""] == event_body(EVALUATION)["FilterKeys"]
-    assert {"ID": "web", "Namespace": "shop", "Type": "", "Stop": True} == event_body(GONE)["Payload"]["Job"]
+    assert {"Job": Job("web", "web", "shop", type="", stop=True), "Deleted": True} == event_body(GONE)["Payload"]
 
 
 def test_a_wrong_topic_is_refused(ask, agent):
