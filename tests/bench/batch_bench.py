@@ -1,10 +1,11 @@
 """One batch job of 500 allocations on two clients: until all are placed, and until all have finished.
 
-The baseline is a real Nomad in the same run, where there is one.
+The baselines run in turns with it: the release 6adc53b, which has no process for logs, and a real Nomad if there is one.
 """
 
 import contextlib
 import re
+import statistics
 import tempfile
 import time
 from pathlib import Path
@@ -14,9 +15,10 @@ from tests.bench.figures import figure
 from tests.harness.agents import batch_job, client_of, server_agents
 from tests.harness.cluster import running
 from tests.harness.waiting import wait_until
+from tests.integration.upgrade import code_of
 from tests.tools import newest_nomad
 
-COUNT = 500
+COUNT, ROUNDS = 500, 3
 _ALONE = """
 disable_update_check = true
 consul { auto_advertise = false server_auto_join = false client_auto_join = false }
@@ -31,8 +33,8 @@ client {
 """
 
 
-def measure(nomad=None):
-    """Return both times in seconds."""
+def measure(nomad=None, command=None, task="/bin/true"):
+    """Return both times in seconds, of *nomad*, of the agent that *command* starts, or of today's."""
     with contextlib.ExitStack() as stack:
         folders = [Path(stack.enter_context(tempfile.TemporaryDirectory(ignore_cleanup_errors=True))) for _ in range(2)]
         for folder in folders:
@@ -41,6 +43,8 @@ def measure(nomad=None):
         (folders[0] / "alone.hcl").write_text(_ALONE)
         for agent in (server, *(client_of(folder, [server]) for folder in folders)):
             agent.flags = ("-config", str(folders[0] / "alone.hcl"))
+            if command:
+                agent.command = lambda: command
             if nomad:
                 # Its tasks have mounts, which end with the namespace.
                 agent.command = lambda: ["unshare", "--mount", str(nomad)]
@@ -49,7 +53,7 @@ def measure(nomad=None):
         wait_until(
             lambda: [node["Status"] for node in server.get("/v1/nodes").json()] == ["ready"] * 2, 60, "two nodes"
         )
-        body = batch_job("many", COUNT)
+        body = batch_job("many", COUNT, task)
         body["Job"]["Type"] = "batch"
         [group] = body["Job"]["TaskGroups"]
         group["EphemeralDisk"] = {"SizeMB": 10}
@@ -67,7 +71,18 @@ def measure(nomad=None):
         return placed, time.monotonic() - began
 
 
-if __name__ == "__main__":
+def main():
+    """Print the figures."""
+    with tempfile.TemporaryDirectory() as folder:
+        released = code_of("6adc53b", Path(folder))
+        for name, task in (("silent", "/bin/true"), ("with_output", "/bin/echo")):
+            rounds = [[measure(command=each, task=task)[1] for each in (None, released)] for _ in range(ROUNDS)]
+            ours, theirs = map(statistics.median, zip(*rounds, strict=True))
+            print(figure(f"batch.{name}.against_6adc53b", ours, "s", theirs), flush=True)
     ours, theirs = measure(), measure(newest_nomad()) if newest_nomad() else (None, None)
     for name, seconds, baseline in zip(("placed", "finished"), ours, theirs, strict=True):
         print(figure(f"batch.{name}", seconds, "s", baseline))
+
+
+if __name__ == "__main__":
+    main()

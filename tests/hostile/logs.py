@@ -158,10 +158,13 @@ def upgraded(agent):
 
 
 def print_cost(agent):
-    Task(agent, "idle", "true", 2)
-    shell = next(each for each in psutil.Process(agent.process.pid).children() if "logs:" in " ".join(each.cmdline()))
+    Task(agent, "idle", "echo", 2)
     time.sleep(1)
-    both = (shell, *shell.children())
+    starter = next(
+        each for each in psutil.Process(agent.process.pid).children() if "log_starter" in str(each.cmdline())
+    )
+    keeper = max(starter.children(), key=psutil.Process.create_time)
+    both = (keeper, *keeper.children())
     seconds = sum(int(Path(f"/proc/{each.pid}/schedstat").read_text().split()[0]) for each in both) / 1e9
     memory = sum(each.memory_full_info().uss for each in both)
     print(f"a task's log writer: {memory / MB:.1f} MB of private memory, {seconds * 1000:.0f} ms of CPU to start")

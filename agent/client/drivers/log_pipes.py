@@ -7,8 +7,11 @@ status file. Through it any later agent asks the writer to finish, and sees that
 import asyncio
 import contextlib
 import os
+import socket
 import subprocess
 import sys
+import threading
+import weakref
 from pathlib import Path
 
 from agent.client.drivers.base import TaskSpec
@@ -18,19 +21,42 @@ from agent.model.job import LogConfig
 FINISH_SECONDS = 10.0
 """The writer has at most the contents of two pipes left, so only a disk that hangs takes this long."""
 
-# The shell holds the pipes too. If the writer is killed, the task waits for the next one and gets no SIGPIPE. Both
-# ignore the signals of a shutdown, so that the task's last lines are written.
-_KEEPER = """trap '' HUP INT TERM
-until "$@"; do [ -p "$CONTROL" ] || exit; sleep 1; done
-"""
-_WRITER = (sys.executable, "-IS", str(Path(__file__).with_name("log_writer.py")))
+_STARTER = (sys.executable, "-EsSB", str(Path(__file__).with_name("log_starter.py")))
+
+
+class _Starter:
+    """A running `log_starter`, which ends with this object."""
+
+    def __init__(self) -> None:
+        self._socket, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
+        env = {name: os.environ[name] for name in ("LD_LIBRARY_PATH",) if name in os.environ}
+        with theirs:
+            process = subprocess.Popen(
+                _STARTER, stdin=theirs.fileno(), stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, cwd="/", env=env,
+                start_new_session=True,
+            )  # fmt: skip
+        weakref.finalize(self, _end, self._socket, process)
+
+    def starts(self, message: bytes, pipes: list[int]) -> bool:
+        """Return whether it has started a writer; False if it has ended."""
+        with contextlib.suppress(ConnectionError):
+            socket.send_fds(self._socket, [message], pipes)
+            return bool(self._socket.recv(1))
+        return False
+
+
+def _end(channel: socket.socket, process: "subprocess.Popen[bytes]") -> None:
+    channel.close()
+    process.kill()
+    process.wait()
 
 
 class LogPipes:
     """The log writers of one driver's tasks."""
 
     def __init__(self) -> None:
-        self._children: dict[Path, subprocess.Popen[bytes]] = {}
+        self._starter: _Starter | None = None
+        self._starting = threading.Lock()
 
     def start(self, spec: TaskSpec, limits: LogConfig, stack: contextlib.ExitStack) -> tuple[int, int]:
         """Start a writer, and return the task's stdout and stderr, which *stack* closes. Blocks; raises OSError."""
@@ -40,18 +66,13 @@ class LogPipes:
         stack.callback(os.close, requests := os.open(control, os.O_RDWR))
         (out_source, out), (err_source, err) = (_pipe(log, stack) for log in (spec.stdout, spec.stderr))
         sizes = (max(1, limits.max_file_size_mb) << 20, max(1, limits.max_files))
-        words = map(str, (*sizes, out_source, spec.stdout.name, err_source, spec.stderr.name))
-        env = {name: os.environ[name] for name in ("PATH", "LD_LIBRARY_PATH") if name in os.environ}
-        self._children[control] = subprocess.Popen(
-            ["/bin/sh", "-c", _KEEPER, f"logs:{spec.task_id}", *_WRITER, *words],
-            stdin=requests,
-            stdout=subprocess.DEVNULL,
-            stderr=subprocess.DEVNULL,
-            pass_fds=(out_source, err_source),
-            cwd=spec.stdout.parent,
-            env=env | {"CONTROL": str(control)},
-            start_new_session=True,
-        )
+        words = map(str, (control, spec.stdout.parent.absolute(), *sizes, spec.stdout.name, spec.stderr.name))
+        order = os.fsencode("\0".join(words)), [requests, out_source, err_source]
+        with self._starting:
+            if self._starter is None or not self._starter.starts(*order):
+                self._starter = _Starter()
+                if not self._starter.starts(*order):
+                    raise OSError("the log writer cannot be started")
         return out, err
 
     async def finish(self, status_file: Path) -> None:
@@ -61,10 +82,7 @@ class LogPipes:
             async with asyncio.timeout(FINISH_SECONDS):
                 with contextlib.suppress(OSError):  # the task had no writer, or the writer has ended
                     await _ask_to_finish(control)
-            if (child := self._children.get(control)) is not None:
-                await asyncio.to_thread(child.wait)
         finally:
-            self._children.pop(control, None)
             control.unlink(missing_ok=True)
 
 

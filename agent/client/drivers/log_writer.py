@@ -1,10 +1,11 @@
 """Copies a task's output from pipes to rotated files: `python -IS log_writer.py BYTES FILES [DESCRIPTOR PATH]...`.
 
 `<task>.stdout.0` is the current file and `.1` the newest older one. The writer ends when the pipes are closed, or when
-its standard input becomes readable. One runs for each task, so it imports only modules that load at once.
+its standard input becomes readable. `log_starter` forks one for each task, so it imports few modules. The shell
+beside a task of an earlier release runs it as a program.
 """
 
-# pathlib and contextlib would double the time that a start takes.
+# pathlib and contextlib would make each fork slower.
 # ruff: noqa: PTH104, PTH108, PTH208, SIM105
 
 import fcntl

@@ -1,11 +1,13 @@
 """The raw_exec driver with real processes."""
 
 import asyncio
+import contextlib
 import logging
 import os
 import signal
 import subprocess
 import uuid
+from pathlib import Path
 
 import psutil
 import pytest
@@ -42,11 +44,13 @@ def spec(tmp_path, script, **changes):
     return TaskSpec(**{**body, **changes})
 
 
-def writers(tmp_path):
-    """Return the log writer's shell and the writer."""
-    children = [each for each in psutil.Process().children() if each.status() != psutil.STATUS_ZOMBIE]
-    shells = [each for each in children if f"logs:{ALLOC}/main/0" in each.cmdline()]
-    return [each for shell in shells if shell.cwd() == str(tmp_path) for each in (shell, *shell.children())]
+def writers(folder):
+    """Return the process that keeps the log writer of the task in *folder*, and then the writer."""
+    found = []
+    for each in psutil.Process().children(recursive=True):
+        with contextlib.suppress(OSError):
+            found += [each] * str(Path(f"/proc/{each.pid}/fd/0").readlink()).startswith(f"{folder}/status.logs")
+    return found
 
 
 async def ran(task):
@@ -182,6 +186,20 @@ async def test_a_killed_writer_is_replaced(tmp_path):
 
     assert ExitResult(0) == await one.wait(handle)
     assert "one\ntwo\n" == (tmp_path / "out").read_text()
+
+
+async def test_a_killed_starter_is_replaced_and_its_writers_go_on(tmp_path):
+    """Neither a running task nor the next one loses output."""
+    one = driver()
+    handle = await one.start(spec(tmp_path, "echo one; until [ -e go ]; do sleep 0.02; done; echo two"))
+    await eventually((tmp_path / "out").read_text)
+    writers(tmp_path)[0].parent().kill()
+    (tmp_path / "go").touch()
+
+    await one.wait(handle)
+    await one.wait(await one.start(spec(tmp_path, "echo three")))
+
+    assert "one\ntwo\nthree\n" == (tmp_path / "out").read_text()
 
 
 async def test_the_writer_ends_with_its_task(tmp_path, caplog):
