@@ -267,7 +267,7 @@ RULES: dict[m.Method[Any, Any], Rule] = {
     r.KEYRING_ROTATE: Rule(_may("operator", "keyring-rotate")),
     r.KEYRING_DELETE: Rule(_may("operator", "keyring-delete")),
     # nodes, pools and namespaces
-    **_for(Rule(_may("node", "write")), m.NODE_UPDATE_ELIGIBILITY, m.NODE_UPDATE_DRAIN, r.NODE_PURGE),
+    **_for(Rule(_may("node", "write")), m.NODE_UPDATE_ELIGIBILITY, m.NODE_UPDATE_DRAIN, r.NODE_PURGE, r.NODE_EVALUATE),
     m.NODE_LIST: Rule(_may("node", "read")),
     m.NODE_GET_NODE: Rule(_gets_node, _shown_node),
     m.NODE_GET_ALLOCS: Rule(_may("node", "read"), _only("allocs", _reads)),

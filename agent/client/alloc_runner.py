@@ -63,13 +63,23 @@ def next_events(group: TaskGroup, lives: Mapping[str, TaskLife], *, stopping: bo
 
     def has_passed(hook: str) -> bool:
         return all(
-            lives[name].phase is Phase.DEAD or ((cycle.sidecar or not hook) and states[name].started_at)
+            lives[name].phase is Phase.DEAD
+            or ((cycle.sidecar or not hook) and states[name].started_at and not lives[name].reruns)
             for name, cycle in cycles.items()
             if cycle.hook == hook
         )
 
     may = {"prestart": True, "": has_passed("prestart"), "poststart": has_passed(""), "poststop": not alive}
     return {name: Begin() for name, cycle in cycles.items() if lives[name].phase is Phase.NEW and may[cycle.hook]}
+
+
+def to_rerun(group: TaskGroup, lives: Mapping[str, TaskLife]) -> list[str]:
+    """Return the tasks that a restart of all tasks applies to, each before those that wait for it; none if they are ending."""
+    order = ("prestart", "", "poststart")
+    hooks = {task.name: (task.lifecycle or Lifecycle()).hook for task in group.tasks}
+    names = sorted((name for name in hooks if hooks[name] in order), key=lambda name: order.index(hooks[name]))
+    is_ending = any(life.killed or life.info.failed for life in lives.values())
+    return [] if is_ending or all(lives[name].phase is Phase.DEAD for name in names) else names
 
 
 def rules_of(alloc: Allocation, task: Task, kill_timeout_max_seconds: float) -> TaskRules:

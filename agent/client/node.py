@@ -211,6 +211,15 @@ class ClientAgent:
         with timed(self._recorder, catalogue.ALLOCATIONS_STATS, self._clock):
             return await alloc_stats(runner.handles(), self._drivers, self.node(), self._clock)
 
+    async def collect_allocs(self, node_id: str) -> bool:
+        """Remove the directories of ended allocations; return False if *node_id* names another node."""
+        if self._allocs is None or node_id not in {"", self.node().id}:
+            return False
+        for runner in list(self._allocs.runners.values()):
+            if runner.is_collectable:
+                await asyncio.to_thread(runner.remove_files)
+        return True
+
     async def host_stats(self, node_id: str) -> dict[str, Any] | None:
         """Return the current resource use of the host, or None if *node_id* names another node."""
         if self._node is None or node_id not in {"", self._node.id}:

@@ -173,7 +173,8 @@ class Preparation:
     async def spec(self, task: Task, run: int) -> TaskSpec:
         """Return the driver's specification of one run."""
         words = self.words(task, await self.templates(task).environment() if task.templates else None)
-        resources, volumes, mounts = task.resources or Resources(), self._group.volumes, self._covers(task)
+        resources = self._alloc.task_resources.get(task.name) or task.resources or Resources()
+        volumes, mounts = self._group.volumes, self._covers(task)
         for mount in task.volume_mounts:
             if not self.driver(task).isolated:
                 raise ValueError(f'task driver "{task.driver}" does not support host volumes; use exec or docker')

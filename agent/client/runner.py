@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import signal
+import weakref
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from functools import cache, partial
 from typing import Any, assert_never
@@ -29,6 +30,7 @@ from agent.client.task_runner import (
     Note,
     Notify,
     Phase,
+    Rerun,
     Restart,
     SetupFailed,
     Signal,
@@ -72,11 +74,13 @@ class AllocRunner:
         self._template_env: dict[str, dict[str, str]] = {}
         """By task: the variables of its templates, which its services may use."""
         self._offers = self._read_offers()
+        # Without a cycle, the runner is freed at once. Old cycles are rarely collected; see `shared.pauses`.
+        this = weakref.proxy(self)
         self._checks = Checks(
             context.clock,
             context.background,
-            self._on_failed_check,
-            partial(consul_services.result, context.consul, self.command),
+            partial(AllocRunner._on_failed_check, this),
+            partial(consul_services.result, context.consul, partial(AllocRunner.command, this)),
         )
         self._timers: dict[str, asyncio.TimerHandle] = {}
         self._preparing: dict[str, asyncio.Task[None]] = {}
@@ -141,6 +145,11 @@ class AllocRunner:
     def stopping(self) -> bool:
         """Whether the allocation is being stopped."""
         return self._killed
+
+    @property
+    def is_collectable(self) -> bool:
+        """Whether the allocation has ended and still has its directory."""
+        return self.done and self._dir.root.exists()
 
     def handles(self) -> dict[str, TaskHandle]:
         """Return the handles of the running tasks, by name."""
@@ -223,6 +232,14 @@ class AllocRunner:
             for name in self._running(task):
                 self.post(name, Restart())
 
+    def restart_all(self) -> None:
+        """Run all tasks again in their order, also those that have ended; raises RequestRefused."""
+        with timed(self._context.recorder, catalogue.ALLOCATIONS_CHANGE, self._context.clock, "restart"):
+            if self._killed or self._leaving or not (names := alloc_runner.to_rerun(self._group, self._lives)):
+                raise RequestRefused("the allocation is stopping or has ended; run its job again", 400)
+            for name in names:
+                self.post(name, Rerun())
+
     def signal(self, name: str, task: str = "") -> None:
         """Send the signal *name* to *task*, or to every running task; raises RequestRefused."""
         known = {each.name for each in signal.Signals}
@@ -275,6 +292,10 @@ class AllocRunner:
     def destroy(self) -> None:
         """Remove the record and the data of an ended allocation; may block, so not on the event loop."""
         self._context.store.remove(self._alloc.id)
+        self.remove_files()
+
+    def remove_files(self) -> None:
+        """Remove the directory of an ended allocation; blocks. Its record stays, so that it never runs again."""
         try:
             self._dir.destroy()
         except OSError as error:

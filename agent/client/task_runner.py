@@ -67,6 +67,8 @@ class TaskLife(msgspec.Struct, frozen=True):
     wake_at: float = 0.0
     failing: bool = False
     """Whether the stop that is under way counts as a failure."""
+    reruns: bool = False
+    """Whether it has to start again in the order of its group."""
 
 
 # --- Events -----------------------------------------------------------------------------------------------------
@@ -130,6 +132,11 @@ class Restart:
 
 
 @dataclass(frozen=True, slots=True)
+class Rerun:
+    """Stop the task if it runs, and make it NEW again, so that it begins when the order of its group allows."""
+
+
+@dataclass(frozen=True, slots=True)
 class Note:
     """Something to list among the task's events."""
 
@@ -150,7 +157,9 @@ class Aborted:
     """The task was killed while it was being prepared."""
 
 
-Event = Begin | Started | StartFailed | SetupFailed | Exited | DelayOver | Kill | Restart | Note | Notify | Aborted
+Event = (
+    Begin | Started | StartFailed | SetupFailed | Exited | DelayOver | Kill | Restart | Rerun | Note | Notify | Aborted
+)
 
 # --- Effects ----------------------------------------------------------------------------------------------------
 
@@ -247,6 +256,8 @@ def resume(rules: TaskRules, life: TaskLife, found: TaskHandle | None, now: floa
 
 
 def _begin(at: _At, life: TaskLife, _event: Event) -> Step:
+    if life.reruns:
+        return _with(life, phase=Phase.STARTING), (StartTask(),)
     info = _note(life.info, at.now, "Received", display="Task received by client")
     setup = "Building Task Directory"
     info = _note(info, at.now, "Task Setup", message=setup, display=setup, details={"message": setup})
@@ -257,7 +268,7 @@ def _started(at: _At, life: TaskLife, event: Event) -> Step:
     assert isinstance(event, Started)
     info = _note(life.info, at.now, "Started", display="Task started by client")
     info = msgspec.structs.replace(info, state=TaskState.RUNNING, started_at=rfc3339(at.now))
-    life = _with(life, phase=Phase.RUNNING, info=info, handle=event.handle)
+    life = _with(life, phase=Phase.RUNNING, info=info, handle=event.handle, reruns=False)
     effects: tuple[Effect, ...] = (AwaitExit(event.handle), Count(Tally.RUNNING))
     if not life.killed:
         return life, effects
@@ -290,6 +301,8 @@ def _exited(at: _At, life: TaskLife, event: Event) -> Step:
 def _exited_while_stopping(at: _At, life: TaskLife, event: Event) -> Step:
     assert isinstance(event, Exited)
     info = _terminated(life.info, at.now, event.result)
+    if life.reruns and not life.killed:
+        return _rerun_ended(at, _with(life, info=info, handle=None), event)
     if life.failing and not life.killed:
         return _after_end(at, _with(life, info=info, handle=None, failing=False), Outcome.FAILURE)
     if not life.killed:
@@ -320,6 +333,16 @@ def _restart_running(at: _At, life: TaskLife, event: Event) -> Step:
     assert isinstance(event, Restart)
     info = _note(life.info, at.now, "Restart Signaled", message=event.reason, display=event.reason)
     return _stop(at, _with(life, info=info, failing=event.failure))
+
+
+def _rerun_running(at: _At, life: TaskLife, _event: Event) -> Step:
+    return _restart_running(at, _with(life, reruns=True), Restart())
+
+
+def _rerun_ended(at: _At, life: TaskLife, _event: Event) -> Step:
+    life, _ = _restart(at, life, RESTART_REASON, 0.0)
+    info = msgspec.structs.replace(life.info, finished_at=None)
+    return _with(life, phase=Phase.NEW, info=info, reruns=True, wake_at=0.0), (Count(Tally.RESTART),)
 
 
 def _on_note(at: _At, life: TaskLife, event: Event) -> Step:
@@ -363,6 +386,8 @@ _TABLE: Mapping[tuple[Phase, type], Callable[[_At, TaskLife, Event], Step]] = Ma
         (Phase.WAITING, DelayOver): _delay_over,
         (Phase.WAITING, Kill): _kill_not_running,
         (Phase.RUNNING, Restart): _restart_running,
+        (Phase.RUNNING, Rerun): _rerun_running,
+        (Phase.DEAD, Rerun): _rerun_ended,
         (Phase.STOPPING, Kill): _kill_stopping,
         (Phase.STOPPING, Exited): _exited_while_stopping,
         (Phase.STOPPING, DelayOver): _force,

@@ -34,9 +34,7 @@ TYPES = JOB_TYPES | {
     "ACLTokenBootstrapRequest": Names("BootstrapSecret", servers="Token ResetIndex"),
     "ACLTokenRoleLink": Names("ID Name"),
     "AllocSignalRequest": Names("Task Signal", "AllocID"),
-    "AllocationRestartRequest": Names(
-        "TaskName", checked={"AllTasks": refused("if a task with a `lifecycle` block has ended")}
-    ),
+    "AllocationRestartRequest": Names("TaskName AllTasks"),
     "AutopilotConfiguration": Names(
         "CleanupDeadServers LastContactThreshold MaxTrailingLogs MinQuorum ServerStabilizationTime",
         servers=_INDEXES,

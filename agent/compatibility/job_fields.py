@@ -62,7 +62,12 @@ JOB_TYPES = {
         "CPU MemoryMB SecretsMB Networks:NetworkResource",
         inert="IOPS",
         warned="NUMA",
-        checked={"Cores": refused(), "Devices": refused(), "MemoryMaxMB": warned(), "DiskMB": warned()},
+        checked={
+            "Cores": warned("reserves the MHz of the cores without pinning the task, and replaces `cpu`"),
+            "Devices": refused(),
+            "MemoryMaxMB": warned(),
+            "DiskMB": warned(),
+        },
     ),
     "RestartPolicy": Names("Interval Attempts Delay Mode RenderTemplates"),
     "ScalingPolicy": Names("Min Max Policy Enabled Type", servers="ID Namespace Target CreateIndex ModifyIndex"),

@@ -17,9 +17,9 @@ _WITHOUT_MORE = {
         job/:id/summary namespaces namespace/:id node/:id node/:id/allocations node/pools node/pool/:id
         operator/autopilot/configuration operator/autopilot/health operator/keyring/keys operator/raft/configuration
         operator/scheduler/configuration operator/snapshot regions services status/leader status/peers vars var/:id
-        volume/host/:id scaling/policy/:id
+        volume/host/:id scaling/policy/:id client/allocation/:id/gc
     """,
-    "PUT": "job/:id/dispatch/payload job/:id/periodic/force node/:id/purge operator/snapshot system/gc",
+    "PUT": "job/:id/dispatch/payload job/:id/periodic/force node/:id/evaluate node/:id/purge operator/snapshot system/gc",
     "DELETE": """
         acl/policy/:id acl/token/:id acl/role/:id acl/auth-method/:id acl/binding-rule/:id namespace/:id node/pool/:id
         service/:id/:id
@@ -83,6 +83,7 @@ ROUTES = {
     "GET /v1/client/fs/readat/:id": Names("limit offset path"),
     "GET /v1/client/fs/stat/:id": Names("path"),
     "GET /v1/client/fs/stream/:id": Names("follow offset origin path plain"),
+    "GET /v1/client/gc": Names("node_id"),
     "GET /v1/client/stats": Names("node_id"),
     "GET /v1/evaluations": Names("job status"),
     "GET /v1/evaluation/:id": Names("related"),
@@ -120,7 +121,7 @@ REFUSED_ROUTES = {
     "debugging": "GET agent/host, GET agent/monitor/export, GET agent/pprof/:id",
     "settings of a running agent": "GET agent/schedulers, GET agent/schedulers/config, PUT agent/schedulers/config, "
     "PUT agent/servers, GET client/metadata, PUT client/metadata",
-    "clean-up": "GET client/gc, GET client/allocation/:id/gc, DELETE evaluations, PUT system/reconcile/summaries",
+    "clean-up": "DELETE evaluations, PUT system/reconcile/summaries",
     "actions and tags of jobs": "GET job/:id/action, GET job/:id/actions, PUT job/:id/versions/:id/tag, "
     "DELETE job/:id/versions/:id/tag",
     "CSI": "GET plugin/csi/:id, DELETE plugin/csi/:id, GET volume/csi/:id, PUT volume/csi/:id, DELETE volume/csi/:id, "
@@ -129,6 +130,6 @@ REFUSED_ROUTES = {
     "registered and sticky volumes": "PUT volume/host/register, GET volumes/claims, DELETE volumes/claim/:id",
     "the commercial edition": "GET client/allocation/:id/pause, PUT client/allocation/:id/pause, "
     "PUT deployment/unblock/:id, GET operator/license, PUT operator/utilization",
-    "other": "GET client/allocation/:id/snapshot, GET jobs/statuses, PUT node/:id/evaluate, GET operator/upgrade-check/:id",
+    "other": "GET client/allocation/:id/snapshot, GET jobs/statuses, GET operator/upgrade-check/:id",
 }
 """By subject; the paths are below /v1."""

@@ -49,6 +49,10 @@ class DeploymentEndpoint:
         job = before.job(deployment.namespace, deployment.job_id) if deployment else None
         if deployment is None or job is None:
             raise NotFound("deployment not found")
+        if not deployment.active:
+            # Clients such as python-nomad compare this text.
+            verb = "set health of allocations for a" if request.operation == "allocation-health" else request.operation
+            raise RequestRefused(f"can't {verb} terminal deployment", 400)
         command = change(job, deployment, context.new_id(), context.now_ns(), **_fields(request, deployment))
         result = await context.propose(command)
         after = context.state.job(*job.key)

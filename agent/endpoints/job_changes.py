@@ -103,6 +103,11 @@ class JobChangesEndpoint:
     async def scale(self, request: changes.JobScaleRequest) -> m.JobRegisterResponse:
         """Change the count of a job's group; raises RequestRefused if that is not possible."""
         current = self._current(request)
+        group = current.group(request.group)
+        if group is None:
+            raise RequestRefused(f'task group "{request.group}" specified for scaling does not exist in job', 400)
+        if request.count is None:
+            return self._jobs.answer(None, self._context.state.index, current.job_modify_index)
         if request.job_modify_index not in {0, current.job_modify_index}:
             raise RequestRefused(
                 f"Enforcing job modify index {request.job_modify_index}: job exists with conflicting job modify index: "
@@ -112,9 +117,6 @@ class JobChangesEndpoint:
             raise RequestRefused(f'jobs of type "{current.type}" can only be scaled between 0 and 1', 400)
         if current.stop:
             raise RequestRefused(f'job "{request.job_id}" is stopped; run it before it is scaled', 400)
-        group = current.group(request.group)
-        if group is None:
-            raise RequestRefused(f'task group "{request.group}" specified for scaling does not exist in job', 400)
         problem = _out_of_bounds(group, request.count)
         if problem:
             raise RequestRefused(problem, 400)

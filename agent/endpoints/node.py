@@ -12,6 +12,7 @@ from agent.model.command import (
     DeregisterNodes,
     RegisterNode,
     UpdateAllocsFromClient,
+    UpdateEvals,
     UpdateNodeDrain,
     UpdateNodeEligibility,
     UpdateNodeStatus,
@@ -21,7 +22,7 @@ from agent.model.evaluation import Evaluation, Trigger
 from agent.model.node import Eligibility, Node, NodeEvent, NodeStatus, NodeStub
 from agent.model.records import HostVolume
 from agent.rpc import methods as m
-from agent.rpc.records import NODE_PURGE, Asked
+from agent.rpc.records import NODE_EVALUATE, NODE_PURGE, Asked
 from agent.shared.times import rfc3339_seconds
 from agent.state.drains import NODE_NOT_FOUND
 from agent.state.nodes import DRAINING
@@ -46,6 +47,7 @@ class NodeEndpoint:
             m.NODE_GET_ALLOCS: self.get_allocs,
             m.NODE_GET_CLIENT_ALLOCS: self.get_client_allocs,
             m.NODE_LIST: self.list_nodes,
+            NODE_EVALUATE: self.evaluate,
             NODE_PURGE: self.purge,
         }
 
@@ -147,6 +149,15 @@ class NodeEndpoint:
             eval_create_index=result.index if evals else 0,
         )
         return context.fresh(answer, result.index)
+
+    async def evaluate(self, request: Asked) -> m.NodeUpdateResponse:
+        """Create an evaluation for each job that runs on a node, and for each system job."""
+        context = self._context
+        if (node := context.state.node(request.key)) is None:
+            raise NotFound(NODE_NOT_FOUND)
+        evals = evals_for_node(context.state, node, context.new_id, context.now_ns())
+        result = await context.propose(UpdateEvals(context.new_id(), context.now_ns(), evals))
+        return self._answer(node.id, None, result.index, evals)
 
     async def purge(self, request: Asked) -> m.NodeUpdateResponse:
         """Remove a node, and replace its allocations. A client that still runs registers again."""

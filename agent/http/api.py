@@ -72,6 +72,16 @@ class AllocTasks(Protocol):
     def restart(self, task: str = "") -> None:
         """Restart *task*, or every running task; raises RequestRefused if none runs."""
 
+    def restart_all(self) -> None:
+        """Run all tasks again in their order, also those that have ended; raises RequestRefused."""
+
+    @property
+    def done(self) -> bool:
+        """Whether all tasks have ended for good."""
+
+    def remove_files(self) -> None:
+        """Remove the directory of an ended allocation; blocks."""
+
     def signal(self, name: str, task: str = "") -> None:
         """Send the signal *name* to *task*, or to every running task; raises RequestRefused."""
 
@@ -110,6 +120,9 @@ class AgentApi(Protocol):
 
     async def alloc_stats(self, alloc_id: AllocID) -> dict[str, Any] | None:
         """Return what the tasks of an allocation that this agent's client has use now, or None."""
+
+    async def collect_allocs(self, node_id: str) -> bool:
+        """Remove the directories of ended allocations; return False unless this agent's client is the node or none is named."""
 
     async def host_stats(self, node_id: str) -> dict[str, Any] | None:
         """Return what the host uses now, if this agent's client is the node or none is named."""

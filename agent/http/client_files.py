@@ -34,7 +34,7 @@ OFFSET_MAX = 2**63 - 1
 _AS_IT_IS = {"X-Content-Type-Options": "nosniff"}
 
 Read = Callable[[], tuple[str, int, bytes]]
-"""Returns the file, the offset, and the data read there; no data if there is no more yet."""
+"""Returns the file, the offset behind the data, and the data; no data if there is no more yet."""
 
 
 def on_files(answer: Callable[[AllocFiles, web.Request], Reply]) -> Handler:
@@ -67,27 +67,33 @@ def whole(files: AllocFiles, request: web.Request) -> Reply:
 
 
 def part(files: AllocFiles, request: web.Request) -> Reply:
-    """Answer with `limit` bytes of a file from `offset` on."""
+    """Answer with `limit` bytes of a file from `offset` on; with -1, which `alloc fs -tail` sends, with all."""
     path = _path(request)
     if not request.query.get("limit"):
         raise RequestRefused("limit parameter required", 400)
-    offset, limit = _number(request, "offset"), _number(request, "limit")
+    offset, limit = (
+        _number(request, "offset"),
+        OFFSET_MAX if request.query["limit"] == "-1" else _number(request, "limit"),
+    )
     return _plain(_limited(files, path, offset, min(limit, max(files.size(path) - offset, 0))))
 
 
 def streamed(files: AllocFiles, request: web.Request) -> Reply:
     """Answer with a file from an offset on, then with what is appended."""
     path, offset = _path(request), _number(request, "offset")
-    size = files.size(path)
+    try:
+        size = files.size(path)
+    except RequestRefused as error:
+        raise RequestRefused(str(error), 400 if error.status == 404 else error.status) from None
     at = max(size - offset, 0) if _from_end(request) else offset
 
     def read() -> tuple[str, int, bytes]:
         nonlocal at
         if files.size(path) < at:
             at = 0  # it was emptied and starts again
-        data, before = files.read(path, at), at
+        data = files.read(path, at)
         at += len(data)
-        return path, before, data
+        return path, at, data
 
     return _followed(request, read, follow="follow" not in request.query or boolean(request.query, "follow", bare=True))
 
@@ -104,7 +110,7 @@ def logged(files: AllocFiles, request: web.Request) -> Reply:
 
 def _next(output: TaskOutput) -> tuple[str, int, bytes]:
     data = output.read()
-    return output.file, output.offset - len(data), data
+    return output.file, output.offset, data
 
 
 def _followed(request: web.Request, read: Read, *, follow: bool) -> Reply:

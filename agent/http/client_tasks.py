@@ -1,8 +1,9 @@
-"""Measures, restarts and signals an allocation's tasks on the client that runs them; any agent can be asked.
+"""Measures, restarts, signals and cleans up an allocation's tasks on the client that runs them; any agent can be asked.
 
 Source: Nomad, command/agent/alloc_endpoint.go.
 """
 
+import asyncio
 from collections.abc import Callable
 
 from aiohttp import web
@@ -14,7 +15,6 @@ from agent.http.decode import decode_body, read_body
 from agent.http.failures import id_in_path
 from agent.http.relay import relay, relay_to_node
 from agent.http.reply import Handler, Reply, get, json_reply, write
-from agent.model.alloc import Allocation, TaskState
 from agent.model.base import AllocID, Model
 
 
@@ -37,17 +37,10 @@ def restart(tasks: AllocTasks, body: bytes) -> None:
     posted = decode_body(body, RestartBody) if body.strip() else RestartBody()
     if posted.all_tasks and posted.task_name:
         raise RequestRefused("name a task or ask for all of them, not both", 400)
-    if posted.all_tasks and (ended := _ended_hooks(tasks.alloc)):
-        raise RequestRefused(
-            f'the task "{ended[0]}" has ended and cannot run again; use `alloc stop` for a new allocation', 501
-        )
-    tasks.restart(posted.task_name)
-
-
-def _ended_hooks(alloc: Allocation) -> list[str]:
-    group, states = alloc.job.group(alloc.task_group) if alloc.job else None, alloc.task_states or {}
-    hooks = [task.name for task in group.tasks if task.lifecycle] if group else []
-    return [name for name in hooks if name in states and states[name].state == TaskState.DEAD]
+    if posted.all_tasks:
+        tasks.restart_all()
+    else:
+        tasks.restart(posted.task_name)
 
 
 def signal(tasks: AllocTasks, body: bytes) -> None:
@@ -81,6 +74,23 @@ async def host(api: AgentApi, request: web.Request) -> Reply:
     return await relay_to_node(api, request, node_id) if found is None else json_reply(found)
 
 
+async def collect_all(api: AgentApi, request: web.Request) -> Reply:
+    """Remove the directories of a client's ended allocations."""
+    node_id = request.query.get("node_id", "")
+    return Reply(b"") if await api.collect_allocs(node_id) else await relay_to_node(api, request, node_id)
+
+
+async def collect(api: AgentApi, request: web.Request) -> Reply:
+    """Remove the directory of an ended allocation."""
+    alloc_id = AllocID(id_in_path(request, "alloc"))
+    if (tasks := api.alloc_tasks(alloc_id)) is None:
+        return await relay(api, request, alloc_id)
+    if not tasks.done:
+        raise RequestRefused("the allocation has not ended; stop it first")
+    await asyncio.to_thread(tasks.remove_files)
+    return Reply(b"")
+
+
 def on_tasks(act: Callable[[AllocTasks, bytes], None]) -> Handler:
     """Return a handler that calls *act* with the tasks of the allocation in the path, on the agent that runs them."""
 
@@ -96,6 +106,8 @@ def on_tasks(act: Callable[[AllocTasks, bytes], None]) -> Handler:
 
 
 ROUTES = (
+    get("/v1/client/gc", collect_all, on_agent("node", "write")),
+    get("/v1/client/allocation/{alloc_id}/gc", collect, on_alloc("gc-allocation")),
     get("/v1/client/stats", host, on_agent("node", "read")),
     get("/v1/client/allocation/{alloc_id}/checks", checks, on_alloc("read-job")),
     get("/v1/allocation/{alloc_id}/checks", checks, on_alloc("read-job")),

@@ -141,8 +141,6 @@ async def scale(api: AgentApi, request: web.Request) -> Reply:
     group = (posted.target or {}).get("Group", "")
     if not group:
         raise RequestRefused("missing task group name for scaling action", 400)
-    if posted.count is None:
-        raise RequestRefused("the count is missing; events about scaling are not kept by this version of Outrider", 400)
     asked = changes.JobScaleRequest(
         group=group, count=posted.count, job_modify_index=posted.job_modify_index, **_named(api, request, "")
     )

@@ -12,7 +12,7 @@ from agent.http.reply import Reply, get, json_reply, one_reply, paged, read_head
 from agent.model.base import Model, NodeID
 from agent.model.node import DrainSpec
 from agent.rpc import methods as m
-from agent.rpc.records import NODE_PURGE
+from agent.rpc.records import NODE_EVALUATE, NODE_PURGE
 
 
 class EligibilityBody(Model, frozen=True):
@@ -89,12 +89,21 @@ async def allocations(api: AgentApi, request: web.Request) -> Reply:
 
 async def purge(api: AgentApi, request: web.Request) -> Reply:
     """Remove a node, and replace its allocations."""
-    response = await ask(api, NODE_PURGE, read_query(api, request), key=id_in_path(request, "node"))
+    return _evaluated(await ask(api, NODE_PURGE, read_query(api, request), key=id_in_path(request, "node")))
+
+
+async def evaluate(api: AgentApi, request: web.Request) -> Reply:
+    """Create evaluations for the jobs of a node."""
+    return _evaluated(await ask(api, NODE_EVALUATE, read_query(api, request), key=id_in_path(request, "node")))
+
+
+def _evaluated(response: m.NodeUpdateResponse) -> Reply:
     indexes = dict.fromkeys(("EvalCreateIndex", "NodeModifyIndex", "Index"), response.index)
     return write_reply(response, {"EvalIDs": response.eval_ids or None, **indexes})
 
 
 ROUTES = (
+    write("/v1/node/{node_id}/evaluate", evaluate),
     write("/v1/node/{node_id}/purge", purge),
     get("/v1/nodes", nodes),
     get("/v1/node/{node_id}/allocations", allocations),

@@ -6,6 +6,7 @@ Servers warn and clients start tasks by the same table. Source: the keys of the 
 import json
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
+from decimal import Decimal
 from difflib import get_close_matches
 from typing import Annotated, Any, TypeVar
 
@@ -18,6 +19,8 @@ C = TypeVar("C", bound=msgspec.Struct)
 Block = dict[str, Any] | list[dict[str, Any]]
 """HCL gives a list for `name { … }`, and an object for `name = { … }`."""
 
+_TEXTS = (str, list[str], list[str] | None)
+
 OOM_SCORE_MAX = 1000
 """The kernel's limit."""
 
@@ -29,7 +32,7 @@ class RawExecConfig(msgspec.Struct, frozen=True):
     """The block of a `raw_exec` task."""
 
     command: str
-    args: list[str | int] = []
+    args: list[str] = []
     work_dir: str = ""
     oom_score_adj: int = 0
     denied_envvars: Annotated[list[Annotated[str, _SHORT]], _SHORT] = []
@@ -39,7 +42,7 @@ class ExecConfig(msgspec.Struct, frozen=True):
     """The block of an `exec` task. A task has no capabilities, so `cap_drop` is always met."""
 
     command: str
-    args: list[str | int] = []
+    args: list[str] = []
     work_dir: str = "/"
     cap_drop: list[str] = []
 
@@ -70,7 +73,7 @@ class DockerConfig(msgspec.Struct, frozen=True):
 
     image: str
     command: str = ""
-    args: list[str | int] = []
+    args: list[str] = []
     entrypoint: list[str] | None = None
     work_dir: str = ""
     ports: list[str] = []
@@ -182,8 +185,21 @@ def _sorted_out(keys: DriverKeys, config: Mapping[str, Any]) -> tuple[dict[str, 
         elif key == "oom_score_adj" and not _is_oom_score(value):
             idle.append(key)
         else:
-            working[key] = value
+            working[key] = _as_text(value) if keys.config.__annotations__[key] in _TEXTS else value
     return working, idle, unsafe
+
+
+def _as_text(value: Any) -> Any:
+    """Return numbers and booleans as text, also in a list, as HCL converts them."""
+    match value:
+        case list():
+            return list(map(_as_text, value))
+        case bool():
+            return str(value).lower()
+        case int() | float():
+            return f"{Decimal(repr(value)):f}".removesuffix(".0")
+        case _:
+            return value
 
 
 def _is_oom_score(value: Any) -> bool:

@@ -6,7 +6,7 @@ the job runs, and a warning says that they have no effect.
 
 from collections.abc import Iterator
 
-from agent.model import driver_configs, leniency
+from agent.model import driver_configs, leniency, template_functions
 from agent.model.groups import network_of, registered_services, services_of
 from agent.model.job import (
     RESCHEDULE_ATTEMPTS_MAX,
@@ -65,13 +65,15 @@ def _lacked_by_task(task: Task) -> Iterator[str]:
         yield "csi_plugin_config"
     if task.vault and task.vault.cluster != "default":
         yield f'the Vault cluster "{task.vault.cluster}"'
-    yield from (name for name in ("cores", "devices") if getattr(resources, name))
+    if resources.devices:
+        yield "devices"
 
 
 def warnings(job: Job, *more: str) -> str:
     """Return what of *job* has no effect here, and *more*, as Nomad lists warnings; an empty text for none."""
     found = [f'group "{group.name}": {text}' for group in job.task_groups for text in _of_group(job, group)]
     found += driver_configs.warnings(job)
+    found += template_functions.warnings(job)
     found += leniency.warnings(job)
     if job.multiregion:
         found.append("multiregion has no effect: the job runs in this region alone")
@@ -96,6 +98,8 @@ def _of_group(job: Job, group: TaskGroup) -> Iterator[str]:
             yield "reschedule.delay is below 5s, so the delay is 5s"
         if policy.attempts > RESCHEDULE_ATTEMPTS_MAX and not policy.unlimited:
             yield f"reschedule.attempts is above {RESCHEDULE_ATTEMPTS_MAX}, so the attempts are unlimited"
+    if any(task.resources and task.resources.cores for task in group.tasks):
+        yield "resources.cores reserves the MHz of that many cores, but does not pin the task to them"
     idle = [name for name in _IDLE_IN_GROUP if getattr(group, name)]
     if job.type == JobType.SYSBATCH and group.count > 1:
         yield f"count = {group.count} has no effect: a sysbatch job runs once on each node"

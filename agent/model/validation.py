@@ -7,6 +7,7 @@ from agent.model import block_problems
 from agent.model.job import Job, JobType, Resources, Task, TaskGroup
 
 PRIORITY_MIN, PRIORITY_MAX = 1, 100
+CORES_MAX = 65_535
 CPU_MHZ_MIN, MEMORY_MB_MIN = 1, 10
 _SCHEDULED_TYPES = frozenset({JobType.SERVICE, JobType.BATCH, JobType.SYSTEM, JobType.SYSBATCH})
 
@@ -87,6 +88,8 @@ def _task_problems(task: Task) -> list[str]:
     resources = task.resources or Resources()
     if resources.cpu < CPU_MHZ_MIN and not resources.cores:
         problems.append(f"minimum CPU value is {CPU_MHZ_MIN}; got {resources.cpu}")
+    if not 0 <= resources.cores <= CORES_MAX:
+        problems.append(f"resources.cores is {resources.cores}; write 1 to {CORES_MAX}, or leave it out")
     if resources.memory_mb < MEMORY_MB_MIN:
         problems.append(f"minimum MemoryMB value is {MEMORY_MB_MIN}; got {resources.memory_mb}")
     return problems

@@ -301,6 +301,10 @@ class AgentProcess:
         """Return the current resource use of an allocation that this agent's client runs, or None."""
         return await self._client.alloc_stats(alloc_id) if self._client is not None else None
 
+    async def collect_allocs(self, node_id: str) -> bool:
+        """Remove the directories of ended allocations; return False unless this agent's client is the node or none is named."""
+        return self._client is not None and await self._client.collect_allocs(node_id)
+
     async def host_stats(self, node_id: str) -> dict[str, Any] | None:
         """Return the current resource use of the host, if this agent's client is the node or none is named."""
         return await self._client.host_stats(node_id) if self._client is not None else None

@@ -45,7 +45,8 @@ class JobScaleRequest(JobSpecificRequest, frozen=True, kw_only=True):
     """How many allocations a group of a job is to have from now on."""
 
     group: str
-    count: int
+    count: int | None
+    """Autoscalers leave it out to report why they change nothing."""
     job_modify_index: int = 0
     """Unless it is 0, the job must have this index."""
 

@@ -117,6 +117,7 @@ NODE_POOL_LIST = Method("NodePool.List", Asked, Found[NodePool], Access.READ)
 NODE_POOL_PUT = Method("NodePool.UpsertNodePools", Put[NodePool], Response, Access.WRITE)
 NODE_POOL_DELETE = Method("NodePool.DeleteNodePools", Asked, Response, Access.WRITE)
 
+NODE_EVALUATE = Method("Node.Evaluate", Asked, NodeUpdateResponse, Access.WRITE)
 NODE_PURGE = Method("Node.Deregister", Asked, NodeUpdateResponse, Access.WRITE)
 SCHEDULER_GET = Method("Operator.SchedulerGetConfiguration", Asked, Found[SchedulerConfig], Access.READ)
 SCHEDULER_SET = Method("Operator.SchedulerSetConfiguration", Put[SchedulerConfig], Found[SchedulerConfig], Access.WRITE)

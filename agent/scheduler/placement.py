@@ -10,7 +10,7 @@ import math
 import random
 from collections import Counter, defaultdict
 from collections.abc import Hashable, Iterable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from operator import itemgetter
 
@@ -50,18 +50,38 @@ class GroupAsk:
     task_resources: dict[str, Resources]
     shared: Resources
     total: Resources
+    by_core_mhz: dict[int, "GroupAsk"] | None = field(default=None, compare=False)
+    """The results of `on`; None if no task asks for cores."""
+
+    def on(self, node: Node) -> "GroupAsk":
+        """Return what an allocation needs of *node*: a task's cores count with the MHz that they have there."""
+        if self.by_core_mhz is None:
+            return self
+        cpu = node.node_resources.cpu
+        mhz = max(1, cpu.cpu_shares // max(1, cpu.total_cpu_cores))
+        if mhz not in self.by_core_mhz:
+            tasks = {
+                name: msgspec.structs.replace(part, cpu=part.cores * mhz or part.cpu)
+                for name, part in self.task_resources.items()
+            }
+            self.by_core_mhz[mhz] = self._summed(self.group, self.needs, tasks)
+        return self.by_core_mhz[mhz]
 
     @cached_property
     def shape(self) -> Hashable:
         """Equal for groups that fit on the same nodes."""
         needs = self.needs if self.needs.distinct_group else replace(self.needs, group="")
-        tasks = tuple((name, part.cpu, part.memory_mb) for name, part in self.task_resources.items())
+        tasks = tuple((name, part.cpu, part.cores, part.memory_mb) for name, part in self.task_resources.items())
         return needs, tasks, self.total.cpu, self.total.memory_mb, self.total.disk_mb
 
     @classmethod
     def of(cls, job: Job, group: TaskGroup) -> "GroupAsk":
         """Return what one allocation of *group* in *job* needs."""
         tasks = {task.name: task.resources or Resources() for task in group.tasks}
+        return cls._summed(group, GroupNeeds.of(job, group), tasks)
+
+    @classmethod
+    def _summed(cls, group: TaskGroup, needs: GroupNeeds, tasks: dict[str, Resources]) -> "GroupAsk":
         disk_mb = group.ephemeral_disk.size_mb if group.ephemeral_disk else 0
         phases = _phases(group)
         cpu = max(sum(tasks[name].cpu for name in phase) for phase in phases)
@@ -69,7 +89,8 @@ class GroupAsk:
         memory_max = sum(max(part.memory_mb, part.memory_max_mb) for part in tasks.values())
         return cls(
             group=group,
-            needs=GroupNeeds.of(job, group),
+            needs=needs,
+            by_core_mhz={} if any(part.cores for part in tasks.values()) else None,
             usage=Usage(cpu, memory, disk_mb),
             task_resources=tasks,
             shared=Resources(cpu=0, memory_mb=0, disk_mb=disk_mb),
@@ -285,7 +306,7 @@ class Placer:
         needs = search.ask.needs
         if obstacle := self._obstacle(node, needs):
             return _Refusal(obstacle, node.node_class, is_exhausted=False)
-        capacity, used = node_capacity(node), self._used(node.id).plus(search.ask.usage)
+        capacity, used = node_capacity(node), self._used(node.id).plus(search.ask.on(node).usage)
         dimension = used.exceeded(capacity) or (self._lacks_ports(node, needs.ports) if search.checks_ports else "")
         if dimension:
             return _Refusal(dimension, node.node_class, is_exhausted=True)
@@ -391,6 +412,7 @@ def _exhausted(ask: GroupAsk, dimensions: dict[str, int]) -> dict[str, Resources
     return {
         name: Resources(
             cpu=part.cpu if "cpu" in dimensions else 0,
+            cores=part.cores if "cpu" in dimensions else 0,
             memory_mb=part.memory_mb if "memory" in dimensions else 0,
         )
         for name, part in ask.task_resources.items()

@@ -302,7 +302,7 @@ class _Scheduling:
 
     def _allocation(self, place: Place, ask: GroupAsk, node: Node, metric: AllocMetric) -> Allocation:
         assert self._placer is not None
-        previous, tracker = place.previous, None
+        ask, previous, tracker = ask.on(node), place.previous, None
         if previous is not None:
             tracker = previous.reschedule_tracker
             policy = place.group.reschedule_policy

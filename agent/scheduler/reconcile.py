@@ -330,7 +330,7 @@ class _Group:
         """Ask for *count* allocations like *model*, with the lowest numbers that are not in *used*."""
         if count <= 0:
             return
-        stem = f"{self._job.name or self._job.id}.{self._group.name}"
+        stem = f"{self._job.id}.{self._group.name}"
         free = itertools.filterfalse(frozenset(used).__contains__, itertools.count())
         places = (
             Place(model.group, f"{stem}[{number}]", canary=model.canary, older_job=model.older_job)

@@ -17,6 +17,7 @@ BENCHES = {
     "acl": "tests.bench.acl_bench",
     "scheduler": "tests.bench.scheduler_bench",
     "batch": "tests.bench.batch_bench",
+    "dispatch": "tests.bench.dispatch_bench",
     "job-down": "tests.bench.job_down_bench",
     "rules": "tests.bench.rules_bench",
     "dashboards": "tests.bench.dashboards_bench",

@@ -64,7 +64,7 @@ class Exec(RawExec):
             raise DriverError(f"cannot isolate the task: {error}") from error
         # The shell stays outside and is root, so it must not get the job's environment. Its one child is process 1.
         outside = dataclasses.replace(spec, user="", env=plain_env(spec))
-        command = [*_JAIL, str(_plan_file(spec.status_file)), "0", config.command, *map(str, config.args)]
+        command = [*_JAIL, str(_plan_file(spec.status_file)), "0", config.command, *config.args]
         return await self.launch(outside, command, "/", ("unshare", "--pid"), oom_score_adj=0)
 
     def _plan(self, spec: TaskSpec, config: ExecConfig, user: pwd.struct_passwd) -> dict[str, object]:

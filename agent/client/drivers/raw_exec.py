@@ -125,7 +125,7 @@ class RawExec(Driver):
             raise DriverError('the raw_exec driver is disabled: enable it with plugin "raw_exec"', recoverable=False)
         config = config_of(RawExecConfig, spec)
         work_dir = config.work_dir or str(spec.task_dir)
-        command = [_found(config.command, spec, work_dir), *map(str, config.args)]
+        command = [_found(config.command, spec, work_dir), *config.args]
         try:
             before = self._into_cgroup(spec) or _into_network(spec)
         except KeyError as error:

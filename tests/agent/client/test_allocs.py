@@ -2,8 +2,10 @@
 
 import asyncio
 import contextlib
+import gc
 import logging
 import random
+import weakref
 from collections import Counter
 
 import msgspec
@@ -223,3 +225,17 @@ async def test_a_task_that_cannot_be_given_what_it_asks_for_fails_and_says_so(tm
     assert ("Setup Failure", "this client has no driver 'docker'") == (driver.type, driver.message)
     assert '"soon" is no duration' in config.driver_error
     assert ("Driver Failure", "no room") == (start.type, start.driver_error)
+
+
+async def test_a_removed_allocation_is_freed_without_the_garbage_collector(tmp_path, request):
+    """An agent sets old objects aside, so a cycle would stay in memory."""
+    leader, alloc = Direct(), allocation("n1", FOR_EVER, driver="mock_driver")
+    gc.disable()
+    request.addfinalizer(gc.enable)
+    async with syncing(tmp_path, leader) as sync:
+        await leader.run(alloc)
+        runner = weakref.ref(sync.runners[alloc.id])
+
+        await leader.drop(alloc.id)
+
+        await eventually(lambda: runner() is None)

@@ -45,6 +45,7 @@ def test_a_list_has_nomads_shape(ask, body, directory):
     ("query", "wanted"),
     [
         ("cat/{}?path=alloc/logs/web.stdout.0", "one\ntwo\n"),
+        ("readat/{}?path=alloc/logs/web.stdout.0&offset=4&limit=-1", "two\n"),
         ("readat/{}?path=alloc/logs/web.stdout.0&offset=4&limit=99", "two\n"),
         ("logs/{}?task=web&type=stdout&plain=true", "one\ntwo\n"),
         ("logs/{}?task=web&type=stdout&plain=true&origin=end&offset=4", "two\n"),
@@ -64,7 +65,7 @@ def test_frames(ask, directory):
 
     frame = json.loads(rest)
     assert empty == "{"
-    assert (b"one\ntwo\n", "alloc/logs/web.stdout.0", 0) == (
+    assert (b"one\ntwo\n", "alloc/logs/web.stdout.0", 8) == (
         base64.b64decode(frame["Data"]), frame["File"], frame["Offset"]
     )  # fmt: skip
 

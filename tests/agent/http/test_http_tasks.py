@@ -25,6 +25,9 @@ class Tasks:
             raise RequestRefused("Task not running", 400)
         self.asked.append(("restart", task))
 
+    def restart_all(self):
+        self.asked.append(("restart all", ""))
+
     def signal(self, name, task=""):
         self.asked.append((name, task))
 
@@ -33,7 +36,7 @@ class Tasks:
     ("path", "sent", "wanted"),
     [
         ("restart", {"TaskName": "web", "AllTasks": False}, ("restart", "web")),
-        ("restart", {"TaskName": "", "AllTasks": True}, ("restart", "")),
+        ("restart", {"TaskName": "", "AllTasks": True}, ("restart all", "")),
         ("restart", None, ("restart", "")),
         ("signal", {"Task": "web", "Signal": "SIGHUP"}, ("SIGHUP", "web")),
         ("signal", {}, ("SIGKILL", "")),

@@ -1,0 +1,62 @@
+"""How much a client's memory grows for each dispatched allocation that the servers have collected.
+
+The baseline is the release df76fb2c in the same run.
+"""
+
+import tempfile
+from pathlib import Path
+
+import psutil
+
+from tests.bench.figures import figure
+from tests.harness.agents import batch_job, client_of, server_agents
+from tests.harness.cluster import running
+from tests.harness.waiting import wait_until
+from tests.integration.upgrade import code_of
+
+ROUNDS, WARM_ROUNDS, DISPATCHES = 12, 4, 100
+
+
+def measure(command=None):
+    """Return the client's resident kB after each round."""
+    with tempfile.TemporaryDirectory() as name:
+        [server] = server_agents(Path(name), 1)
+        client, sizes = client_of(Path(name), [server]), []
+        if command:
+            client.command = lambda: command
+        body = batch_job("each", 1, "/bin/echo")
+        body["Job"] |= {"Type": "batch", "ParameterizedJob": {}}
+        body["Job"]["TaskGroups"][0]["Tasks"][0]["Resources"] = {"CPU": 5, "MemoryMB": 32}
+
+        def is_collected():
+            server.put("/v1/system/gc", None, 60)
+            return len(server.get("/v1/jobs", 60).json()) == 1 and not any(Path(name, "data-c1/alloc").iterdir())
+
+        with running(server, client):
+            wait_until(lambda: server.put("/v1/jobs", body).ok, 60, "the job")
+            for _ in range(ROUNDS):
+                for _ in range(DISPATCHES):
+                    server.put("/v1/job/each/dispatch", {}, 60).raise_for_status()
+                wait_until(
+                    lambda: sum(each["Status"] != "dead" for each in server.get("/v1/jobs", 60).json()) == 1,
+                    300,
+                    "all end",
+                )
+                wait_until(is_collected, 300, "all are collected")
+                sizes.append(psutil.Process(client.process.pid).memory_info().rss // 1000)
+    print("kB after each round:", sizes, flush=True)
+    return sizes
+
+
+def growth(sizes):
+    """Return the kB for each allocation after the first rounds."""
+    return (sizes[-1] - sizes[WARM_ROUNDS - 1]) / (ROUNDS - WARM_ROUNDS) / DISPATCHES
+
+
+if __name__ == "__main__":
+    with tempfile.TemporaryDirectory() as folder:
+        print(
+            figure(
+                "dispatch.client_growth", growth(measure()), "kB", growth(measure(code_of("df76fb2c", Path(folder))))
+            )
+        )
