@@ -52,15 +52,15 @@ class AllocDir:
 
     def local(self, name: str) -> Path:
         """The task's own directory, NOMAD_TASK_DIR."""
-        return self.task(name) / "local"
+        return self.root.joinpath(name, "local")
 
     def secrets(self, name: str) -> Path:
         """The task's directory for secrets, NOMAD_SECRETS_DIR."""
-        return self.task(name) / "secrets"
+        return self.root.joinpath(name, "secrets")
 
     def log(self, name: str, stream: str) -> Path:
         """The log file of *stream*, stdout or stderr, of the task *name*."""
-        return self.shared / "logs" / f"{name}.{stream}.0"
+        return self.root / f"{SHARED_DIR}/logs/{name}.{stream}.0"
 
     def build_shared(self) -> None:
         """Make the directories that the tasks share; raises OSError."""
@@ -110,7 +110,10 @@ class AllocDir:
 
     def has_tmpfs(self, task: str) -> bool:
         """Return whether the secrets of *task* are in memory."""
-        return _is_task_name(task) and os.path.ismount(self.secrets(task))
+        with contextlib.suppress(OSError):
+            own = f"{self.root}/{task}"
+            return _is_task_name(task) and os.lstat(f"{own}/secrets").st_dev != os.lstat(own).st_dev
+        return False
 
     def lost_tmpfs(self, task: str, *, forget: bool = False) -> bool:
         """Return whether *task* had a tmpfs that is gone, as after a reboot; with *forget*, only this once."""
@@ -143,7 +146,8 @@ def _first_names(directory: int) -> list[str]:
 
 def _set_rights(path: Path, mode: int, owner: tuple[int, int]) -> None:
     with _opened(path) as descriptor:
-        os.fchown(descriptor, *owner)
+        if owner != (-1, -1):
+            os.fchown(descriptor, *owner)
         os.fchmod(descriptor, mode)
 
 

@@ -74,8 +74,12 @@ class Preparation:
                         self._alloc.id, self._alloc.ports, connected=self.network.mode == blocks.BRIDGE, pid=pid
                     )
                 self._shared_made = True
-        await self._hook(Hook.TASK_DIR, partial(self.directory.build, task.name, user, for_any_user=is_container))
-        await asyncio.to_thread(self._mount_secrets, task)
+
+        def build() -> None:
+            self.directory.build(task.name, user, for_any_user=is_container)
+            self._mount_secrets(task)
+
+        await self._hook(Hook.TASK_DIR, build)
 
     async def remove_secrets(self) -> None:
         """Free the memory of the secrets directories, once all tasks are dead."""

@@ -6,6 +6,7 @@ of the agent's service still apply. A link beside the run's status file leads to
 
 import asyncio
 import contextlib
+import functools
 import os
 import signal
 from pathlib import Path
@@ -17,15 +18,20 @@ _EMPTYING_LOOKS, _LOOK_SECONDS = 500, 0.01
 
 def make(status_file: Path) -> Path:
     """Make the cgroup of a run, and return the file through which a process joins it; raises OSError."""
+    folder, link = _own_cgroup() / f"outrider-task-{os.urandom(8).hex()}", _link(status_file)
+    link.unlink(missing_ok=True)
+    link.symlink_to(folder)
+    folder.mkdir()
+    return folder / "cgroup.procs"
+
+
+@functools.cache
+def _own_cgroup() -> Path:
     lines = (line.split(":", 2) for line in Path("/proc/self/cgroup").read_text().splitlines())
     own = {names: path.lstrip("/") for _, names, path in lines}
     for mount, hierarchy in ((ROOT, ""), (ROOT / "unified", ""), (ROOT / "freezer", "freezer")):
         if hierarchy in own and os.access(mount / own[hierarchy] / "cgroup.procs", os.W_OK):
-            folder = mount / own[hierarchy] / f"outrider-task-{os.urandom(8).hex()}"
-            _link(status_file).unlink(missing_ok=True)
-            _link(status_file).symlink_to(folder)
-            folder.mkdir()
-            return folder / "cgroup.procs"
+            return mount / own[hierarchy]
     raise OSError("the agent may not write to its own cgroup")
 
 
@@ -44,6 +50,9 @@ async def remove(status_file: Path) -> None:
 
 def _is_gone(folder: Path) -> bool:
     """Kill the processes in *folder* and in the cgroups below it; return whether all of them could be removed."""
+    with contextlib.suppress(OSError):
+        folder.rmdir()  # Most tasks leave nothing behind.
+        return True
     for each, _, _ in os.walk(folder, topdown=False):
         with contextlib.suppress(OSError):
             # A process of another PID namespace is listed as 0, which would mean the agent's own process group.

@@ -1,5 +1,6 @@
 """Reads processes from /proc: their parents, start times and environments, and what a session uses."""
 
+import io
 import os
 from collections.abc import Collection
 from dataclasses import dataclass
@@ -50,7 +51,8 @@ def parse_stat(text: str) -> ProcStat | None:
 def stat_of(pid: int, proc: Path = PROC) -> ProcStat | None:
     """Return the process *pid* as it is now, or None."""
     try:
-        return parse_stat((proc / str(pid) / "stat").read_text(encoding="utf-8", errors="replace"))
+        with io.FileIO(f"{proc}/{pid}/stat") as file:
+            return parse_stat(file.read(_PAGE_BYTES).decode(errors="replace"))
     except OSError:
         return None
 

@@ -377,7 +377,8 @@ def _into_network(spec: TaskSpec) -> list[str]:
 
 def _found(command: str, spec: TaskSpec, work_dir: str) -> str:
     """Return the full path of *command*: in local/, the task's directory or the PATH. Raises DriverError."""
-    for own in (spec.task_dir / "local" / command, spec.task_dir / command):
+    is_of_host = command.startswith("/") and spec.task_dir.parent.name not in command
+    for own in () if is_of_host else (spec.task_dir / "local" / command, spec.task_dir / command):
         if own.is_file() and own.resolve().is_relative_to(spec.task_dir.parent.resolve()):
             if not os.access(own, os.X_OK):
                 own.chmod(own.stat().st_mode | 0o111)  # a downloaded file
