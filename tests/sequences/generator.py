@@ -74,6 +74,7 @@ CHANGES = {
     "group.Update.ProgressDeadline": [900 * SECOND],
     "group.Update.Stagger": [2 * SECOND],
     "task.Resources.SecretsMB": [2, 4],
+    "group.PreventRescheduleOnLost": [False],
     "job.Stop": [True, False],
     "task.Leader": [True, False],
     "task.DispatchPayload": [None, {"File": "payload"}],
@@ -92,13 +93,17 @@ CHANGES = {
     "group.Constraints": [*_MET, [_condition("", "distinct_hosts")], [_condition("${meta.rack}", "=", "r9")]],
     "group.Affinities": _LIKES,
     "group.Spreads": _SPREADS,
-    "group.Scaling": [None, {"Max": 2}, {"Min": 1, "Max": 3}, {"Min": 2, "Max": 2}],
+    "group.Scaling": [None, {"Max": 2}, {"Max": 3, "Enabled": False, "Policy": {"a": 1}}, {"Min": 1, "Max": 3}, {"Min": 2, "Max": 2}],
     "group.EphemeralDisk": [None, {"SizeMB": 200}],
     "group.ShutdownDelay": [None, SECOND // 10],
     "group.Networks": [None, [{"DynamicPorts": [{"Label": "http"}]}], [{"DynamicPorts": [{"Label": "p", "To": 80}]}]],
     "group.Services": [None, *([_service(Tags=[text])] for text in _TEXTS if text), [_service(
         Address="127.0.0.2", PortLabel="80", CanaryTags=["c"], Meta={"a": "b"}, CanaryMeta={"a": "c"}, OnUpdate="ignore",
-    )]],
+        EnableTagOverride=True, TaggedAddresses={"a": "127.0.0.3"}, Weights={"Passing": 2, "Warning": 1},
+    )], [_service(Address="127.0.0.1", PortLabel="1", Checks=[{
+        "Name": "c", "Type": "http", "Protocol": "http", "Path": "/", "Method": "POST", "Body": "b", "Header": {"A": ["b"]},
+        "Interval": 9 * SECOND, "Timeout": SECOND, "OnUpdate": "ignore", "Notes": "n", "TLSSkipVerify": True,
+    }])]],
     "group.RestartPolicy.Attempts": [0, 1, 2],
     "group.Update.MaxParallel": [0, 1, 2],
     "group.Update.Canary": [0, 1, 1],
@@ -121,7 +126,7 @@ CHANGES = {
     "task.Actions": [None, [{"Name": "act", "Command": "/bin/true"}]],
     "task.Services": [None, [_service(Name="own", Tags=["${NOMAD_TASK_NAME}", "${X_T}"])]],
     "task.Templates": [
-        None, [_template(ChangeMode="signal")],
+        None, [_template(ChangeMode="signal")], [_template(ChangeMode="signal", ChangeSignal="SIGUSR1")],
         [_template(EmbeddedTmpl="[[ 1 ]]", LeftDelim="[[", RightDelim="]]", Perms="755", Uid=1, Gid=1, ErrMissingKey=True, Once=True)],
         [_template(ChangeMode="script", Splay=SECOND, ChangeScript={"Command": "/bin/true", "Args": ["a"], "Timeout": SECOND, "FailOnError": True})],
         [_template(EmbeddedTmpl='{{ env "NOMAD_ALLOC_INDEX" }} {{ env "meta.rack" }} {{ env "NOMAD_META_k" }}')],
@@ -269,7 +274,11 @@ def _first_job(rng, seed):
     groups = [_group(rng, name, kind) for name in ("g", "h")[: rng.choice([1] * 7 + [2])]]
     job = {"ID": f"s{seed}-main", "Type": kind, "TaskGroups": groups}
     if kind == "batch" and rng.random() < 0.3:
-        job["ParameterizedJob"] = {"MetaOptional": ["k", "size"]}
+        job["ParameterizedJob"] = {
+            "MetaOptional": ["k", "size"],
+            "MetaRequired": [],
+            "Payload": rng.choice(["optional", "forbidden"]),
+        }
     elif rng.random() < 0.03:
         groups[0] |= {
             "Count": 1,

@@ -84,6 +84,10 @@ KEYS = {
 """Parts of the state that are not compared."""
 
 ENDS = {
+    "A changed `name` of a job applies at once to the metrics of its tasks": lambda steps, _, nomad, ours: (
+        any("job.Name =" in step.note for step in steps[1:])
+        and all(key.startswith("client_allocs_restart") for key in unlisted(nomad, ours))
+    ),
     "A new version of a service job replaces its failed allocations": lambda _, state, nomad, ours: (
         state.get("job0/job/Type") == "service"
         and "failed" in state.values()

@@ -75,8 +75,8 @@ class Prober:
             found = {
                 "failure": str([each["DisplayMessage"] for each in events[2:]]).replace("[redacted]", "") + ended["ID"]
             }
-        self._agent.ask(ROOT, "DELETE", f"/v1/job/{name}?purge=true")
-        found["replay"] = self._is_replayed(name)
+        purged = self._agent.ask(ROOT, "DELETE", f"/v1/job/{name}?purge=true")
+        found["replay"] = self._is_replayed(purged.json()["Index"])
         return (
             found | ({read: self._read(read)} if read else {}) | ({command: self._command(command)} if command else {})
         )
@@ -93,10 +93,10 @@ class Prober:
             errors="replace"
         )
 
-    def _is_replayed(self, name):
-        """Return whether a new stream has an event of the job before its second heartbeat."""
-        with contextlib.closing(stream(self._agent, f"index=0&topic=Job:{name}")) as lines:
-            return any(itertools.islice(lines, 2))
+    def _is_replayed(self, index):
+        """Return whether a new stream begins with an event up to *index*. Heartbeats may come first."""
+        with contextlib.closing(stream(self._agent, "index=0")) as lines:
+            return next((events[0]["Index"] <= index for events in itertools.islice(lines, 4) if events), False)
 
     def _read(self, path):
         answer = self._agent.get(f"/v1/client/fs/{path.replace('@', self._fixed)}", 120)

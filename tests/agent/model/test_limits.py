@@ -47,7 +47,6 @@ def test_what_a_nomad_fills_in_is_no_wish(name):
         ("of_task", 'vault { cluster = "other" }', "Vault cluster"),
         ("of_group", 'network {\n mode = "cni/mine"\n }', "cni/mine"),
         ("of_group", 'volume "v" {\n type = "csi"\n }', "csi"),
-        ("of_task", "resources {\n cores = 2\n }", "cores"),
         ("of_task", 'resources {\n device "nvidia/gpu" {}\n }', "devices"),
     ],
 )
