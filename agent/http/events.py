@@ -15,6 +15,7 @@ from agent.http.api import AgentApi
 from agent.http.bodies import allocation_body, evaluation_body, node_body
 from agent.http.query import CALL_TIMEOUT_SECONDS, Query, read_query
 from agent.http.reply import Reply, get
+from agent.model.base import JobID
 from agent.model.job import Job
 from agent.rpc.events import EVENT_STREAM, Change, EventsRequest, EventsResponse
 
@@ -87,7 +88,7 @@ def event_body(change: Change) -> dict[str, Any]:
         case Change(job=job) if job is not None:
             return _event(change, "Job", job.id, job.namespace, None, job)
         case Change(removed=(namespace, job_id)):
-            gone = Job(id=job_id, name=job_id, namespace=namespace, type="", stop=True)
+            gone = Job(id=JobID(job_id), name=job_id, namespace=namespace, type="", stop=True)
             return _event(change, "Job", job_id, namespace, None, gone)
         case Change(evaluation=found) if found is not None:
             keys = [found.job_id, found.deployment_id]

@@ -164,7 +164,7 @@ def _metadata(variable: Variable) -> Text:
 
 
 def _decode(question: Question, answer: bytes) -> Any:
-    found = msgspec.json.decode(answer, type=_RECORDS[question.method] if isinstance(question, Query) else Any)
+    found: Any = msgspec.json.decode(answer, type=_RECORDS[question.method] if isinstance(question, Query) else Any)
     if isinstance(question, VaultQuery):
         found["data"] = json.loads(answer, parse_int=Number, parse_float=Number).get("data")
     return found
