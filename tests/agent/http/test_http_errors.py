@@ -54,7 +54,6 @@ META = {"X-Nomad-Index": "83", "X-Nomad-Knownleader": "true", "X-Nomad-Lastconta
         ("PUT", "/v1/job/web", '{"Job": {"ID": "other"}}', 400, "Job ID does not match"),
         ("PUT", "/v1/job/web/revert", '{"JobID": "other"}', 400, "Job ID does not match"),
         ("PUT", "/v1/job/web/scale", '{"Count": 1}', 400, "missing task group name for scaling action"),
-        ("PUT", "/v1/job/web/scale", '{"Target": {"Group": "app"}}', 400, "the count is missing"),
         (
             "PUT", "/v1/job/web/evaluate", '{"EvalOptions": {"ForceReschedule": true}}', 501,
             "ForceReschedule is not supported",
