@@ -71,8 +71,6 @@ def missing():
                 seen.add(kind)
                 entries += [(".".join((*path, name)), *rest) for name, *rest in lacking(TYPES[kind])]
         lines += [f"| `{route}` | {status.value} | {text} |" for status, text in _rows(entries)]
-    lines += ["", "| object | fields that only the servers set |", "|---|---|"]
-    lines += [f"| {kind} | `{'`, `'.join(names.servers.split())}` |" for kind, names in TYPES.items() if names.servers]
     lines += ["", "| refused routes | below `/v1` |", "|---|---|"]
     lines += [f"| {subject} | `{routes.replace(', ', '`, `')}` |" for subject, routes in REFUSED_ROUTES.items()]
     return "\n".join(lines) + "\n"
