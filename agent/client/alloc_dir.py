@@ -52,21 +52,21 @@ class AllocDir:
 
     def local(self, name: str) -> Path:
         """The task's own directory, NOMAD_TASK_DIR."""
-        return self.task(name) / "local"
+        return self.root.joinpath(name, "local")
 
     def secrets(self, name: str) -> Path:
         """The task's directory for secrets, NOMAD_SECRETS_DIR."""
-        return self.task(name) / "secrets"
+        return self.root.joinpath(name, "secrets")
 
     def log(self, name: str, stream: str) -> Path:
         """The log file of *stream*, stdout or stderr, of the task *name*."""
-        return self.shared / "logs" / f"{name}.{stream}.0"
+        return self.root / f"{SHARED_DIR}/logs/{name}.{stream}.0"
 
     def build_shared(self) -> None:
         """Make the directories that the tasks share; raises OSError."""
         self.root.parent.mkdir(0o711, parents=True, exist_ok=True)
-        # Tasks may run as different users. The sticky bit keeps them from replacing the agent's directories.
-        shared = {self.shared / name: 0o755 if name == "logs" else 0o1777 for name in SHARED}
+        # Tasks may run as different users. The sticky bit keeps them from replacing the agent's directories and logs.
+        shared = {self.shared / name: 0o1777 if name == "logs" else 0o777 for name in SHARED}
         for path, mode in {self.root: 0o755, self.shared: 0o1777, **shared}.items():
             path.mkdir(0o700, exist_ok=True)
             _set_rights(path, mode, (-1, -1))
@@ -82,7 +82,8 @@ class AllocDir:
         # A container that runs as root can replace it, and the docker driver lets tasks mount what is in it.
         if (self.shared / "data").is_symlink():
             raise ValueError("a task has replaced alloc/data with a link; it must stay a directory")
-        modes = (0o700, 0o777, 0o777, 0o777) if for_any_user else (0o755, 0o755, 0o700, 0o755)
+        # A task that starts as root may become any user. Its secrets stay closed to the users of the host.
+        modes = (0o700, 0o777, 0o777, 0o777) if for_any_user else (0o1777, 0o777, 0o700, 0o1777)
         for path, mode in zip(
             (self.task(task), self.local(task), self.secrets(task), self.task(task) / "tmp"), modes, strict=True
         ):
@@ -109,7 +110,10 @@ class AllocDir:
 
     def has_tmpfs(self, task: str) -> bool:
         """Return whether the secrets of *task* are in memory."""
-        return _is_task_name(task) and os.path.ismount(self.secrets(task))
+        with contextlib.suppress(OSError):
+            own = f"{self.root}/{task}"
+            return _is_task_name(task) and os.lstat(f"{own}/secrets").st_dev != os.lstat(own).st_dev
+        return False
 
     def lost_tmpfs(self, task: str, *, forget: bool = False) -> bool:
         """Return whether *task* had a tmpfs that is gone, as after a reboot; with *forget*, only this once."""
@@ -142,7 +146,8 @@ def _first_names(directory: int) -> list[str]:
 
 def _set_rights(path: Path, mode: int, owner: tuple[int, int]) -> None:
     with _opened(path) as descriptor:
-        os.fchown(descriptor, *owner)
+        if owner != (-1, -1):
+            os.fchown(descriptor, *owner)
         os.fchmod(descriptor, mode)
 
 

@@ -22,6 +22,7 @@ from agent.client.task_identities import TaskIdentities
 from agent.client.task_vault import TaskVault, TokenFile
 from agent.client.template.files import TemplateFiles
 from agent.client.template.sources import CALL_SECONDS, Sources
+from agent.client.template.takeover import Takeover
 from agent.model import blocks
 from agent.model.alloc import Allocation
 from agent.model.groups import identities_of, network_of, ports_seen_by
@@ -73,8 +74,12 @@ class Preparation:
                         self._alloc.id, self._alloc.ports, connected=self.network.mode == blocks.BRIDGE, pid=pid
                     )
                 self._shared_made = True
-        await self._hook(Hook.TASK_DIR, partial(self.directory.build, task.name, user, for_any_user=is_container))
-        await asyncio.to_thread(self._mount_secrets, task)
+
+        def build() -> None:
+            self.directory.build(task.name, user, for_any_user=is_container)
+            self._mount_secrets(task)
+
+        await self._hook(Hook.TASK_DIR, build)
 
     async def remove_secrets(self) -> None:
         """Free the memory of the secrets directories, once all tasks are dead."""
@@ -115,12 +120,15 @@ class Preparation:
         node, consul, limits = context.node(), context.consul.api if context.consul else None, context.settings.template
         as_task = WithToken(context.caller, partial(node_token, node.id, node.secret_id, alloc.id, task.name))
         # The jobs that one job dispatches or launches take their turns as one.
-        job = f"{alloc.namespace}/{(alloc.job and alloc.job.parent_id) or alloc.job_id}"
+        job = f"{alloc.namespace}/{(alloc.job and alloc.job.started_by) or alloc.job_id}"
         vault = self._vault_sessions.get(task.name)
         sources = Sources(
             as_task, context.settings.region, alloc.namespace, consul, context.watches, job, limits, vault
         )
-        return TemplateFiles(task.templates, self._files(task), self.words(task), sources, context.renderers)
+        takeover = Takeover(
+            context.store.rendered_file(alloc.id, task.name), partial(self.words, task, fills_meta=False)
+        )
+        return TemplateFiles(task.templates, self._files(task), self.words(task), sources, context.renderers, takeover)
 
     def identities(self, task: Task) -> TaskIdentities:
         """Return what gives *task* its workload identities."""
@@ -142,7 +150,7 @@ class Preparation:
         asked = SignRequest(self._context.settings.region, alloc_id=self._alloc.id, task=task.name, name=name)
         return (await self._context.caller.call(SIGN_IDENTITY, asked, CALL_SECONDS)).jwt
 
-    def words(self, task: Task, more: dict[str, str] | None = None) -> Words:
+    def words(self, task: Task, more: dict[str, str] | None = None, *, fills_meta: bool = True) -> Words:
         """Return the environment of *task*, with the variables *more* from its templates."""
         context, directory, driver = self._context, self.directory, self._context.drivers.get(task.driver)
         paths = TaskPaths("/alloc", "/local", "/secrets")
@@ -153,13 +161,24 @@ class Preparation:
         more = self._identity_env.get(task.name, {}) | (more or {})
         if self.network.mode == blocks.BRIDGE and not self._bridge_address:
             self._bridge_address = bridge.address_of(self._alloc.id)
-        env = task_env(self._alloc, task, node, region, paths, inherited, more, bridge_address=self._bridge_address)
+        env = task_env(
+            self._alloc,
+            task,
+            node,
+            region,
+            paths,
+            inherited,
+            more,
+            bridge_address=self._bridge_address,
+            fills_meta=fills_meta,
+        )
         return Words(env, node, region)
 
     async def spec(self, task: Task, run: int) -> TaskSpec:
         """Return the driver's specification of one run."""
         words = self.words(task, await self.templates(task).environment() if task.templates else None)
-        resources, volumes, mounts = task.resources or Resources(), self._group.volumes, self._covers(task)
+        resources = self._alloc.task_resources.get(task.name) or task.resources or Resources()
+        volumes, mounts = self._group.volumes, self._covers(task)
         for mount in task.volume_mounts:
             if not self.driver(task).isolated:
                 raise ValueError(f'task driver "{task.driver}" does not support host volumes; use exec or docker')
@@ -186,7 +205,7 @@ class Preparation:
 
     async def _fetch(self, task: Task, artifact: blocks.Artifact) -> None:
         job = self._alloc.job
-        async with self._context.downloads.slot(self._alloc.namespace, (job and job.parent_id) or self._alloc.job_id):
+        async with self._context.downloads.slot(self._alloc.namespace, (job and job.started_by) or self._alloc.job_id):
             await fetch(artifact, self._files(task), self._context.settings.artifact)
 
     def _mount_secrets(self, task: Task) -> None:

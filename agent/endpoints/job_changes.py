@@ -46,7 +46,7 @@ class JobChangesEndpoint:
 
     async def plan(self, request: changes.JobPlanRequest) -> changes.JobPlanResponse:
         """Return what registering a job would change; nothing is written. Raises RequestRefused if it is invalid."""
-        job, context = await self._jobs.checked(request.job), self._context
+        job, context = await self._jobs.submitted(request.job), self._context
         work = partial(self._dry_run, job, context.state, with_diff=request.diff)
         response = await self._plans.run(len(msgspec.msgpack.encode(job)), work)
         return context.fresh(response, response.job_modify_index)
@@ -103,6 +103,11 @@ class JobChangesEndpoint:
     async def scale(self, request: changes.JobScaleRequest) -> m.JobRegisterResponse:
         """Change the count of a job's group; raises RequestRefused if that is not possible."""
         current = self._current(request)
+        group = current.group(request.group)
+        if group is None:
+            raise RequestRefused(f'task group "{request.group}" specified for scaling does not exist in job', 400)
+        if request.count is None:
+            return self._jobs.answer(None, self._context.state.index, current.job_modify_index)
         if request.job_modify_index not in {0, current.job_modify_index}:
             raise RequestRefused(
                 f"Enforcing job modify index {request.job_modify_index}: job exists with conflicting job modify index: "
@@ -112,9 +117,6 @@ class JobChangesEndpoint:
             raise RequestRefused(f'jobs of type "{current.type}" can only be scaled between 0 and 1', 400)
         if current.stop:
             raise RequestRefused(f'job "{request.job_id}" is stopped; run it before it is scaled', 400)
-        group = current.group(request.group)
-        if group is None:
-            raise RequestRefused(f'task group "{request.group}" specified for scaling does not exist in job', 400)
         problem = _out_of_bounds(group, request.count)
         if problem:
             raise RequestRefused(problem, 400)
@@ -157,7 +159,7 @@ class JobChangesEndpoint:
 
     async def _replace(self, request: m.Request, current: Job, job: Job) -> m.JobRegisterResponse:
         """Register *job* in place of *current*; refused if the job has changed meanwhile."""
-        return await self._jobs.register(
+        return await self._jobs.register_stored(
             m.JobRegisterRequest(
                 region=request.region,
                 auth_token=request.auth_token,

@@ -237,7 +237,9 @@ class State(msgspec.Struct, frozen=True, gc=False):
     def children_of(self, parent: Job) -> list[Job]:
         """Return the jobs that *parent* started, in no order; reads all jobs."""
         return [
-            job for job in self.jobs_by_key.values() if job.parent_id == parent.id and job.namespace == parent.namespace
+            job
+            for job in self.jobs_by_key.values()
+            if job.started_by == parent.id and job.namespace == parent.namespace
         ]
 
     def count_jobs(self, status: str) -> int:
@@ -329,6 +331,10 @@ class Changes(msgspec.Struct, frozen=True, gc=False):
     """It is an older one, which an operator chose."""
     records: tuple[Record, ...] = ()
     """As they were written, or before they were removed."""
+    written: tuple[Job | Evaluation | Allocation | Node, ...] | None = None
+    """The jobs, evaluations, allocations and nodes that remain, as they were written; None if they are not kept."""
+    removed: tuple[Job | Node, ...] = ()
+    """As they were before."""
 
 
 def in_order(keys: Iterable[K]) -> Iterator[K]:

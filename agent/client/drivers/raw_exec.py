@@ -125,7 +125,7 @@ class RawExec(Driver):
             raise DriverError('the raw_exec driver is disabled: enable it with plugin "raw_exec"', recoverable=False)
         config = config_of(RawExecConfig, spec)
         work_dir = config.work_dir or str(spec.task_dir)
-        command = [_found(config.command, spec, work_dir), *map(str, config.args)]
+        command = [_found(config.command, spec, work_dir), *config.args]
         try:
             before = self._into_cgroup(spec) or _into_network(spec)
         except KeyError as error:
@@ -377,7 +377,8 @@ def _into_network(spec: TaskSpec) -> list[str]:
 
 def _found(command: str, spec: TaskSpec, work_dir: str) -> str:
     """Return the full path of *command*: in local/, the task's directory or the PATH. Raises DriverError."""
-    for own in (spec.task_dir / "local" / command, spec.task_dir / command):
+    is_of_host = command.startswith("/") and spec.task_dir.parent.name not in command
+    for own in () if is_of_host else (spec.task_dir / "local" / command, spec.task_dir / command):
         if own.is_file() and own.resolve().is_relative_to(spec.task_dir.parent.resolve()):
             if not os.access(own, os.X_OK):
                 own.chmod(own.stat().st_mode | 0o111)  # a downloaded file

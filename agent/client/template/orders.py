@@ -2,6 +2,7 @@
 
 import os
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 
 import msgspec
@@ -11,12 +12,14 @@ from agent.client.environment import Words
 from agent.client.task_files import TaskFiles
 from agent.client.template.answers import Answers, Known, Question
 from agent.client.template.env_file import read_env
-from agent.client.template.functions import SIZE_MAX
 from agent.client.template.parser import MissingError, Parser, TemplateError
 from agent.client.template.render import render
+from agent.client.template.timestamp import timestamp
+from agent.client.template.values import SIZE_MAX
 from agent.config.schema import TemplateLimits
 from agent.model.blocks import Template
 from agent.model.node import Node
+from telemetry.shared.clock import SystemClock
 
 VARIABLES_MAX = 10_000
 """From the templates of one task; the client's event loop handles each of them."""
@@ -40,6 +43,10 @@ class Place(msgspec.Struct, frozen=True):
         env = {name: _encoded(value) for name, value in words.env.items()}
         return cls(os.fsencode(files.directory.root), files.task, files.isolated, env, words.node, words.region)
 
+    def words(self) -> Words:
+        """Return the environment."""
+        return Words({name: _decoded(value) for name, value in self.env.items()}, self.node, self.region)
+
 
 class Order(msgspec.Struct, frozen=True):
     """Renders `templates` with what is `known`. Without that, it reads the variables in their files."""
@@ -48,6 +55,8 @@ class Order(msgspec.Struct, frozen=True):
     place: Place
     templates: list[Template]
     known: Known | None = None
+    former: Place | None = None
+    """In a takeover: the environment that the earlier release had."""
 
 
 class Result(msgspec.Struct, frozen=True):
@@ -58,12 +67,14 @@ class Result(msgspec.Struct, frozen=True):
     used: list[Question] = []
     missing: str | None = None
     error: str = ""
+    same_data: list[str] = []
+    """In a takeover: the destinations whose files were written from the present data."""
 
 
 def carry_out(order: Order, on_begin: Callable[[int], None]) -> Result:
     """Return the result of *order*; *on_begin* gets the number of each template before the work on it."""
     place = order.place
-    words = Words({name: _decoded(value) for name, value in place.env.items()}, place.node, place.region)
+    words = place.words()
     files = TaskFiles(AllocDir(Path(os.fsdecode(place.root))), place.task, words.fill, isolated=place.isolated)
     answers = None if order.known is None else Answers(order.known)
     try:
@@ -80,21 +91,46 @@ def message(problem: object) -> str:
     return text[:MESSAGE_MAX].encode(errors="replace").decode() + "…" * (len(text) > MESSAGE_MAX)
 
 
-def _texts(order: Order, files: TaskFiles, words: Words, answers: Answers, on_begin: Callable[[int], None]) -> Result:
+def _text(template: Template, files: TaskFiles, words: Words, answers: Answers) -> bytes:
     def read(path: str) -> str:
         return _decoded(files.read(path, SIZE_MAX))
+
+    def required(name: str) -> str:
+        if not (value := words.lookup(name, "")):
+            raise TemplateError(f"{name} is empty; set it in the task's env block")
+        return value
 
     functions = answers.functions | {
         "env": lambda name: words.lookup(name, ""),
         "envOrDefault": words.lookup,
+        "mustEnv": required,
+        "timestamp": partial(timestamp, SystemClock().wall()),
         "file": read,
     }
-    texts, size, missing = [], 0, None
+    parsed = Parser(template.embedded_tmpl or read(template.source_path), template.left_delim, template.right_delim)
+    return _encoded(render(parsed, functions, strict=template.err_missing_key))
+
+
+def _has_same_data(template: Template, text: bytes, files: TaskFiles, former: Place, known: Known) -> bool:
+    """Return whether the file of *template* differs from *text* only because another release wrote it."""
+    try:
+        if (written := files.read(template.dest_path, SIZE_MAX)) == text:
+            return True
+        answers = Answers(known)
+        is_reproduced = written == _text(template, files, former.words(), answers)
+        return is_reproduced or answers.are_older_than(files.written_at(template.dest_path))
+    except (OSError, ValueError, MissingError):
+        return False
+
+
+def _texts(order: Order, files: TaskFiles, words: Words, answers: Answers, on_begin: Callable[[int], None]) -> Result:
+    texts, same_data, size, missing = [], [], 0, None
     for number, each in enumerate(order.templates):
         on_begin(number)
         try:
-            parsed = Parser(each.embedded_tmpl or read(each.source_path), each.left_delim, each.right_delim)
-            texts.append(_encoded(render(parsed, functions, strict=each.err_missing_key)))
+            texts.append(_text(each, files, words, answers))
+            if order.former and order.known and _has_same_data(each, texts[-1], files, order.former, order.known):
+                same_data.append(each.dest_path)
             size += len(texts[-1])
         except MissingError as error:
             missing = missing or message(error)
@@ -105,7 +141,7 @@ def _texts(order: Order, files: TaskFiles, words: Words, answers: Answers, on_be
                 f"{each.dest_path}: the templates write more than {order.limits.data_bytes_max >> 20} MiB together; "
                 "write less, or raise client.template.max_render_memory"
             )
-    return Result(texts if missing is None else [], used=answers.used, missing=missing)
+    return Result(texts if missing is None else [], used=answers.used, missing=missing, same_data=same_data)
 
 
 def _environment(order: Order, files: TaskFiles, on_begin: Callable[[int], None]) -> Result:
