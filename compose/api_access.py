@@ -1,5 +1,6 @@
 """How commands reach the agents that outrider.yaml names: as its `scrape` section says, unless they are told otherwise."""
 
+import re
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import replace
@@ -20,6 +21,8 @@ from telemetry.scrape.access import Access
 from telemetry.scrape.description import ClusterDescription
 from telemetry.scrape.lookup import DnsLookup
 from telemetry.shared.address import watcher
+
+_NOMADS_NAME = re.compile(r"(?:server|client)(\..+\.nomad)")
 
 
 def with_access(given: ApiSettings, access: Access, file: Path) -> ApiSettings:
@@ -102,8 +105,18 @@ def credentials_for(url: str, settings: Settings | None) -> Credentials:
 
 
 def named(given: ApiSettings, server_name: str) -> ApiSettings:
-    """Return *given* with the name that the certificate of an agent must have, unless it has one already."""
-    return replace(given, tls_server_name=given.tls_server_name or server_name)
+    """Return *given* with the name that the certificate of an agent must have, unless it has one already.
+
+    A name such as server.global.nomad fits only one role in one region, so *server_name* replaces it.
+    """
+    is_replaced = server_name and _NOMADS_NAME.fullmatch(given.tls_server_name)
+    return replace(given, tls_server_name=server_name if is_replaced else given.tls_server_name or server_name)
+
+
+def client_name(given: ApiSettings) -> str:
+    """Return the name in the certificates of clients, if *given* expects one such as server.global.nomad."""
+    found = _NOMADS_NAME.fullmatch(given.tls_server_name)
+    return f"client{found[1]}" if found else ""
 
 
 def prometheus_token_files(description: ClusterDescription) -> dict[str, str]:

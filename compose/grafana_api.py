@@ -10,7 +10,7 @@ from typing import Any
 
 import requests
 
-from telemetry.apis.answer_time import cause_of
+from telemetry.apis.answer_time import cause_of, new_session
 from telemetry.apis.tokens import without_token
 
 CONNECT_SECONDS = 3.0
@@ -43,9 +43,7 @@ class Grafana:
             raise GrafanaError(f"{url!r} is not a Grafana URL: write it as in a browser, such as https://host/")
         self._url = url.rstrip("/")
         self._token = token
-        self._session = requests.Session()
-        # A password in .netrc would replace the token.
-        self._session.trust_env = False
+        self._session = new_session()
         self._session.headers.update({"Authorization": f"Bearer {token}", "Accept": "application/json"})
 
     def has_folder(self, uid: str) -> bool:

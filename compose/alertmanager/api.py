@@ -14,6 +14,7 @@ import requests
 import urllib3
 
 from telemetry.apis.answer_time import AnswerTooLarge, body_of, cause_of
+from telemetry.apis.prometheus_api import Credentials, PrometheusFailure
 
 CONNECT_SECONDS = 3.0
 """How long one that does not answer may take before the next one is asked."""
@@ -60,7 +61,8 @@ class Alertmanagers:
     *last* is the address of the one that answered last.
     """
 
-    def __init__(self, urls: Iterable[str]) -> None:
+    def __init__(self, urls: Iterable[str], credentials: Credentials | None = None) -> None:
+        self._credentials = credentials or Credentials()
         # An address alone is a URL to people, and would be none to the client.
         self._urls = [(url if "://" in url else f"http://{url}").rstrip("/") for url in urls]
         self.last = self._urls[0]
@@ -127,10 +129,21 @@ class Alertmanagers:
         failures = []
         for url in self._urls:
             try:
-                with requests.request(
-                    method, url + path, json=body, timeout=(CONNECT_SECONDS, ANSWER_SECONDS), stream=True
-                ) as answer:
-                    data = body_of(answer, ANSWER_BYTES_MAX)
+                with self._credentials.session() as session:
+                    session.trust_env = True  # An operator's Alertmanager may need a proxy, or a login from .netrc.
+                    answer = session.request(
+                        method,
+                        url + path,
+                        json=body,
+                        headers=self._credentials.headers(),
+                        timeout=(CONNECT_SECONDS, ANSWER_SECONDS),
+                        stream=True,
+                        verify=session.verify,
+                    )
+                    with answer:
+                        data = body_of(answer, ANSWER_BYTES_MAX)
+            except PrometheusFailure as error:
+                raise AlertmanagerError(str(error)) from None
             except AnswerTooLarge as error:
                 raise AlertmanagerError(f"Alertmanager at {url}: {error}; is this its address?") from None
             except (requests.RequestException, urllib3.exceptions.HTTPError, OSError) as error:

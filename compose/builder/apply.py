@@ -15,7 +15,7 @@ import requests
 
 from alert_rules.alertmanager.routes import START_DELAY
 from compose.builder.merged import PROMETHEUS, Merged
-from telemetry.apis.answer_time import cause_of
+from telemetry.apis.answer_time import cause_of, new_session
 from telemetry.apis.prometheus_api import Prometheus, PrometheusFailure
 from telemetry.shared.clock import SystemClock
 from telemetry.shared.whole_files import File, write_files
@@ -151,8 +151,7 @@ def _readers(file: Path) -> Iterator[int]:
 
 
 def _ask(merged: Merged, method: str, url: str, path: str, seconds: float = ANSWER_SECONDS) -> requests.Response:
-    with requests.Session() as session:
-        session.trust_env = False
+    with new_session() as session:
         try:
             return session.request(
                 method, url.rstrip("/") + path, timeout=(ANSWER_SECONDS, seconds), allow_redirects=False

@@ -11,7 +11,14 @@ from click.core import ParameterSource
 
 from alert_rules.backend import Kind
 from alert_rules.settings import ExpectedRegion, RuleSettings, Severity
-from compose.api_access import credentials_for, named, prometheus_token_files, with_access, with_serve_token
+from compose.api_access import (
+    client_name,
+    credentials_for,
+    named,
+    prometheus_token_files,
+    with_access,
+    with_serve_token,
+)
 from compose.builder.generate import alertmanager_fragment, mark_in, unrouted_severities
 from compose.check import report
 from compose.check.alerts import verdicts
@@ -242,7 +249,12 @@ def _wanted(
         return [Wanted(address) for address in addresses or (api.address,)]
     is_https = settings.description.access.is_https
     return [
-        Wanted(url_of(each.address, api, is_https=is_https), _place(each), each.region, each.server_name)
+        Wanted(
+            url_of(each.address, api, is_https=is_https),
+            _place(each),
+            each.region,
+            each.server_name or ("" if Role.SERVER in each.role else client_name(api)),
+        )
         for each in agents_of(settings.description, file, watchers, settings.rules.dialect)
     ]
 

@@ -18,6 +18,7 @@ from compose.configure.found import ConfigureError, FoundAlertmanager, FoundClus
 from compose.configure.scraping import scraping_of, selector
 from compose.settings.backend import Login
 from compose.settings.yaml_loader import YamlError, load_values
+from telemetry.apis.answer_time import cause_of, new_session
 from telemetry.apis.prometheus_api import Prometheus, PrometheusFailure
 from telemetry.nomad.bodies import go_seconds
 from telemetry.scrape.configuration import JOB_CLIENTS, JOB_SERVERS
@@ -160,8 +161,7 @@ def ask_grafana(url: str) -> str:
     """Return the address of the Grafana at *url*, once it says that it is one. Raises ConfigureError."""
     _check_url("--grafana", url, "http://127.0.0.1:3000")
     place = url.rstrip("/")
-    with requests.Session() as session:
-        session.trust_env = False
+    with new_session() as session:
         try:
             answer = session.get(f"{place}/api/health", timeout=_TIMEOUT_SECONDS, allow_redirects=False)
             body = answer.json()
@@ -169,7 +169,7 @@ def ask_grafana(url: str) -> str:
             body = None
         except requests.RequestException as error:
             raise ConfigureError(
-                f"Grafana does not answer at {place} ({type(error).__name__}); check that Grafana is running"
+                f"Grafana does not answer at {place} ({cause_of(error)}); check that Grafana is running"
             ) from None
     if not isinstance(body, Mapping) or "database" not in body:
         raise ConfigureError(f"{place} is not Grafana; give Grafana's base URL, including any path prefix")

@@ -11,6 +11,7 @@ from compose.deploy.cluster import Body, Cluster
 from compose.deploy.errors import DeployError
 from compose.deploy.job import JOB
 from compose.settings.deploy import ALERTMANAGER, GRAFANA, PROMETHEUS, SERVE
+from telemetry.apis.answer_time import new_session
 from telemetry.nomad.bodies import typed
 from telemetry.nomad.diagnosis import faults_of
 from telemetry.nomad.job_bodies import Allocation
@@ -104,8 +105,7 @@ def ready(addresses: Mapping[str, str], client: str, waiting: Waiting) -> Iterat
 
     *client* is the agent that the discovery must have found; empty if there is no discovery.
     """
-    with requests.Session() as session:
-        session.trust_env = False
+    with new_session() as session:
         healthy = f"http://{addresses[PROMETHEUS.name]}/-/healthy"
         try:
             # A program that is still starting refuses connections, as a firewall does.

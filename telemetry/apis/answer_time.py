@@ -15,6 +15,7 @@ from requests.adapters import HTTPAdapter
 from urllib3.connection import HTTPConnection, HTTPSConnection
 from urllib3.connectionpool import HTTPConnectionPool, HTTPSConnectionPool
 
+from telemetry.apis.tls import PUBLIC_AUTHORITIES, client_context
 from telemetry.shared.clock import Clock, SystemClock
 from telemetry.shared.timed_reader import TimedReader
 
@@ -48,7 +49,20 @@ class _Connection(HTTPConnection):
 
 
 class _SecuredConnection(HTTPSConnection):
+    """Reads the TLS files each time that it connects, so that renewed certificates need no restart."""
+
     response_class = _Answer
+
+    def __init__(self, *args: Any, **options: Any) -> None:
+        file, folder, *pair = (
+            str(options.pop(name, None) or "") for name in ("ca_certs", "ca_cert_dir", "cert_file", "key_file")
+        )
+        self._files = ("" if file == PUBLIC_AUTHORITIES else file or folder, *pair)
+        super().__init__(*args, **options)
+
+    def connect(self) -> None:
+        self.ssl_context = client_context(*self._files, verifies=self.cert_reqs != "CERT_NONE")
+        super().connect()
 
 
 class _Pool(HTTPConnectionPool):
@@ -78,6 +92,19 @@ def use_in(session: requests.Session, server_name: str = "") -> None:
     """Have *session* make its requests over such connections."""
     session.mount("http://", TimelyAdapter())
     session.mount("https://", TimelyAdapter(server_name))
+
+
+def new_session(
+    authorities: str = "", cert_file: str = "", key_file: str = "", server_name: str = ""
+) -> requests.Session:
+    """Return a session with such connections. It ignores proxies and .netrc, whose password would replace a token."""
+    session = requests.Session()
+    session.trust_env = False
+    session.verify = authorities or True
+    session.cert = (cert_file, key_file) if cert_file else None
+    session.headers["User-Agent"] = "outrider"
+    use_in(session, server_name)
+    return session
 
 
 def within(seconds: float) -> Any:

@@ -5,7 +5,6 @@ the fields of verified certificates alone, and `cryptography` comes with the age
 read from DER. Source: RFC 5280, section 4.1.
 """
 
-import re
 import socket
 import ssl
 from dataclasses import dataclass
@@ -14,8 +13,8 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from telemetry.apis.nomad_api import ApiSettings
+from telemetry.apis.tls import certificates_in, client_context
 
-_PEM = re.compile(r"-----BEGIN CERTIFICATE-----.+?-----END CERTIFICATE-----", re.DOTALL)
 _VERSION, _UTC_TIME = 0xA0, 0x17
 """Tags of DER: of a version, which the first one leaves out, and of a time with two digits of the year."""
 
@@ -36,12 +35,8 @@ class Certificate:
 def shown_by(api: ApiSettings) -> Certificate:
     """Return the certificate that the agent of *api* shows; raise CertificateError when there is none."""
     url = urlsplit(api.address)
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.check_hostname = False
-    context.verify_mode = ssl.CERT_NONE
     try:
-        if api.client_cert:
-            context.load_cert_chain(api.client_cert, api.client_key)
+        context = client_context("", api.client_cert, api.client_key, verifies=False)
         with (
             socket.create_connection((url.hostname, url.port or 443), api.timeout_seconds) as plain,
             context.wrap_socket(plain, server_hostname=api.tls_server_name or url.hostname) as secured,
@@ -57,14 +52,19 @@ def authority_of(certificate: Certificate, api: ApiSettings) -> Certificate | No
     After a change of authorities a file may hold an old and a new certificate of one: the later end counts.
     """
     try:
-        folder = sorted(Path(api.ca_path).iterdir()) if api.ca_path else []
-        files = [Path(api.ca_cert)] if api.ca_cert else [path for path in folder if path.is_file()]
-        found = [block for file in files for block in _PEM.findall(file.read_text(encoding="ascii", errors="replace"))]
-        trusted = [parse(ssl.PEM_cert_to_DER_cert(block)) for block in found]
-    except (OSError, ValueError, CertificateError):
+        trusted = saved_in(Path(place)) if (place := api.ca_cert or api.ca_path) else []
+    except CertificateError:
         return None
     signers = [each for each in trusted if each.subject == certificate.issuer]
     return max(signers, key=lambda each: each.expires_at, default=None)
+
+
+def saved_in(path: Path) -> list[Certificate]:
+    """Return the certificates in the file or folder *path*. Raises CertificateError."""
+    try:
+        return [parse(ssl.PEM_cert_to_DER_cert(block)) for block in certificates_in(path)]
+    except (OSError, ValueError) as error:
+        raise CertificateError(f"{path}: {error}") from error
 
 
 def parse(der: bytes) -> Certificate:

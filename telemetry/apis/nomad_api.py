@@ -18,13 +18,11 @@ import os
 import re
 import socket
 import ssl
-import tempfile
 import threading
 from collections.abc import Callable, Collection, Generator, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import dataclass, field, fields, replace
 from email.utils import parsedate_to_datetime
-from pathlib import Path
 from typing import Any, BinaryIO, Self
 from urllib.parse import urlencode, urlsplit
 
@@ -195,11 +193,6 @@ class NomadApi:
         self._clock = clock or SystemClock()
         self._pause = pause or threading.Event().wait
         self._session = _session(self.settings)
-        self._bundle = (
-            None if self.settings.ca_cert or self.settings.tls_skip_verify else _bundle(self.settings.ca_path)
-        )
-        if self._bundle is not None:
-            self._session.verify = self._bundle.name
 
     def __enter__(self) -> Self:
         return self
@@ -210,8 +203,6 @@ class NomadApi:
     def close(self) -> None:
         """Close the connections."""
         self._session.close()
-        if self._bundle is not None:
-            self._bundle.close()
 
     def get(
         self,
@@ -487,36 +478,15 @@ def _unseen(items: Sequence[Any], seen: set[_Key]) -> Iterator[Any]:
 
 
 def _session(settings: ApiSettings) -> requests.Session:
-    session = requests.Session()
-    session.trust_env = False
+    session = answer_time.new_session(
+        settings.ca_cert or settings.ca_path, settings.client_cert, settings.client_key, settings.tls_server_name
+    )
     if settings.tls_skip_verify:
         # Whoever asks for it need not be told at each request.
         urllib3.disable_warnings(urllib3.exceptions.InsecureRequestWarning)
-    session.verify = False if settings.tls_skip_verify else (settings.ca_cert or settings.ca_path or True)
-    if settings.client_cert:
-        session.cert = (settings.client_cert, settings.client_key)
-    answer_time.use_in(session, settings.tls_server_name)
-    session.headers["User-Agent"] = "outrider"
+        session.verify = False
     session.headers.update(settings.credentials)
     return session
-
-
-def _bundle(folder: str) -> "tempfile._TemporaryFileWrapper[bytes] | None":
-    """Return a file of all authorities in *folder*, None when there are none.
-
-    OpenSSL looks into a folder for names that are hashes; Nomad's client reads every file, whatever its name.
-    """
-    try:
-        found = [path.read_bytes() for path in sorted(Path(folder).iterdir()) if path.is_file()] if folder else []
-    except OSError:
-        return None  # the first request says that it cannot be used
-    certificates = [data for data in found if b"-----BEGIN CERTIFICATE-----" in data]
-    if not certificates:
-        return None
-    file = tempfile.NamedTemporaryFile(prefix="outrider-ca-", suffix=".pem")  # noqa: SIM115 - closed with the session
-    file.write(b"\n".join(certificates))
-    file.flush()
-    return file
 
 
 def _answer(raw: _Raw, accept: Collection[int] = (), decode: Callable[[bytes], Any] = json.loads) -> ApiAnswer:

@@ -70,6 +70,10 @@ class Credentials:
     cert_file: str = ""
     key_file: str = ""
 
+    def session(self) -> requests.Session:
+        """Return a session with these TLS files."""
+        return answer_time.new_session(self.ca_file, self.cert_file, self.key_file)
+
 
 class Prometheus:
     """A Prometheus at an http or https URL; may be shared between threads. Raises ValueError for what is no URL."""
@@ -161,13 +165,7 @@ class Prometheus:
         """Return the calling thread's session: requests' are not made to be shared."""
         session = getattr(self._sessions, "session", None)
         if session is None:
-            session = self._sessions.session = requests.Session()
-            session.trust_env = False
-            session.verify = self._credentials.ca_file or True
-            if self._credentials.cert_file:
-                session.cert = self._credentials.cert_file, self._credentials.key_file
-            answer_time.use_in(session)
-            session.headers["User-Agent"] = "outrider"
+            session = self._sessions.session = self._credentials.session()
         return session
 
 

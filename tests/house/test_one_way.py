@@ -15,8 +15,10 @@ PAGES = {"alerts_page.py", "rules_page.py", "receivers_page.py", "checks.py", "r
     [
         (r"""\.write_(text|bytes)\(|open\([^)]*["'][wx]b?["']|O_CREAT""", {"whole_files.py", *PAGES}),
         (r"yaml\.(\w*load|compose|parse|scan)\w*\(", {"yaml_loader.py"}),
+        (r"PROTOCOL_TLS_CLIENT|create_default_context\((?!ssl.Purpose.CLIENT_AUTH)", {"tls.py", "alloc_exec.py"}),
+        (r"requests\.(Session|request|get|post)\(", {"answer_time.py", "probes.py", "bootstrap.py"}),
     ],
-    ids=["write_files", "load_nodes"],
+    ids=["write_files", "load_nodes", "client_context", "new_session"],
 )
 def test_commands_use_the_one_writer_and_the_one_loader(pattern, allowed):
     """The drill is exempt: it works on scratch files that it made itself."""
