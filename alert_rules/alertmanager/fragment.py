@@ -2,8 +2,8 @@
 
 Everything of ours is told apart from everything of theirs: names begin with `outrider/`, inhibitions carry a matcher
 that is always true and names us, since those have no names before Alertmanager 0.30. Ours stands in a route that
-matches our alerts of our clusters and comes first in their tree, without `continue`: alerts of theirs pass it by, a
-Watchdog of theirs too, and an alert of ours is not notified a second time by a route of theirs that catches everything.
+matches our alerts of our clusters and comes first in their tree, without `continue`: alerts of theirs pass it by, and
+an alert of ours is not notified a second time by a route of theirs that catches everything.
 """
 
 from collections.abc import Iterator, Mapping
@@ -12,11 +12,16 @@ from typing import Any
 from alert_rules.alertmanager.configuration import inhibit_rules, receiver_entries, time_intervals
 from alert_rules.alertmanager.routes import label, route_of
 from alert_rules.alertmanager.templates import TEMPLATES_FILE
-from alert_rules.matchers import one_of
+from alert_rules.matchers import equal, one_of
 from alert_rules.settings import PREFIX, RuleSettings
 
 MARK_LABEL = "outrider_merged_by"
 """A label that no alert has: `!=` with it is always true."""
+OWN_LABEL, OWN_VALUE = "alert_source", "outrider"
+"""Under `alert_labels`, it tells our alerts from those of the operator that have the same name and cluster.
+
+It is no default, because a new label ends each open alert and starts another. `outrider configure` puts it into new files.
+"""
 
 FRAGMENT_FILE = "fragments/alertmanager.yml"
 _PLACES = {
@@ -39,6 +44,11 @@ def mark_of(settings: RuleSettings) -> str:
     return f'{MARK_LABEL}!="{prefix_of(settings)}"'
 
 
+def own_matchers(settings: RuleSettings) -> list[str]:
+    """Return the matcher that no alert of the operator meets; none if our alerts lack its label."""
+    return [equal(OWN_LABEL, OWN_VALUE)] if settings.alert_labels.get(OWN_LABEL) == OWN_VALUE else []
+
+
 def fragment(settings: RuleSettings, alerts: Mapping[str, bool]) -> dict[str, Any]:
     """Return the parts, each under the name of the list in alertmanager.yml that it is for.
 
@@ -50,7 +60,10 @@ def fragment(settings: RuleSettings, alerts: Mapping[str, bool]) -> dict[str, An
     parts: dict[str, Any] = {
         "routes": list(_parents(settings, alerts, prefix)) if settings.receivers else [],
         "receivers": receiver_entries(settings, prefix) if settings.receivers else [],
-        "inhibit_rules": inhibit_rules(settings, mark_of(settings)),
+        "inhibit_rules": [
+            rule | {side: rule[side] + own_matchers(settings) for side in ("source_matchers", "target_matchers")}
+            for rule in inhibit_rules(settings, mark_of(settings))
+        ],
         "time_intervals": time_intervals(settings, prefix),
         "templates": [TEMPLATES_FILE],
     }
@@ -82,4 +95,8 @@ def _parents(settings: RuleSettings, alerts: Mapping[str, bool], prefix: str) ->
         names = sorted(name for name, has_cluster in alerts.items() if has_cluster == is_named)
         if names:
             route = route_of(settings, prefix)
-            yield {"receiver": route.pop("receiver"), "matchers": [one_of("alertname", names), *scope], **route}
+            yield {
+                "receiver": route.pop("receiver"),
+                "matchers": [one_of("alertname", names), *scope, *own_matchers(settings)],
+                **route,
+            }

@@ -9,7 +9,8 @@ from typing import Any
 
 import yaml
 
-from alert_rules.settings import PREFIX
+from alert_rules.alertmanager.fragment import OWN_LABEL
+from alert_rules.settings import NOBODY, PREFIX
 from compose.builder.yaml_lists import as_written, items_at, node_at, node_of, text_at, with_head, with_list
 from compose.settings.yaml_reader import SettingsError, read_nodes
 
@@ -27,12 +28,11 @@ def merge(
     *wanted* of it.
     """
     _check(read_nodes(existing, file), wanted, file)
-    templates = {str(name).rpartition("/")[2] for name in parts.get("templates", [])}
     ours: dict[str, Callable[[yaml.Node], bool]] = {
         "receivers": lambda node: text_at(node, "name").startswith(prefix),
         "inhibit_rules": lambda node: mark in map(text_at, items_at(node, "source_matchers")),
         "time_intervals": lambda node: text_at(node, "name").startswith(prefix),
-        "templates": lambda node: text_at(node).rpartition("/")[2] in templates,
+        "templates": lambda node: text_at(node) in parts.get("templates", []),
     }
     text = with_list(existing, ("route", "routes"), partial(_routes, parts.get("routes", []), prefix))
     for name, is_ours in ours.items():
@@ -61,7 +61,7 @@ def _routes(ours: list[Any], prefix: str, old: list[yaml.Node]) -> list[yaml.Nod
     The route of each takes them all, so it passes them on where later ones of ours take them too; the last keeps them
     from the operator's.
     """
-    routes = [*map(node_of, ours), *(node for node in old if not text_at(node, "receiver").startswith(prefix))]
+    routes = [*map(node_of, ours), *(node for node in old if text_at(node, "receiver") != prefix + NOBODY)]
     taken = [_taken_by_name(route) for route in routes]
     for place, (route, alerts) in enumerate(zip(routes, taken, strict=True)):
         if alerts:
@@ -73,12 +73,13 @@ def _routes(ours: list[Any], prefix: str, old: list[yaml.Node]) -> list[yaml.Nod
     return routes
 
 
-def _taken_by_name(route: yaml.Node) -> set[str]:
-    """Return the alerts that *route*, one of ours, takes from every cluster."""
-    matchers = items_at(route, "matchers")
-    if len(matchers) != 1 or not text_at(route, "receiver").startswith(PREFIX):
+def _taken_by_name(route: yaml.Node) -> set[tuple[str, bool]]:
+    """Return the alerts that *route*, one of ours, takes from every cluster, and whether it needs our label on them."""
+    matchers, receiver = list(map(text_at, items_at(route, "matchers"))), text_at(route, "receiver")
+    others = [each for each in matchers if not each.startswith(f"{OWN_LABEL}=")]
+    if len(others) != 1 or not (receiver.startswith(PREFIX) and receiver.endswith(f"/{NOBODY}")):
         return set()
-    return set(text_at(matchers[0]).partition('"')[2].rstrip('"').split("|"))
+    return {(name, others != matchers) for name in others[0].partition('"')[2].rstrip('"').split("|")}
 
 
 def _check(top: yaml.Node | None, wanted: Iterable[str], file: str) -> None:

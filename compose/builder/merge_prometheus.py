@@ -83,6 +83,22 @@ def merged_prometheus(settings: Settings, theirs: Path, built: Mapping[str, str]
     )
 
 
+def unmerged_prometheus(settings: Settings, theirs: Path) -> tuple[str, list[Path]]:
+    """Return the file *theirs* without our parts, and the files that those parts read. Raises SettingsError."""
+    text, prefix = read_text(theirs), prefix_of(settings.rules)
+    _configuration(text, theirs)
+    rules = _folder(prefix) + NOMAD_FILE
+    text = _put(text, ("rule_files",), [], lambda node: text_at(node) == rules)
+    text = _put(text, ("scrape_configs",), [], lambda node: text_at(node, "job_name").startswith(prefix))
+    if not any(text_at(node).startswith(PREFIX) for node in items_at(read_nodes(text, str(theirs)), "rule_files")):
+        text = _put(text, ("alerting", "alertmanagers"), [], _is_our_alertmanager)
+    return text, [theirs.parent / rules, *(theirs.parent / _folder(prefix)).glob("targets/**/*.json")]
+
+
+def _is_our_alertmanager(node: yaml.Node) -> bool:
+    return any(node_at(group, "labels", MARK_LABEL) for group in items_at(node, "static_configs"))
+
+
 def _configuration(text: str, file: Path) -> yaml.MappingNode:
     top = read_nodes(text, str(file))
     keys = set(as_written(top)) if isinstance(top, yaml.MappingNode) else set()
@@ -169,9 +185,6 @@ def _put(text: str, path: Sequence[str], items: Sequence[Any], is_ours: Callable
 def _with_alertmanagers(text: str, top: yaml.Node, settings: Settings) -> str:
     """Return *text* with the Alertmanagers of the settings, unless the operator names some."""
 
-    def is_ours(node: yaml.Node) -> bool:
-        return any(node_at(group, "labels", MARK_LABEL) for group in items_at(node, "static_configs"))
-
     def finds_any(node: yaml.Node) -> bool:
         return bool(TheirJob(node).targets) or any(name.endswith("_sd_configs") for name in as_written(node))
 
@@ -179,8 +192,8 @@ def _with_alertmanagers(text: str, top: yaml.Node, settings: Settings) -> str:
     ours = prometheus_config(settings.description, [])["alerting"]["alertmanagers"]
     for each in ours:
         each["static_configs"][0]["labels"] = {MARK_LABEL: PREFIX}
-    has_own = any(finds_any(node) for node in items_at(top, *path) if not is_ours(node))
-    return _put(text, path, [] if has_own else ours, is_ours)
+    has_own = any(finds_any(node) for node in items_at(top, *path) if not _is_our_alertmanager(node))
+    return _put(text, path, [] if has_own else ours, _is_our_alertmanager)
 
 
 def _notes(

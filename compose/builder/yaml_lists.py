@@ -4,9 +4,11 @@ The change is made in the text, so comments and layout stay. The result is parse
 meant. Where that fails, as in JSON or below an alias, the document is written out from its nodes, without comments.
 """
 
+import re
 import textwrap
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
+from difflib import SequenceMatcher
 from itertools import pairwise
 from typing import Any
 
@@ -19,6 +21,9 @@ Edit = Callable[[list[yaml.Node]], list[yaml.Node]]
 
 _TEXT, _LIST, _MAPPING = (f"tag:yaml.org,2002:{kind}" for kind in ("str", "seq", "map"))
 _LINE_WIDTH = 120
+_MASK = "\0"
+"""Replaces each `#` that begins no comment. YAML allows this character nowhere."""
+_LINE = re.compile(r"([^\r\n]*)(\r\n?|\n)")
 
 
 def with_list(text: str, path: Sequence[str], edit: Edit) -> str:
@@ -29,7 +34,7 @@ def with_list(text: str, path: Sequence[str], edit: Edit) -> str:
     if list(map(as_written, old)) == list(map(as_written, new)):
         return text
     meant = _replaced(top, path, new)
-    spliced = "\n".join(_spliced(text.removesuffix("\n").split("\n"), top, path, new)) + "\n"
+    spliced = "\n".join(_spliced(_masked(text, top), top, path, new)).replace(_MASK, "#") + "\n"
     with suppress(YamlError):
         if as_written(load_nodes(spliced)) == as_written(meant):
             return spliced
@@ -41,10 +46,56 @@ def with_head(text: str, line: str) -> str:
     return text if line.partition(": ")[0] in text else line + text
 
 
+def without_head(text: str, line: str) -> str:
+    """Return *text* without the comment that `with_head` added."""
+    return re.sub(rf"(?m)^{re.escape(line.partition(': ')[0])}.*\n", "", text)
+
+
 def lost_comments(before: str, after: str) -> bool:
     """Return whether a comment of *before* is missing in *after*."""
-    comments = (line.partition("# ")[2].strip() for line in before.splitlines())
-    return any(comment not in after for comment in comments)
+    return not set(comments_in(before)) <= set(comments_in(after))
+
+
+def comments_in(text: str) -> list[str]:
+    """Return the comments of the YAML *text*, each with its `#`."""
+    return [line[line.index("#") :].rstrip() for line in _masked(text, load_nodes(text)) if "#" in line]
+
+
+def with_comments(before: str, after: str) -> str:
+    """Return *after*, followed by the comments of *before* that it is missing."""
+    kept = set(comments_in(after))
+    return after + "".join(f"{comment}\n" for comment in comments_in(before) if comment not in kept)
+
+
+def as_saved(original: bytes, text: str) -> str:
+    """Return *text* with the byte order mark and the line ends of *original*. New lines end as most old ones do."""
+    old = original.decode(errors="replace")
+    mark = "\ufeff" * old.startswith("\ufeff")
+    if "\r" not in old:
+        return mark + text
+    lines, ends = zip(*_LINE.findall(old.removeprefix(mark)), strict=True)
+    new = text.removesuffix("\n").split("\n")
+    chosen = [max(("\r\n", "\n", "\r"), key=ends.count)] * len(new)
+    for there, here, size in SequenceMatcher(None, lines, new).get_matching_blocks():
+        chosen[here : here + size] = ends[there : there + size]
+    return mark + "".join(line + end for line, end in zip(new, chosen, strict=True))
+
+
+def _masked(text: str, top: yaml.Node | None) -> list[str]:
+    """Return the lines of *text*, in which only comments still have a `#`."""
+    lines, waiting = text.removesuffix("\n").split("\n"), [top]
+    while waiting:
+        match node := waiting.pop():
+            case yaml.MappingNode():
+                waiting += (each for pair in node.value for each in pair)
+            case yaml.SequenceNode():
+                waiting += node.value
+            case yaml.ScalarNode(start_mark=start, end_mark=end) if "#" in node.value:
+                for at in range(start.line + (node.style in {"|", ">"}), min(end.line + 1, len(lines))):
+                    line = lines[at]
+                    left, right = start.column * (at == start.line), end.column if at == end.line else len(line)
+                    lines[at] = line[:left] + line[left:right].replace("#", _MASK) + line[right:]
+    return lines
 
 
 def node_at(mapping: yaml.Node | None, name: str, *deeper: str) -> yaml.Node | None:

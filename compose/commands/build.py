@@ -10,18 +10,17 @@ from urllib.parse import urlsplit
 
 import click
 
-from alert_rules.alertmanager.fragment import prefix_of
 from alert_rules.backend import Kind
 from alert_rules.dialect import INSTANCE
 from alert_rules.receivers import Channel, Webhook
 from alert_rules.rule_set import NOMAD_FILE, rule_set
 from alert_rules.settings import Links
-from compose.builder import generate
-from compose.builder.apply import NotApplied, apply, wait_for_scrapes
+from compose.alertmanager.api import AlertmanagerError
+from compose.builder import effect, forecast, generate, undo
+from compose.builder.apply import NotApplied
 from compose.builder.fitness import form_notes, form_warnings, refusal
 from compose.builder.merge_prometheus import merged_prometheus
-from compose.builder.merged import ALERTMANAGER, FOLDER, PROMETHEUS, Merged
-from compose.builder.yaml_lists import lost_comments
+from compose.builder.merged import ALERTMANAGER, FOLDER, PROMETHEUS, Merged, faithful
 from compose.commands.shared import DEFAULT_FILE, errors_as_sentences, out_option, settings_file
 from compose.local.links import LOOPBACK
 from compose.serve.files import build_warnings
@@ -31,7 +30,7 @@ from compose.settings.telling_apart import are_known_by_instance
 from compose.settings.topology import read_text
 from compose.settings.yaml_reader import SettingsError
 from dashboards.render import DASHBOARDS
-from telemetry.shared.address import watcher
+from telemetry.apis.prometheus_api import PrometheusFailure
 from telemetry.shared.terminal import fail, say
 from telemetry.shared.whole_files import NotWritten
 
@@ -72,6 +71,18 @@ _THEIRS = click.Path(path_type=Path, exists=True, dir_okay=False)
     help="Replace your configuration files with the merged copies, and reload Prometheus and Alertmanager. Without"
     " this option, your configuration files are not changed.",
 )
+@click.option(
+    "--undo",
+    "undoes",
+    is_flag=True,
+    help="Remove what Outrider added to your configuration files, and reload both programs. Your own edits stay.",
+)
+@click.option(
+    "--dry-run", is_flag=True, help="With --apply or --undo: show the effect, and leave your files unchanged."
+)
+@click.option(
+    "--no-verify", is_flag=True, help="With --apply: do not verify that targets are scraped and rules loaded."
+)
 @click.option("-v", "--verbose", is_flag=True, help="List every file.")
 def build_command(
     file: Path,
@@ -82,21 +93,33 @@ def build_command(
     prometheus: Path | None = None,
     no_team_routes: bool = False,
     applies: bool = False,
+    undoes: bool = False,
+    dry_run: bool = False,
+    no_verify: bool = False,
     verbose: bool = False,
 ) -> None:
     """Write the configuration of Prometheus, Alertmanager and Grafana, and the runbooks."""
-    if applies and (check or not (prometheus or existing)):
+    if (applies or undoes) and (check or not (prometheus or existing)):
         raise click.UsageError(
-            "--apply needs --merge-prometheus or --merge-alertmanager, and cannot be combined with --check"
+            f"--{'undo' if undoes else 'apply'} needs --merge-prometheus or --merge-alertmanager, and cannot be combined with --check"
         )
+    if (dry_run or no_verify) and not (applies or undoes):
+        raise click.UsageError("--dry-run and --no-verify need --apply or --undo")
     with errors_as_sentences(SettingsError):
         settings = load_settings(file)
+        if undoes:
+            _undo(settings, prometheus, existing, dry_run=dry_run)
+            return
         if reason := refusal(settings):
             raise SettingsError(f"{file}: {reason}")
         files = generate.artefacts(settings)
         # Alertmanager first: it has our routes before the first alert arrives.
-        merges = [generate.alertmanager_merge(settings, existing, to_teams=not no_team_routes)] if existing else []
-        merges += [merged_prometheus(settings, prometheus, files)] if prometheus else []
+        merges = (
+            [faithful(existing, lambda: generate.alertmanager_merge(settings, existing, to_teams=not no_team_routes))]
+            if existing
+            else []
+        )
+        merges += [faithful(prometheus, lambda: merged_prometheus(settings, prometheus, files))] if prometheus else []
     if check:
         sys.exit(_check_current(settings, out))
     for merged in merges:
@@ -105,13 +128,22 @@ def build_command(
     say(*(f"wrote {path}" for path in paths if verbose))
     alerts = len(rule_set(settings.rules).alerts)
     say(f"wrote {len(paths)} files to {out}: {alerts} alerts with runbooks, and {len(DASHBOARDS)} dashboards")
-    checks = generate.check(settings, out, has_merged=existing is not None)
+    checks = generate.check(settings, out)
+    if existing:
+        checks += [
+            generate.check_merged_alertmanager(settings, out, existing),
+            *generate.check_templates(merges[0], out),
+        ]
     is_valid = _report([*checks, *([generate.check_merged_prometheus(out, prometheus)] if prometheus else [])])
     say(*_advice(settings, out, merges, applies=applies))
     if not is_valid:
         sys.exit(1)
     if applies:
-        _apply(settings, merges)
+        _foresee(settings, merges)
+        if dry_run:
+            say("next: run this command again without --dry-run")
+            return
+        _apply(settings, merges, verifies=not no_verify)
     say(f"next: {_next_step(file, out, merges, settings.rules.backend.kind, applies=applies)}")
 
 
@@ -151,11 +183,6 @@ def _advice(settings: Settings, out: Path, merges: Sequence[Merged], *, applies:
                 f"note: {path} has mode {stat.S_IMODE(mode):04o}, because it contains the secrets from"
                 f" {merged.theirs}. Make sure that the user that runs {merged.program} can read the new file"
             )
-        if lost_comments(read_text(merged.theirs), merged.text):
-            yield (
-                f"note: some comments from {merged.theirs} are missing in {path}. The merge rewrote a one-line list"
-                " or mapping, and dropped the comments on that line"
-            )
         yield from (f"note: {note}" for note in merged.notes)
     for severity in generate.unrouted_severities(settings):
         yield (
@@ -170,20 +197,52 @@ def _advice(settings: Settings, out: Path, merges: Sequence[Merged], *, applies:
     yield from (f"note: {note}" for note in (*form_notes(settings.rules), *notes(settings)))
 
 
-def _apply(settings: Settings, merges: Sequence[Merged]) -> None:
+def _foresee(settings: Settings, merges: Sequence[Merged]) -> None:
+    """Print what applying *merges* will do to the alerts, and end the command if it would do harm."""
     if any(merged.dangers for merged in merges):
-        fail("Error: nothing was applied, because the rules would cause false pages; see the warning above")
-    addresses = {PROMETHEUS: settings.description.prometheus_servers, ALERTMANAGER: settings.description.alertmanagers}
+        fail("Error: nothing was applied, because the merge would cause false or missed pages; see the warning above")
+    say(*forecast.firing(settings))
+    if (merged := merges[-1]).program != PROMETHEUS:
+        return
+    try:
+        rules = forecast.their_rules(settings)
+    except PrometheusFailure as error:
+        say(f"note: cannot tell which of your rules the new targets feed: {error}")
+        return
+    say(*forecast.fed(rules, settings, merged))
+    shared = {rule["name"] for rule in rules} & {rule.alert for rule in rule_set(settings.rules).alerts}
+    for sentence in generate.same_names(settings, merged.theirs, shared):
+        if merged.sign.encode() not in (merged.original or b""):
+            fail(f"Error: nothing was applied: {sentence}")
+        say(f"WARNING: {sentence}")
+
+
+def _undo(settings: Settings, prometheus: Path | None, alertmanager: Path | None, *, dry_run: bool) -> None:
+    # Prometheus first: Alertmanager has our routes until the last alert has arrived.
+    files = {PROMETHEUS: prometheus, ALERTMANAGER: alertmanager}
+    for planned in [undo.removal(settings, program, file) for program, file in files.items() if file]:
+        if dry_run:
+            lines = len(read_text(planned.rest.theirs).splitlines()) - len(planned.rest.text.splitlines())
+            say(
+                f"would remove {lines} lines from {planned.rest.theirs}",
+                *(f"would delete {each}" for each in planned.files),
+            )
+            continue
+        with errors_as_sentences(NotApplied, OSError, PrometheusFailure, AlertmanagerError):
+            for line in undo.remove(settings, planned, say):
+                say(line)
+    if not dry_run:
+        say("next: stop `outrider serve`, and delete its token and the policy `outrider` with `nomad acl`")
+
+
+def _apply(settings: Settings, merges: Sequence[Merged], *, verifies: bool) -> None:
     loaded: list[Merged] = []
     try:
         for merged in merges:
-            urls = [watcher(address).url for address in addresses[merged.program]]
-            for line in apply(merged, urls, say):
+            for line in effect.load(settings, merged, say, verifies=verifies):
                 say(line)
             loaded.append(merged)
-            if merged.program == PROMETHEUS:
-                wait_for_scrapes(urls[0], prefix_of(settings.rules), merged)
-    except (NotApplied, NotWritten, KeyboardInterrupt) as error:
+    except (NotApplied, NotWritten, PrometheusFailure, AlertmanagerError, KeyboardInterrupt) as error:
         say(f"Error: {str(error) or 'interrupted'}", err=True)
         say(*(f"  {each.theirs}: {_progress(each, is_loaded=each in loaded)}" for each in merges), err=True)
         fail("The merge is not complete. Fix the cause and run the same command again.")

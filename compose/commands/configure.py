@@ -6,6 +6,7 @@ from pathlib import Path
 
 import click
 
+from alert_rules.alertmanager.fragment import OWN_LABEL
 from alert_rules.output.yaml_files import write_if_changed
 from compose.api_access import is_named, named, prometheus_token_files
 from compose.configure.ask_nomad import ask_nomad
@@ -14,7 +15,7 @@ from compose.configure.found import ConfigureError, Found, FoundCluster, FoundPr
 from compose.configure.options import Asked, asks_around
 from compose.configure.renewal import NotOurs, Renewal, first, renewed
 from compose.configure.report import changes, next_steps, notes, token_notes
-from compose.configure.text import blocks, cluster_name
+from compose.configure.text import OWN_ALERTS, blocks, cluster_name
 from compose.configure.token import create_token
 from compose.settings.backend import Login
 from compose.settings.file import Settings, parse_settings
@@ -115,6 +116,8 @@ def _old(file: Path) -> str:
 
 def _renewed(file: Path, old: str, found: Found, command: str) -> Renewal:
     texts = {block.key: str(block) for block in blocks(found)}
+    if OWN_LABEL in old or (found.alertmanager and not old.strip()):
+        texts[OWN_ALERTS.key] = str(OWN_ALERTS)
     if not old.strip():
         return Renewal(first(texts, command), {})
     try:

@@ -8,6 +8,7 @@ from urllib.parse import urlsplit
 
 import yaml
 
+from alert_rules.alertmanager.fragment import OWN_LABEL, OWN_VALUE
 from alert_rules.backend import SLOWEST_SECONDS
 from alert_rules.receivers import Existing
 from alert_rules.settings import NOBODY, NOTIFYING
@@ -47,6 +48,13 @@ class Block:
         if isinstance(self.value, dict) and (len(text) > _WIDTH or self.key == "serve"):
             text = _dumped({self.key: self.value}, is_flat=False)
         return "\n".join([*head, text, *others])
+
+
+OWN_ALERTS = Block(
+    "alert_labels",
+    {OWN_LABEL: OWN_VALUE},
+    "Outrider's routes take only alerts with this label, so your alerts with the same names keep their routes.",
+)
 
 
 def blocks(found: Found) -> Iterator[Block]:

@@ -2,11 +2,13 @@
 
 import stat
 from contextlib import ExitStack
+from functools import partial
 
 import pytest
 import requests
 from click.testing import CliRunner
 
+from compose.alertmanager.api import Alertmanagers
 from compose.builder.apply import BACKUP, NotApplied, apply
 from compose.builder.merged import PROMETHEUS, Merged
 from compose.check.check import looked_at
@@ -15,8 +17,10 @@ from compose.commands.build import build_command
 from compose.commands.check import gathered
 from compose.settings.file import load_settings
 from telemetry.apis.nomad_api import ApiSettings
+from tests.compose.check.fakes import Answer, serving
 from tests.harness.monitoring import run_alertmanager, run_prometheus
 from tests.harness.ports import free_port
+from tests.harness.waiting import wait_until
 from tests.tools import find
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
@@ -31,8 +35,9 @@ FILES = {
 def running(tmp_path_factory):
     """The folder with the files of both programs, and their ports. Prometheus has no lifecycle API, as by default."""
     folder, ports = tmp_path_factory.mktemp("apply"), {}
+    eager = partial(run_prometheus, flags=["--rules.alert.resend-delay=1s"])
     with ExitStack() as stack:
-        for name, run in (("prometheus", run_prometheus), ("alertmanager", run_alertmanager)):
+        for name, run in (("prometheus", eager), ("alertmanager", run_alertmanager)):
             if not find(name):
                 pytest.skip(f"there is no {name} here: `make tools` brings it")
             (folder / f"{name}.yml").write_text(FILES[name])
@@ -41,11 +46,46 @@ def running(tmp_path_factory):
         yield folder, ports
 
 
-def test_both_load_the_merge_and_check_notices_later_settings(running):
-    """A new comment in the settings is no reason to build."""
+@pytest.fixture
+def server():
+    """The address of a Nomad server without metrics."""
+    with serving({"/v1/metrics": Answer(headers={"Content-Type": "text/plain"})}) as url:
+        yield url.removeprefix("http://")
+
+
+def test_rules_are_not_loaded_if_no_server_can_be_scraped(running):
+    """They would page for a healthy cluster."""
+    folder, ports = running
+    file, theirs = folder / "outrider.yaml", folder / "prometheus.yml"
+    watchers = "".join(f"{name}: 127.0.0.1:{port}\n" for name, port in ports.items())
+    file.write_text(
+        f"cluster: demo\nscrape_interval: 1s\nservers: [{{name: s1, address: '127.0.0.1:{free_port()}'}}]\n{watchers}"
+    )
+
+    done = CliRunner().invoke(build_command, f"-f {file} -o {folder}/out --merge-prometheus {theirs} --apply")
+
+    assert (1, True) == (done.exit_code, "scrapes no Nomad server" in done.output), done.output
+    assert FILES["prometheus"] == theirs.read_text()
+
+
+@pytest.mark.parametrize("name", FILES)
+def test_a_missing_mount_is_named(running, tmp_path, name):
+    """A hard link in another folder is what a container sees that mounts only this file."""
+    (host := tmp_path / "host.yml").hardlink_to(running[0] / f"{name}.yml")
+    before = host.read_text()
+    merged = Merged(program=name.capitalize(), theirs=host, text='# "outrider.text"', beside={"ours/a": "b"}, sign="")
+
+    with pytest.raises(NotApplied, match=f"{tmp_path}/ours:{running[0]}/ours:ro"):
+        list(apply(merged, []))
+
+    assert before == host.read_text()
+
+
+def test_both_load_the_merge_and_check_notices_later_settings(running, server):
+    """A new comment in the settings is no reason to build. The removal leaves nothing, and notifies nobody."""
     folder, ports = running
     file = folder / "outrider.yaml"
-    settings = f"cluster: demo\nservers: [{{name: s1, address: '127.0.0.1:{free_port()}'}}]\n"
+    settings = f"cluster: demo\nservers: [{{name: s1, address: '{server}'}}]\n"
     settings += "".join(f"{name}: 127.0.0.1:{port}\n" for name, port in ports.items())
     settings += "receivers: [{name: hook, webhook: {url: 'http://127.0.0.1:1/old'}}]\n"
     file.write_text(settings)
@@ -70,6 +110,17 @@ def test_both_load_the_merge_and_check_notices_later_settings(running):
     rules, routes = outdated(settings.replace("/old", "/new") + "rules: {NomadCommitSlow: {for: 30m}}\n")
     assert rules.startswith("the loaded rules are older than outrider.yaml. Outdated alerts: NomadCommitSlow")
     assert "the loaded routes and receivers are older than outrider.yaml" == routes
+
+    api = Alertmanagers([f"127.0.0.1:{ports['alertmanager']}"])
+    wait_until(api.alerts, 120, "Watchdog arrives")
+    done = CliRunner().invoke(build_command, ["-f", str(file), *merges, "--undo"])
+
+    assert 0 == done.exit_code, done.output
+    assert FILES == {name: (folder / f"{name}.yml").read_text() for name in FILES}
+    assert [file] == list(folder.glob("*outrider*"))
+    assert {"suppressed"} == {each["status"]["state"] for each in api.alerts()}
+    CliRunner().invoke(build_command, ["-f", str(file), "-o", str(folder / "out"), merges[1], "--apply"])
+    assert [] == api.silences()
 
 
 def test_a_file_that_prometheus_refuses_is_taken_back(running):
