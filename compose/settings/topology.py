@@ -114,9 +114,7 @@ def _regions(top: Section, cluster: str, lookups: Lookups) -> tuple[Region, ...]
 
 
 def _region(section: Section, name: str, cluster: str, lookups: Lookups) -> Region:
-    servers, clients, exporters = (
-        tuple(_target(entry) for entry in section.sections(field)) for field in ("servers", "clients", "exporters")
-    )
+    servers, clients, exporters = (_targets(section, field) for field in ("servers", "clients", "exporters"))
     if not servers and not lookups.finds_servers:
         raise section.error("servers", "is missing or empty; list each server with `name` and `address`")
     if not servers and not section.has("expected_servers"):
@@ -137,6 +135,15 @@ def _region(section: Section, name: str, cluster: str, lookups: Lookups) -> Regi
         )
     except ValueError as error:
         raise section.error("servers", f"cannot be used: {error}; rename one") from None
+
+
+def _targets(section: Section, field: str) -> tuple[Target, ...]:
+    found: dict[str, Target] = {}
+    for entry in section.sections(field):
+        target = _target(entry)
+        if (other := found.setdefault(target.address.lower(), target)) is not target:
+            raise entry.error("address", f"is {target.address!r}, as for {other.name}; give each its own address")
+    return tuple(found.values())
 
 
 def _target(section: Section) -> Target:

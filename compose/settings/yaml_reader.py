@@ -154,11 +154,19 @@ class Section:
         """Return the text under *name*, or each text of the list there, or *default* when it is not given."""
         if not self.has(name):
             return default
-        if not isinstance(self._values[name], yaml.SequenceNode):
-            return (self.text(name),)
+        if not isinstance(node := self._values[name], yaml.SequenceNode):
+            text = self.text(name)
+            # Alertmanager splits e-mail addresses itself.
+            if "," in text and "@" not in text and isinstance(node, yaml.ScalarNode) and not node.style:
+                raise self.error(name, f"is {text!r}; write [{text}] for a list, or quote it if it is one value")
+            return (text,)
         items = self._items(name)
         if not all(isinstance(item, yaml.ScalarNode) and item.value for item in items):
             raise self.error(name, "must be a list of strings; write each entry on its own line, as `- text`")
+        for item in items:
+            is_plain = isinstance(item, yaml.ScalarNode) and not item.style
+            if is_plain and item.end_mark.line > item.start_mark.line:
+                raise self.error(name, f"has {item.value!r} as one entry; check the commas and the indentation")
         return tuple(str(item.value) for item in items)
 
     def section(self, name: str) -> "Section | None":
