@@ -9,6 +9,7 @@ from typing import Any
 import click
 
 from compose.commands.shared import errors_as_sentences, settings_file
+from compose.serve.changes import Changes, with_successors
 from compose.serve.plan import Options, Plan, read_plan
 from compose.serve.process import Process, given_api, listening, start_log, with_log_level
 from compose.serve.server import Server
@@ -76,20 +77,22 @@ def serve_command(
     """
     start_log(log_level)
     credentials = taken_credentials(options)
+    changes = Changes(file)
 
     def read() -> Plan:
         api = given_api(token_file, credentials)
         return read_plan(Options(file=file, api=api, token_file=token_file, checks_per_second=checks_per_second))
 
     def reload() -> str:
-        server.service.follow(read())
+        changes.note_reload()
+        server.service.follow(with_successors(read(), server.service))
         return f"regions={_names(server.service.plan)}"
 
     with errors_as_sentences(SettingsError):
         plan = read()
     serve = plan.settings.serve
     server = listening(listen or (serve.listen if serve else DEFAULT_ADDRESS), Server)
-    process = Process(reload)
+    process = Process(reload, lambda: changes.are_due(server.service))
     if serve is None:
         log.warning(
             "%s has no `serve` section, so Prometheus does not use `outrider serve`; add a `serve` section and"

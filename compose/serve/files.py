@@ -11,7 +11,8 @@ from alert_rules.receivers import Webhook
 from compose.api_access import prometheus_token_files
 from compose.settings.file import Settings
 from compose.settings.serve import ServeSettings, is_loopback
-from telemetry.scrape.access import Access
+from compose.settings.topology import credential_name, read_consuls
+from compose.settings.yaml_reader import read_sections
 
 POLICY_NAME = "outrider"
 POLICY_FILE = "policy.hcl"
@@ -65,8 +66,25 @@ WantedBy=multi-user.target
 _NAMESPACES = 'namespace "*" {\n  policy = "read"\n'
 _LOGS = '\n  # For serve.history.logs in outrider.yaml.\n  capabilities = ["read-logs"]\n'
 _CREDENTIALS = (
-    "# systemd reads these files as root when the service starts. If you change a file, restart the service.\n"
+    "# systemd copies these files as root when the service starts. outrider-renew.path follows their changes.\n"
 )
+_WATCH = """\
+# Restarts `outrider serve` when a token or a certificate is renewed. Written by `outrider build`. As root:
+#   install -m 0644 generated/outrider-renew.path generated/outrider-renew.service /etc/systemd/system/
+#   systemctl enable --now outrider-renew.path
+[Path]
+{paths}
+[Install]
+WantedBy=multi-user.target
+"""
+_RENEW = """\
+# Started by outrider-renew.path. Written by `outrider build`.
+[Service]
+Type=oneshot
+# A certificate and its key are written one after the other.
+ExecStart=/usr/bin/env sleep 5
+ExecStart=/usr/bin/env systemctl try-restart outrider-serve
+"""
 _READS_ONLY = " None of them can change anything."
 _TEST_JOB = """
 # The test job: `outrider serve` may run and stop any job in this namespace, and in no other. Create the namespace first:
@@ -93,12 +111,13 @@ def policy_text(serve: ServeSettings | None = None) -> str:
 
 def serve_files(settings: Settings) -> dict[str, str]:
     """Return the files by name: the policy, and the unit if the settings have `serve`."""
-    unit = {UNIT_FILE: _unit(settings.serve, settings.description.access)} if settings.serve else {}
+    unit = _units(settings.serve, settings) if settings.serve else {}
     return {POLICY_FILE: policy_text(settings.serve), **unit}
 
 
-def _unit(serve: ServeSettings, access: Access) -> str:
-    """Return the unit. Secrets are credentials, because its user may read no private file."""
+def _units(serve: ServeSettings, settings: Settings) -> dict[str, str]:
+    """Return the units by name. Secrets are credentials, because the service's user may read no private file."""
+    access = settings.description.access
     paths = {
         "token-file": serve.token_file or access.token_file,
         "ca-cert": access.ca_file,
@@ -106,9 +125,13 @@ def _unit(serve: ServeSettings, access: Access) -> str:
         "client-key": access.key_file,
     }
     given = {option: path for option, path in paths.items() if path}
-    lines = "".join(f"LoadCredential={option}:{_unit_path(path)}\n" for option, path in given.items())
     options = "".join(f" --{option} ${{CREDENTIALS_DIRECTORY}}/{option}" for option in given)
-    return _UNIT.format(credentials=_CREDENTIALS + lines if lines else "", options=options)
+    consuls = read_consuls(read_sections(settings.source, "outrider.yaml")).values() if settings.source else ()
+    given |= {credential_name(path): path for each in consuls if each for path in each.access.files.values()}
+    lines = "".join(f"LoadCredential={option}:{_unit_path(path)}\n" for option, path in given.items())
+    unit = {UNIT_FILE: _UNIT.format(credentials=_CREDENTIALS + lines if lines else "", options=options)}
+    watch = _WATCH.format(paths="".join(f"PathChanged={_unit_path(path)}\n" for path in given.values()))
+    return unit | ({"outrider-renew.path": watch, "outrider-renew.service": _RENEW} if given else {})
 
 
 def _unit_path(path: str) -> str:

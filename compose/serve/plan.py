@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlencode
 
-from compose.api_access import named, with_access
+from compose.api_access import client_name, named, with_access
 from compose.settings.file import Settings, load_settings
 from compose.settings.jobs import load_job_defaults
 from compose.settings.serve import HistorySettings
@@ -113,7 +113,7 @@ def exporters_of(
                 consul=found.pop() if len(found) == 1 else None,
                 expected_servers=region.expected_servers,
                 clients=region.clients,
-                client_tls_name=access.server_name_of("client", region.name),
+                client_tls_name=access.server_name_of("client", region.name) or client_name(api),
                 peers=peers_of(region, region.cluster),
                 thresholds=thresholds,
             )

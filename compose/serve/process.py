@@ -74,9 +74,13 @@ def listening(listen: str, make: Callable[[tuple[str, int]], T], flag: str = "--
 
 
 class Process:
-    """Takes SIGINT and SIGTERM from now on, and SIGHUP if there is a *reload*, which returns what is watched after it."""
+    """Takes SIGINT and SIGTERM from now on, and SIGHUP if there is a *reload*, which returns what is watched after it.
 
-    def __init__(self, reload: Callable[[], str] | None = None) -> None:
+    It also reloads whenever *is_due* says so.
+    """
+
+    def __init__(self, reload: Callable[[], str] | None = None, is_due: Callable[[], bool] = bool) -> None:
+        self._is_due = is_due
         self._reload = reload
         # A handler only queues its signal, because the interrupted thread may hold a lock.
         self._signals: queue.SimpleQueue[int] = queue.SimpleQueue()
@@ -93,7 +97,8 @@ class Process:
                     return
                 log.info("reloaded %s", self._reload())
             except queue.Empty:
-                continue
+                if self._is_due():
+                    self._signals.put(signal.SIGHUP)
             except (click.ClickException, SettingsError) as error:
                 log.warning("not reloaded, nothing changed error=%r", str(error))
 

@@ -1,8 +1,11 @@
 """The part of outrider.yaml that says which clusters, regions, servers and clients there are."""
 
+import hashlib
+import os
 from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 from compose.settings.scrape import Lookups, read_access, read_lookups
 from compose.settings.yaml_loader import BYTES_MAX
@@ -40,7 +43,25 @@ def load_regions(path: Path) -> tuple[tuple[Region, ...], Access]:
 
 def load_consuls(path: Path) -> dict[tuple[str, str], ConsulSettings | None]:
     """Return the Consul of each cluster and region in outrider.yaml, which need not list servers. Raises SettingsError."""
-    top = read_sections(read_text(path), str(path))
+    found = read_consuls(read_sections(read_text(path), str(path)))
+    return {key: consul and replace(consul, access=_handed_over(consul.access)) for key, consul in found.items()}
+
+
+def credential_name(path: str) -> str:
+    """Return the name under which the systemd unit hands over the Consul file at *path*."""
+    return f"consul-{hashlib.sha256(path.encode()).hexdigest()[:8]}"
+
+
+def _handed_over(access: Access) -> Access:
+    """Return *access* with systemd's copies of its files, where there are any."""
+    folder = os.environ.get("CREDENTIALS_DIRECTORY")
+    copies = {name: Path(folder, credential_name(path)) for name, path in access.files.items() if folder}
+    found: dict[str, Any] = {name: str(copy) for name, copy in copies.items() if copy.exists()}
+    return replace(access, **found)
+
+
+def read_consuls(top: Section) -> dict[tuple[str, str], ConsulSettings | None]:
+    """Return the Consul of each cluster and region, with its files as *top* names them. Raises SettingsError."""
     of_file = read_lookups(top, None)
     clusters = [(each.text("name"), each, read_lookups(each, of_file)) for each in top.sections("clusters")]
     found = {}

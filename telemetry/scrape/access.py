@@ -41,6 +41,13 @@ class Access:
         return bool(self.ca_file or self.cert_file or self.server_name)
 
     @property
+    def files(self) -> dict[str, str]:
+        """The paths that are set, by their fields."""
+        return {
+            name: path for name in ("token_file", "ca_file", "cert_file", "key_file") if (path := getattr(self, name))
+        }
+
+    @property
     def scheme(self) -> str:
         """The word before :// in an address."""
         return "https" if self.is_https else "http"

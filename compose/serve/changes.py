@@ -1,0 +1,59 @@
+"""What `outrider serve` follows without a signal: its settings file, and servers that replace listed ones."""
+
+from collections.abc import Mapping
+from dataclasses import replace
+from pathlib import Path
+
+from compose.serve.plan import Plan
+from compose.serve.service import Service
+from telemetry.scrape.description import AgentRole, Region, Target
+from telemetry.scrape.discovery import Place
+from telemetry.scrape.members import beside_listed
+
+
+class Changes:
+    """Tells when to reload. Make it before *file* is first read."""
+
+    def __init__(self, file: Path) -> None:
+        self._file = file
+        self._loaded = self._seen = self._stamp()
+
+    def note_reload(self) -> None:
+        """Take the file as read, so that an edit with a SIGHUP is one reload. Each reload pauses the judging."""
+        self._loaded = self._seen = self._stamp()
+
+    def are_due(self, service: Service) -> bool:
+        """Look once. A file counts when two looks find it the same, because half a file can be valid too."""
+        before, self._seen = self._seen, self._stamp()
+        if self._loaded != before == self._seen:
+            self._loaded = before
+            return True
+        return with_successors(service.plan, service).regions != service.plan.regions
+
+    def _stamp(self) -> object:
+        try:
+            found = self._file.stat()
+        except OSError as error:
+            return error.errno  # The reload reports it.
+        return found.st_ino, found.st_size, found.st_mtime_ns
+
+
+def with_successors(plan: Plan, service: Service) -> Plan:
+    """Return *plan* with the servers that the discovery of *service* found in the place of listed ones."""
+    regions = dict(plan.regions)
+    for key, each in plan.regions.items():
+        discovery = service.regions[key].discovery if key in service.regions else None
+        # A token in clear text goes to no server that only gossip vouches for.
+        if discovery and (each.exporter.scheme == "https" or not plan.token):
+            members = discovery.states[Place(*key, AgentRole.SERVER)].known.targets
+            regions[key] = replace(each, exporter=replace(each.exporter, servers=successors(each.region, members)))
+    return replace(plan, regions=regions)
+
+
+def successors(region: Region, members: Mapping[str, Target]) -> tuple[Target, ...]:
+    """Return the listed servers, with an unlisted member for each one that has left. Their number never changes."""
+    new = iter(beside_listed(members.values(), region, AgentRole.SERVER))
+    addresses = {each.address for each in members.values()}
+    return tuple(
+        each if each.name in members or each.address in addresses else next(new, each) for each in region.servers
+    )
