@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from compose.check.facts import Facts
+from compose.check.remedies import in_a_job
 from telemetry.shared.finding import Finding, Weight
 
 
@@ -46,13 +47,14 @@ class Check:
         """Yield what is wrong of each subject."""
         for subject in self.subjects(facts):
             for seen in self.look(subject, facts):
+                remedy = seen.remedy or self.remedy
                 yield Finding(
                     check=self.name,
                     weight=seen.weight,
                     place=seen.place,
                     seen=seen.seen,
                     why=seen.why or self.why,
-                    remedy=seen.remedy or self.remedy,
+                    remedy=in_a_job(remedy) if facts.job else remedy,
                     metric=seen.metric,
                 )
 

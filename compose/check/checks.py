@@ -7,6 +7,7 @@ from compose.check.agents import AGENT_CHECKS
 from compose.check.architecture import ARCHITECTURE_CHECKS
 from compose.check.check import Check
 from compose.check.exporters import EXPORTER_CHECKS
+from compose.check.installation import INSTALLATION_CHECKS
 from compose.check.jobs import JOB_CHECKS
 from compose.check.notifications import NOTIFICATION_CHECKS
 from compose.check.outdated import OUTDATED_CHECKS
@@ -17,6 +18,7 @@ from compose.check.targets import TARGET_CHECKS
 from compose.check.zones import ZONE_CHECKS
 
 SUBJECTS: tuple[tuple[str, tuple[Check, ...]], ...] = (
+    ("The installation", INSTALLATION_CHECKS),
     ("Each agent", AGENT_CHECKS),
     ("Each region", REGION_CHECKS),
     ("Prometheus", (*PROMETHEUS_CHECKS, *TARGET_CHECKS, *ZONE_CHECKS, *RECEIVED_CHECKS)),

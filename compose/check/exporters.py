@@ -31,7 +31,7 @@ _OF_ITS_VIEW = (
     workload.SERVICE_UNWATCHED,
     workload.CHECKS_ROUND_SECONDS,
 )
-_OF_ITS_RELEASE = (workload.LEFT_OUT, verdicts.ALERT_JUDGED, verdicts.ALERT_SETTING)
+_OF_ITS_RELEASE = (workload.LEFT_OUT, verdicts.ALERT_JUDGED, verdicts.ALERT_SETTING, exporter.INFO)
 _UNSAVED = f'{outrider.TASK_FAILURES_TOTAL.name}{{task="{StateWriter.task}"}}'
 VIEW_QUERY = (
     f'{{__name__=~"{"|".join(metric.name for metric in (*_OF_ITS_VIEW, *_OF_ITS_RELEASE, exporter.SOURCE_DENIED))}"}}'
@@ -284,6 +284,9 @@ def _release(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
             )
         elif reads_records and not judges and each.all_of(workload.LEFT_OUT) and not is_blind:
             yield Seen(Weight.ERROR, place, "`outrider serve` is of an older release than the loaded rules")
+        for other in {_label(info, "version") for info in each.of(exporter.INFO)} - {facts.version, ""}:
+            seen = f"`outrider serve` has version {other}, but this command has version {facts.version}"
+            yield Seen(Weight.WARNING, place, seen, why="Rules that this version builds may not fit that `serve`.")
 
 
 def _thresholds(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:

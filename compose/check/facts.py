@@ -276,6 +276,9 @@ class PrometheusFacts:
     exporter_views: tuple[Result, ...] = ()
     """What exporters say about their own view; empty if the query failed, with the reason in *exporter_views_error*."""
     exporter_views_error: str = ""
+    undelivered: Mapping[str, float] = field(default_factory=dict)
+    """The types of receivers whose last notification failed, with its age in seconds."""
+    undelivered_error: str = ""
 
     @cached_property
     def agents(self) -> Mapping[str, Sequence[ScrapeTarget]]:
@@ -319,6 +322,15 @@ class Expected:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class JobFacts:
+    """The job of `outrider deploy`. *missing* are its clients on which it does not run; None if Nomad lacks the client."""
+
+    copies: int = 1
+    missing: Mapping[str, Node | None] = field(default_factory=dict)
+    error: str = ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Facts:
     """Everything that was gathered."""
 
@@ -346,6 +358,12 @@ class Facts:
     """Whether the receivers in the settings leave critical alerts to nobody."""
     token_files: Mapping[str, str] = field(default_factory=dict)
     """The token files of Prometheus that can be read here, each with why Prometheus cannot use it; empty if it can."""
+    job: JobFacts | None = None
+    """None unless `outrider deploy` runs the monitoring."""
+    certificates: Mapping[str, float] = field(default_factory=dict)
+    """The seconds that the monitoring's own certificates have left, by path."""
+    version: str = ""
+    """Of this command."""
     shortest_window_seconds: float = 60.0
     longest_scrape_interval_seconds: float = 15.0
 

@@ -1,9 +1,13 @@
 """Asks agents and Prometheus over HTTP, and keeps what they said; judges nothing."""
 
+from collections import Counter
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from functools import cache
+from itertools import pairwise
+from pathlib import Path
 from typing import Any
 
 from msgspec import to_builtins
@@ -15,11 +19,24 @@ from compose.alertmanager.notified import read_routing
 from compose.api_access import named
 from compose.check.arriving import alertmanagers_of, kind_of, listed_targets, targets_of
 from compose.check.exporters import VIEW_QUERY
-from compose.check.facts import AgentFacts, AlertmanagerFacts, LoadedRule, PrometheusFacts, RegionFacts, ScrapeTarget
+from compose.check.facts import (
+    AgentFacts,
+    AlertmanagerFacts,
+    JobFacts,
+    LoadedRule,
+    PrometheusFacts,
+    RegionFacts,
+    ScrapeTarget,
+)
 from compose.check.needed import SeriesQueries
+from compose.deploy.cluster import Cluster
+from compose.deploy.errors import DeployError
+from compose.deploy.job import JOB
+from compose.settings.deploy import DeploySettings
 from compose.settings.yaml_loader import YamlError, load_values
+from telemetry.apis.certificate import CertificateError, saved_in
 from telemetry.apis.nomad_api import ApiFailure, ApiSettings, NomadApi, with_overrides
-from telemetry.apis.prometheus_api import Credentials, Prometheus, PrometheusFailure
+from telemetry.apis.prometheus_api import Credentials, Prometheus, PrometheusFailure, Result
 from telemetry.catalogue.metric import Role
 from telemetry.catalogue.workload import SETTING_REFUSED
 from telemetry.nomad.reader import Reader
@@ -28,6 +45,9 @@ from telemetry.shared.clock import Clock, SystemClock
 from telemetry.shared.scraped import NotAnExposition, read_exposition
 
 _AT_ONCE_MAX = 16
+_REQUESTS = "alertmanager_notification_requests"
+_LOOKS_BACK = ((900.0, 5.0), (86_400.0, 60.0))
+"""Ranges and their steps, in seconds."""
 
 
 def ask_agent(
@@ -129,6 +149,7 @@ def ask_prometheus(
         clock_seconds = _clock_seconds(client, clock)
         now = clock.wall() + clock_seconds
         listed = listed_targets(client)
+        ended = _ended_before_start(client, now) if listed else lambda _: False
         return PrometheusFacts(
             url=client.shown,
             kind=kind_of(client),
@@ -138,8 +159,9 @@ def ask_prometheus(
             clock_seconds=clock_seconds,
             **_rules(Prometheus(ruler, credentials=credentials) if ruler else client),
             **_relabelling(client.read),
-            **_exporter_views(client, now),
-            **(_series(client, series, now) if series else {}),
+            **_exporter_views(client, now, ended),
+            **_undelivered(client, now),
+            **(_series(client, series, now, ended) if series else {}),
         )
     except PrometheusFailure as error:
         return PrometheusFacts(url=client.shown, error=str(error))
@@ -179,30 +201,70 @@ def _rules(ruler: Prometheus) -> dict[str, Any]:
     }
 
 
-def _series(client: Prometheus, queries: SeriesQueries, now: float) -> dict[str, Any]:
+def _series(client: Prometheus, queries: SeriesQueries, now: float, ended: Callable[[Result], bool]) -> dict[str, Any]:
     """Return the series that the rules receive; nothing where Prometheus refuses such a question."""
     try:
         received, strays = (client.query(query, now) for query in (queries.received, queries.strays))
     except PrometheusFailure:
         return {}
     return {
-        "job_problems": _job_problems(client, now),
+        "job_problems": _job_problems(client, now, ended),
         "received": {each.labels["__name__"]: int(each.last) for each in received},
         "strays": {each.labels["__name__"]: each.labels for each in strays},
     }
 
 
-def _exporter_views(client: Prometheus, now: float) -> dict[str, Any]:
+def _ended_before_start(client: Prometheus, now: float) -> Callable[[Result], bool]:
+    """Return the test for a series that is missing in its target's last scrape. A restart marks no series as stale."""
+
+    def key(series: Result) -> frozenset[tuple[str, str]]:
+        return frozenset(pair for pair in series.labels.items() if pair[0] != "__name__")
+
+    @cache
+    def ended(name: str) -> set[frozenset[tuple[str, str]]]:
+        target = "(job, instance, cluster, region)"
+        query = f"timestamp({name}) < on {target} group_left () min by {target} (timestamp(up))"
+        return {key(each) for each in client.query(query, now) if "__name__" not in each.labels}
+
+    return lambda series: "__name__" in series.labels and key(series) in ended(series.labels["__name__"])
+
+
+def _undelivered(client: Prometheus, now: float) -> dict[str, Any]:
+    """Return the types of receivers whose last requests all failed, or why they are unknown."""
+    query = f'{{__name__=~"{_REQUESTS}(_failed)?_total"}}'
     try:
-        return {"exporter_views": tuple(client.query(VIEW_QUERY, now))}
+        ranges = [client.query_range(query, now - seconds, now, step) for seconds, step in _LOOKS_BACK]
+    except PrometheusFailure as error:
+        return {"undelivered_error": str(error)}
+    last = last_requests(ranges[1]) | last_requests(ranges[0])
+    return {"undelivered": {kind: now - at for kind, (at, has_failed) in last.items() if has_failed}}
+
+
+def last_requests(counters: Sequence[Result]) -> dict[str, tuple[float, bool]]:
+    """Return for each type of receiver when Alertmanager last sent requests, and whether all of those failed."""
+    sent, failed = Counter[tuple[float, str]](), Counter[tuple[float, str]]()
+    for series in counters:
+        counted = failed if "_failed_" in series.labels["__name__"] else sent
+        for (_, before), (at, value) in pairwise(series.points):
+            counted[at, series.labels.get("integration", "")] += int(value - before if value >= before else value)
+    return {kind: (at, failed[at, kind] >= count) for (at, kind), count in sorted(sent.items()) if count}
+
+
+def _exporter_views(client: Prometheus, now: float, ended: Callable[[Result], bool]) -> dict[str, Any]:
+    try:
+        return {"exporter_views": tuple(each for each in client.query(VIEW_QUERY, now) if not ended(each))}
     except PrometheusFailure as error:
         return {"exporter_views_error": str(error)}
 
 
-def _job_problems(client: Prometheus, now: float) -> tuple[tuple[str, str, str], ...]:
+def _job_problems(client: Prometheus, now: float, ended: Callable[[Result], bool]) -> tuple[tuple[str, str, str], ...]:
     """Return what exporters say of settings in the `meta` of jobs, each once."""
     names = ("namespace", "exported_job", "problem")
-    found = {tuple(each.labels.get(name, "") for name in names) for each in client.query(SETTING_REFUSED.name, now)}
+    found = {
+        tuple(each.labels.get(name, "") for name in names)
+        for each in client.query(SETTING_REFUSED.name, now)
+        if not ended(each)
+    }
     return tuple(sorted((namespace, job, problem) for namespace, job, problem in found if problem))
 
 
@@ -228,3 +290,27 @@ def ask_alertmanager(url: str) -> AlertmanagerFacts:
     with suppress(AlertmanagerError, ValueError, LookupError, TypeError):
         return replace(facts, validity_seconds=Alertmanagers([url]).validity_seconds(WATCHDOG))
     return facts
+
+
+def ask_job(deploy: DeploySettings, api: ApiSettings) -> JobFacts | None:
+    """Return where the job of `outrider deploy` is missing; None if the cluster has no such job."""
+    clients = (deploy.client,)
+    try:
+        with NomadApi(api) as session:
+            cluster = Cluster(session, deploy.namespace)
+            if cluster.get(f"/v1/job/{JOB}") is None:
+                return None
+            running = {each["NodeName"] for each in cluster.allocations() if each["ClientStatus"] == "running"}
+            nodes = {each.Name: each for each in sorted(cluster.clients(), key=lambda each: each.CreateIndex)}
+    except DeployError as error:
+        return JobFacts(copies=len(clients), error=str(error))
+    return JobFacts(copies=len(clients), missing={name: nodes.get(name) for name in clients if name not in running})
+
+
+def seconds_left(*paths: str) -> dict[str, float]:
+    """Return for how long each certificate is valid. One that cannot be read may be on Prometheus's machine."""
+    found = {}
+    for path in filter(None, paths):
+        with suppress(CertificateError, IndexError):
+            found[path] = saved_in(Path(path))[0].expires_at - SystemClock().wall()
+    return found

@@ -64,7 +64,7 @@ OUTDATED_CHECKS = (
         what="The loaded alerts must match outrider.yaml. This check compares each alert's `for` duration, labels and"
         " annotations. Alerts that you disabled in outrider.yaml must not be loaded.",
         why="A change in outrider.yaml has no effect until you build and load the new rules.",
-        remedy="Run `outrider deploy` or `outrider build --merge-prometheus YOURS.yml --apply`. Alternatively, load"
+        remedy="Run `outrider build --merge-prometheus YOURS.yml --apply`. Alternatively, load"
         " generated/rules/nomad.yml again.",
         subjects=with_settings,
         look=_alerts,
@@ -73,7 +73,7 @@ OUTDATED_CHECKS = (
         name="loaded-routes",
         what="Alertmanager's configuration must be built from the current outrider.yaml.",
         why="Notifications go to the old receivers until you build and load the new configuration.",
-        remedy="Run `outrider deploy` or `outrider build --merge-alertmanager YOURS.yml --apply`. Alternatively, load"
+        remedy="Run `outrider build --merge-alertmanager YOURS.yml --apply`. Alternatively, load"
         " generated/alertmanager.yml again.",
         subjects=_with_routing,
         look=_routes,

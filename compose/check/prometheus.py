@@ -157,7 +157,7 @@ def _as_built(prometheus: PrometheusFacts, settings: RuleSettings, lacking: Sequ
             prometheus.url,
             f"{len(old)} of {len(written)} rules in Prometheus are outdated, including {old[0]}",
             why="The loaded rules were built from other settings, or by another version of Outrider.",
-            remedy="Run `outrider build --apply --merge-prometheus YOURS.yml` or `outrider deploy`. Alternatively,"
+            remedy="Run `outrider build --apply --merge-prometheus YOURS.yml`. Alternatively,"
             " load generated/rules/nomad.yml again.",
         )
     expected = settings.times.evaluation_interval_seconds

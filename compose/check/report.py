@@ -11,6 +11,17 @@ FOUND_NOTHING, FOUND, COULD_NOT_LOOK = 0, 1, 2
 """Exit codes."""
 
 _ORDER = (Weight.ERROR, Weight.WARNING)
+_WORST = (
+    "monitoring-job",
+    "prometheus",
+    "alertmanagers",
+    "receivers",
+    "delivery",
+    "own-certificate",
+    "rules",
+    "exporter",
+)
+"""The checks whose findings cost all pages, or most of them. A cause comes before its consequences."""
 
 
 def lines(findings: Sequence[Finding], checked: int, agents: int) -> Iterator[str]:
@@ -35,7 +46,7 @@ def as_json(findings: Sequence[Finding], checked: int, agents: int, **further: A
 
 
 def _sorted(findings: Sequence[Finding]) -> list[Finding]:
-    return sorted(findings, key=lambda each: _ORDER.index(each.weight))
+    return sorted(findings, key=lambda each: (_ORDER.index(each.weight), (*_WORST, each.check).index(each.check)))
 
 
 def _totals(findings: Sequence[Finding]) -> str:

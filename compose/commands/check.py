@@ -4,6 +4,7 @@ import sys
 import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, replace
+from importlib.metadata import version
 from pathlib import Path
 
 import click
@@ -26,8 +27,19 @@ from compose.check.architecture import ARCHITECTURE_CHECKS, unmeasured
 from compose.check.check import looked_at
 from compose.check.checks import CHECKS
 from compose.check.expected_agents import agents_of, expected_of, regions_with_exporter
-from compose.check.facts import AgentFacts, AlertmanagerFacts, Configured, Facts, PrometheusFacts, RegionFacts
-from compose.check.gather import Wanted, ask_agent, ask_agents, ask_alertmanager, ask_prometheus, ask_region, with_disks
+from compose.check.facts import AgentFacts, AlertmanagerFacts, Configured, Facts, JobFacts, PrometheusFacts, RegionFacts
+from compose.check.gather import (
+    Wanted,
+    ask_agent,
+    ask_agents,
+    ask_alertmanager,
+    ask_job,
+    ask_prometheus,
+    ask_region,
+    seconds_left,
+    with_disks,
+)
+from compose.check.installation import NO_SWITCH, lacks_switch
 from compose.check.needed import needed_series, pages_of, rule_names, series_queries, shortest_window_seconds
 from compose.check.options import asks_agents, url_of
 from compose.check.silent import Silent, silent_alerts, silent_as_json
@@ -156,7 +168,11 @@ def _notes(facts: Facts, silent: Sequence[Silent], file: Path) -> Iterator[str]:
     yield from unscraped_watchers(facts)
     if facts.backend.kind is Kind.GRAFANA:
         yield "the alert rules in Grafana were not checked; review them in Grafana under Alerting > Alert rules"
+    if lacks_switch(facts) and not (facts.job and facts.job.copies == 1):
+        yield f"{NO_SWITCH}; add a receiver with `watchdog: true`"
     for prometheus in facts.prometheus:
+        if prometheus.undelivered_error:
+            yield f"the delivery of notifications was not checked: {prometheus.undelivered_error}"
         if prometheus.relabelling_error:
             yield (
                 f"the metric relabelling of the Prometheus at {prometheus.url} was not checked:"
@@ -207,9 +223,22 @@ def gathered(
         fingerprint=mark_in(alertmanager_fragment(settings)) if settings is not None else "",
         has_unrouted_pages=settings is not None and _leaves_pages(settings, file),
         token_files={} if settings is None else prometheus_token_files(settings.description),
+        job=_job(settings, api, wanted, agents),
+        certificates=seconds_left(settings.description.access.cert_file) if settings else {},
+        version=version("outrider"),
         shortest_window_seconds=shortest_window_seconds(rules),
         longest_scrape_interval_seconds=rules.times.scrape_interval_seconds if settings else _LONGEST_SECONDS,
     )
+
+
+def _job(
+    settings: Settings | None, api: ApiSettings, wanted: Sequence[Wanted], agents: Sequence[AgentFacts]
+) -> JobFacts | None:
+    """Ask the first agent that answers about the monitoring job, if *settings* name its client."""
+    asked = next((each for each, agent in zip(wanted, agents, strict=True) if agent.answered), None)
+    if settings is None or not settings.deploy.client or asked is None:
+        return None
+    return ask_job(settings.deploy, replace(named(api, asked.server_name), address=asked.address))
 
 
 def _asked_alertmanagers(settings: Settings | None) -> tuple[AlertmanagerFacts, ...]:

@@ -56,7 +56,7 @@ def configure_command(asked: Asked, file: Path) -> None:
         *created,
         *notes(found, has_receivers=bool(settings.rules.receivers)),
         *tokens,
-        *next_steps(found, file),
+        *next_steps(found, file, is_deployed=bool(settings.deploy.client)),
     ):
         say_lines(line)
 

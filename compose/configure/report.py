@@ -104,12 +104,15 @@ def _about_prometheus(found: Found) -> Iterator[str]:
         yield f"note: Prometheus at {prometheus.url} does not scrape {name.capitalize()}; {adds} the missing scrape job"
 
 
-def next_steps(found: Found, file: Path) -> Iterator[str]:
+def next_steps(found: Found, file: Path, *, is_deployed: bool = False) -> Iterator[str]:
     """Yield the commands that lead from the file to alerts."""
     by_hand = found.prometheus is not None and not found.prometheus.takes_merged_file
     merges = " --merge-prometheus YOUR_prometheus.yml" if found.prometheus and not by_hand else ""
     merges += " --merge-alertmanager YOUR_alertmanager.yml" if found.alertmanager else ""
     named = shlex.quote(str(file))
+    if is_deployed and not merges:
+        yield from ("next:", f"  outrider deploy -f {named}", f"  outrider check -f {named}")
+        return
     if found.cluster.has_acl and not found.token_file:
         yield (
             "note: `outrider serve` needs a token. To create the token, run `outrider configure` again with"

@@ -7,7 +7,7 @@ import pytest
 from alert_rules.dialect import SELECTORS_WITH_BOTH, SHIPPED_SELECTORS
 from compose.check.check import Check, looked_at
 from compose.check.checks import CHECKS
-from compose.check.facts import LoadedRule
+from compose.check.facts import JobFacts, LoadedRule
 from compose.check.region import SIZES, typical
 from telemetry.catalogue import raft
 from telemetry.nomad.bodies import go_seconds
@@ -61,6 +61,7 @@ def facts():
 
 def test_a_healthy_cluster_brings_nothing(facts):
     """Every check looks at something, and none has anything to say."""
+    facts = replace(facts, job=JobFacts(copies=2), certificates={"cli.pem": 1e7})
     findings, things = looked_at(CHECKS, facts)
 
     assert [] == findings
