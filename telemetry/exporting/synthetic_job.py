@@ -142,11 +142,20 @@ class SyntheticJobRunner:
                 self._purge(api, stub.ID)
         body = {"Job": job_body(self._job, self._name)}
         # A job that fits nowhere would leave a blocked evaluation, and raise NomadEvaluationsBlocked.
-        if failed := typed(api.put(f"/v1/job/{self._name}/plan", body, self._namespace).value, Plan).FailedTGAllocs:
+        if failed := self._plan(api, body).FailedTGAllocs:
             self._end(Step.PLACEMENT, "; ".join(each.reason for each in failed.values()))
             return
         api.put("/v1/jobs", body, self._namespace)
         self._is_running = True
+
+    def _plan(self, api: NomadApi, body: object) -> Plan:
+        try:
+            return typed(api.put(f"/v1/job/{self._name}/plan", body, self._namespace).value, Plan)
+        except ApiError as error:
+            # Before 2.0.4, Nomad accepts a job from a workload identity, which is a JWT, but fails to plan it.
+            if error.status != 500 or "." not in api.settings.token:
+                raise
+            return Plan()
 
     def _follow(self, api: NomadApi) -> None:
         path = f"/v1/job/{self._name}/allocations"

@@ -5,6 +5,7 @@ import logging
 
 import pytest
 
+from telemetry.apis.nomad_api import ApiSettings
 from telemetry.catalogue import conditions
 from telemetry.exporting.owner import owner_of
 from telemetry.exporting.settings import SyntheticJob
@@ -57,8 +58,8 @@ def start(make):
     """Return a function that gives the world and the runner of a cluster."""
     runners = []
 
-    def started(cluster):
-        world = make(cluster, timeout_seconds=30.0)
+    def started(cluster, **options):
+        world = make(cluster, timeout_seconds=30.0, **options)
         world.poll()
         runners.append(SyntheticJobRunner(SyntheticJob(namespace="test", driver="exec"), world.settings, world.reading))
         return world, runners[-1]
@@ -139,3 +140,16 @@ def test_nothing_is_run_without_a_leader(start):
     run_for_a_minute(world, runner)
 
     assert (set(), {}) == (cluster.namespaces, world.of(conditions.TEST_JOB_FAILED_STEP))
+
+
+@pytest.mark.parametrize(("token", "step"), [("a.b.c", Step.NONE), ("abc", Step.REGISTRATION)])
+def test_only_a_workload_identity_runs_the_job_without_a_plan(start, token, step):
+    """Before 2.0.4, Nomad answers its plan with status 500."""
+    cluster = Cluster({"ClientStatus": "complete", "TaskStates": STARTED})
+    usual = cluster.answer
+    cluster.answer = lambda path, query: (500, {}, b"failed") if path.endswith("/plan") else usual(path, query)
+    world, runner = start(cluster, api=ApiSettings(token=token))
+
+    run_for_a_minute(world, runner)
+
+    assert {(): step} == world.of(conditions.TEST_JOB_FAILED_STEP)
