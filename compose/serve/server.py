@@ -10,6 +10,7 @@ from compose.serve.history import HistoryEndpoint
 from compose.serve.plan import chosen_by
 from compose.serve.service import Service
 from compose.settings.serve import RUNBOOKS_PATH
+from telemetry.apis.job_login import admits
 from telemetry.scrape.endpoint import query_of, targets_answer
 from telemetry.shared.bounded_http import BoundedHandler, BoundedServer
 
@@ -40,6 +41,8 @@ class _Handler(BoundedHandler):
         path, _, text = self.path.partition("?")
         query = query_of(text)
         match path:
+            case _ if not admits(path, self.headers.get("Authorization", "")):
+                self.answer(HTTPStatus.UNAUTHORIZED, b"send the login that `outrider deploy` printed\n")
             case "/metrics" | "/state":
                 self._of_region(path, query)
             case "/targets":

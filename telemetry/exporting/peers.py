@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from urllib.parse import urlsplit
 
+from telemetry.apis.job_login import own_login
 from telemetry.apis.nomad_api import ApiFailure, ApiSettings, NomadApi
 from telemetry.exporting.board import Board
 from telemetry.exporting.memory import Memory, decoded, encoded
@@ -80,7 +81,8 @@ def _read(url: str, **query: str) -> Memory:
     """Raises ValueError."""
     parts = urlsplit(url)
     try:
-        with NomadApi(ApiSettings(address=f"http://{parts.netloc}", timeout_seconds=TIMEOUT_SECONDS)) as api:
+        peer = ApiSettings(address=f"http://{parts.netloc}", timeout_seconds=TIMEOUT_SECONDS, http_auth=own_login())
+        with NomadApi(peer) as api:
             return decoded(api.get(parts.path, query_of(parts.query) | query, decode=bytes).value or b"")
     except ApiFailure as error:
         raise ValueError(str(error)) from None

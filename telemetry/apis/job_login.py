@@ -1,0 +1,26 @@
+"""The login of the ports of `outrider deploy`, as `outrider serve` demands it and shows it to the other copy."""
+
+import base64
+import hmac
+import os
+from pathlib import Path
+
+USER = "outrider"
+FILE_VARIABLE = "OUTRIDER_PASSWORD_FILE"
+_GUARDED = ("/metrics", "/state", "/targets")
+"""The other paths show no job, or ask for a Nomad token."""
+
+
+def own_login() -> str:
+    """Return USER:PASSWORD, with the password that the file has now; empty without a login. Raises ValueError."""
+    path = os.environ.get(FILE_VARIABLE)
+    try:
+        return f"{USER}:{Path(path).read_text(encoding='utf-8').strip()}" if path else ""
+    except OSError as error:
+        raise ValueError(f"{FILE_VARIABLE} is {path}, which cannot be read: {error.strerror}") from None
+
+
+def admits(path: str, authorization: str) -> bool:
+    """Return whether a request for *path* with this header may be answered. Raises ValueError."""
+    login = own_login() if path in _GUARDED else ""
+    return not login or hmac.compare_digest(authorization.encode(), b"Basic " + base64.b64encode(login.encode()))
