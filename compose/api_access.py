@@ -7,6 +7,7 @@ from dataclasses import replace
 from pathlib import Path
 from urllib.parse import urlsplit
 
+from compose.alertmanager.api import Alertmanagers
 from compose.settings.file import Settings, load_settings
 from compose.settings.yaml_reader import SettingsError
 from telemetry.apis.nomad_api import ApiSettings
@@ -102,6 +103,13 @@ def is_named(url: str, settings: Settings) -> bool:
 def credentials_for(url: str, settings: Settings | None) -> Credentials:
     """Return the login of *settings* if they name *url* as their Prometheus. No other address gets it."""
     return settings.login.credentials() if settings is not None and is_named(url, settings) else Credentials()
+
+
+def alertmanagers_for(url: str | None, settings: Settings | None) -> Alertmanagers:
+    """Return the Alertmanager at *url*, or else those of *settings*. Only those get the login of `outrider deploy`."""
+    listed = [watcher(address).url for address in settings.description.alertmanagers] if settings else []
+    login = settings.deploy.login.credentials() if settings and (not url or url.rstrip("/") in listed) else None
+    return Alertmanagers([url] if url else listed, login)
 
 
 def named(given: ApiSettings, server_name: str) -> ApiSettings:

@@ -12,7 +12,7 @@ import msgspec
 from alert_rules.dialect import CLUSTER, INSTANCE, REGION, Dialect
 from alert_rules.settings import RuleSettings
 from compose.alertmanager.api import AlertmanagerError, Alertmanagers
-from telemetry.apis.prometheus_api import Prometheus, PrometheusFailure
+from telemetry.apis.prometheus_api import Credentials, Prometheus, PrometheusFailure
 
 
 class _Status(msgspec.Struct, frozen=True):
@@ -53,6 +53,8 @@ class AlertSources:
     cluster: str = ""
     """Empty for those of *rules*, or for any."""
     rules: RuleSettings | None = None
+    login: Credentials | None = None
+    """For the Alertmanagers."""
 
     @property
     def dialect(self) -> Dialect:
@@ -70,7 +72,7 @@ class AlertSources:
         sources: list[tuple[str, Callable[[], Any]]] = []
         # Alertmanager knows which alerts are only consequences of others.
         if self.alertmanagers:
-            sources.append(("Alertmanager", Alertmanagers(self.alertmanagers).alerts))
+            sources.append(("Alertmanager", Alertmanagers(self.alertmanagers, self.login).alerts))
         sources += ((each.shown, partial(_alerts_of, each, now)) for each in self.prometheuses)
         place, dialect = self.place(region), self.dialect
         for source, ask in sources:

@@ -279,22 +279,22 @@ def _relabelling(ask: Callable[..., Any]) -> dict[str, Any]:
         return {}
 
 
-def ask_alertmanager(url: str) -> AlertmanagerFacts:
+def ask_alertmanager(url: str, credentials: Credentials | None = None) -> AlertmanagerFacts:
     """Return what the Alertmanager at *url* has loaded; an error is said in the facts, never raised."""
     try:
-        facts = AlertmanagerFacts(url=url, routing=read_routing(Alertmanagers([url]).status()))
+        facts = AlertmanagerFacts(url=url, routing=read_routing(Alertmanagers([url], credentials).status()))
     except YamlError as error:
         return AlertmanagerFacts(url=url, error=f"the configuration cannot be read: {error}")
     except (AlertmanagerError, ValueError) as error:
         return AlertmanagerFacts(url=url, error=str(error))
     with suppress(AlertmanagerError, ValueError, LookupError, TypeError):
-        return replace(facts, validity_seconds=Alertmanagers([url]).validity_seconds(WATCHDOG))
+        return replace(facts, validity_seconds=Alertmanagers([url], credentials).validity_seconds(WATCHDOG))
     return facts
 
 
 def ask_job(deploy: DeploySettings, api: ApiSettings) -> JobFacts | None:
     """Return where the job of `outrider deploy` is missing; None if the cluster has no such job."""
-    clients = (deploy.client,)
+    clients = deploy.clients
     try:
         with NomadApi(api) as session:
             cluster = Cluster(session, deploy.namespace)

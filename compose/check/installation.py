@@ -80,9 +80,9 @@ INSTALLATION_CHECKS = (
     ),
     Check(
         name="own-certificate",
-        what="The certificate in `scrape.cert_file` should be valid for one more day. This check skips a file that"
+        what="The certificates in `scrape.cert_file` and `deploy.cert_file` should be valid for one more day. This check skips a file that"
         " cannot be read on this machine.",
-        why="With an expired certificate, the monitoring cannot reach Nomad, and pages for a healthy cluster.",
+        why="With an expired certificate, the monitoring pages for a healthy cluster, or cannot page at all.",
         remedy="Renew the certificate.",
         subjects=lambda facts: tuple(facts.certificates),
         look=_certificate,

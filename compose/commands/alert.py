@@ -11,13 +11,13 @@ from alert_rules.output.alerts_page import defaults_yaml
 from alert_rules.rule_set import rule_set
 from alert_rules.settings import NOTIFYING, SEVERITY_ALIASES, RuleSettings, Severity
 from compose.alertmanager.api import AlertmanagerError, Alertmanagers
+from compose.api_access import alertmanagers_for
 from compose.builder.generate import TEST_ALERT
 from compose.commands.runbook import runbook_command
 from compose.commands.shared import errors_as_sentences, given_labels, settings_file
 from compose.settings.file import load_settings
 from compose.settings.yaml_reader import SettingsError
 from telemetry.scrape.duration import format_duration
-from telemetry.shared.address import watcher
 from telemetry.shared.clock import Clock, SystemClock
 from telemetry.shared.terminal import fail
 
@@ -85,8 +85,7 @@ def test_command(file: Path, alertmanager: str | None, severity: str, labels: tu
     with errors_as_sentences(SettingsError):
         settings = load_settings(file)
     severity = SEVERITY_ALIASES[severity].value if severity in SEVERITY_ALIASES else severity
-    urls = [watcher(address).url for address in settings.description.alertmanagers]
-    alertmanagers = Alertmanagers([alertmanager] if alertmanager else urls)
+    alertmanagers = alertmanagers_for(alertmanager, settings)
     further = given_labels(labels)
     try:
         send_test(alertmanagers, settings.rules, severity, further, SystemClock())

@@ -224,7 +224,7 @@ def gathered(
         has_unrouted_pages=settings is not None and _leaves_pages(settings, file),
         token_files={} if settings is None else prometheus_token_files(settings.description),
         job=_job(settings, api, wanted, agents),
-        certificates=seconds_left(settings.description.access.cert_file) if settings else {},
+        certificates=seconds_left(settings.description.access.cert_file, settings.deploy.cert_file) if settings else {},
         version=version("outrider"),
         shortest_window_seconds=shortest_window_seconds(rules),
         longest_scrape_interval_seconds=rules.times.scrape_interval_seconds if settings else _LONGEST_SECONDS,
@@ -245,7 +245,10 @@ def _asked_alertmanagers(settings: Settings | None) -> tuple[AlertmanagerFacts, 
     """Ask the Alertmanagers in *settings*. The default address is not asked, because another program may use it."""
     if settings is None or "alertmanager" not in settings.named_watchers:
         return ()
-    return tuple(ask_alertmanager(watcher(address).url) for address in settings.description.alertmanagers)
+    return tuple(
+        ask_alertmanager(watcher(address).url, settings.deploy.login.credentials())
+        for address in settings.description.alertmanagers
+    )
 
 
 def _leaves_pages(settings: Settings, file: Path) -> bool:

@@ -21,9 +21,12 @@ from compose.deploy.choices import RECEIVER_OPTIONS, VOLUME, checked_secret
 from compose.deploy.cluster import Cluster
 from compose.deploy.document import Document
 from compose.deploy.errors import DeployError
-from compose.deploy.prepare import Task, prepare
+from compose.deploy.job import FOLLOW
+from compose.deploy.prepare import Task
+from compose.deploy.reloading import POLL_SECONDS, Follower
 from compose.deploy.steps import OPERATORS_VARIABLE, Planner, Step, volume_of
-from compose.settings.deploy import Driver
+from compose.serve.process import Process, start_log
+from compose.settings.deploy import DeploySettings, Driver
 from compose.settings.file import Settings, parse_settings
 from compose.settings.topology import read_text
 from compose.settings.yaml_reader import SettingsError
@@ -36,6 +39,9 @@ from telemetry.shared.whole_files import File, write_files
 
 _SAVED = {
     "client": ("client",),
+    "second_client": ("second_client",),
+    "copies": ("copies",),
+    "login": ("login",),
     "namespace": ("namespace",),
     "driver": ("driver",),
     "volume": ("volume",),
@@ -64,13 +70,22 @@ def _shared_options(command: Callable[..., None]) -> Callable[..., None]:
     metavar="NAME",
     help="The Nomad client that runs the monitoring job. [default: the first suitable client]",
 )
+@click.option("--second-client", metavar="NAME", help="The client of the second copy.")
+@click.option(
+    "--copies",
+    type=click.IntRange(1, 2),
+    help="Copies of the monitoring. [default: 2 for a new job without --client, if two clients fit]",
+)
+@click.option(
+    "--login/--no-login", default=None, help="Whether the ports ask for a password. [default: login, for a new job]"
+)
 @click.option("--namespace", metavar="NAME", help="The job's namespace. [default: default]")
 @click.option(
     "--driver",
     type=click.Choice([each.value for each in Driver]),
     help="The task driver. [default: docker, if a client has that driver]",
 )
-@click.option("--image", metavar="NAME", help="Outrider's image, for the docker driver. [default: outrider:local]")
+@click.option("--image", metavar="NAME", help="Outrider's image, for the docker driver. [default: outrider:VERSION]")
 @click.option(
     "--program",
     metavar="PATH",
@@ -89,10 +104,19 @@ def _shared_options(command: Callable[..., None]) -> Callable[..., None]:
     help="Remove the monitoring job and its Nomad variable, ACL policy and token. Metrics and silences are kept.",
 )
 @click.option("--delete-data", is_flag=True, help="With --destroy: also delete the metrics and silences.")
+@click.option("--dry-run", is_flag=True, help="Show the plan and what it would lose. Change nothing.")
 @click.option("-y", "--yes", is_flag=True, help="Do not ask for confirmation.")
 @_shared_options
 def deploy_group(
-    ctx: click.Context, /, *, file: Path, destroy: bool, delete_data: bool, yes: bool, **options: Any
+    ctx: click.Context,
+    /,
+    *,
+    file: Path,
+    destroy: bool,
+    delete_data: bool,
+    yes: bool,
+    dry_run: bool = False,
+    **options: Any,
 ) -> None:
     """Run Prometheus, Alertmanager, Grafana and `outrider serve` as one Nomad job.
 
@@ -115,20 +139,24 @@ def deploy_group(
         with _connected(api, settings, file, has_address=has_address) as session:
             cluster = Cluster(session, settings.deploy.namespace)
             if destroy:
-                _destroy(cluster, settings, deletes_data=delete_data, asks=not yes)
+                _destroy(cluster, settings, deletes_data=delete_data, asks=not yes, dry_run=dry_run)
                 return
             if old and before.deploy.client and before.deploy.namespace != cluster.namespace:
                 _refuse_second_job(Cluster(session, before.deploy.namespace))
-            _deploy(cluster, settings, file, old, secrets, asks=not yes)
+            _deploy(cluster, settings, file, old, secrets, asks=not yes, dry_run=dry_run)
 
 
 @deploy_group.command("prepare", hidden=True)
 @click.option("--data", type=click.Path(path_type=Path), required=True)
+@click.option("--follow", is_flag=True, envvar=FOLLOW, help="Keep running, and load each change of the variables.")
 @click.argument("items", nargs=-1)
-def prepare_command(data: Path, items: tuple[str, ...]) -> None:
+def prepare_command(data: Path, items: tuple[str, ...], *, follow: bool = False) -> None:
     """Save the ITEMS of the job's variables and build the configuration. The job's first task runs this command."""
+    start_log("INFO")
     with errors_as_sentences(DeployError, SettingsError):
-        prepare(Task(os.environ), data, items)
+        follower = Follower(Task(os.environ), data, items, rollout.Waiting())
+    if follow:
+        Process().repeat(follower.look, POLL_SECONDS)
 
 
 def _configured(api: ApiSettings) -> str:
@@ -151,6 +179,12 @@ def _with_options(settings: Settings, file: Path, options: Mapping[str, Any]) ->
             raise click.UsageError(f"--{name} is empty; give a value")
         if options[name] is not None:
             document.put("deploy", *path, value=options[name])
+    if options["second_client"] and options["copies"] == 1:
+        raise click.UsageError("--second-client and --copies 1 cannot be combined; give one of them")
+    if options["second_client"]:
+        document.drop("deploy", "copies")
+    if options["copies"] == 1:
+        document.drop("deploy", "second_client")
     if options["program"] and not document.has("deploy", "driver"):
         document.put("deploy", "driver", value=Driver.EXEC.value)
     return parse_settings(document.edited(), str(file))
@@ -180,7 +214,7 @@ def _refuse_second_job(earlier: Cluster) -> None:
 
 
 def _deploy(
-    cluster: Cluster, settings: Settings, file: Path, old: str, secrets: Mapping[str, str], *, asks: bool
+    cluster: Cluster, settings: Settings, file: Path, old: str, secrets: Mapping[str, str], *, asks: bool, dry_run: bool
 ) -> None:
     waiting = rollout.Waiting()
     plan = deployment.plan(cluster, settings, str(file), secrets, waiting)
@@ -190,10 +224,12 @@ def _deploy(
         save = Step(f"{'~' if old else '+'} file {file}", lambda: write_files([File(file, text)]), _changes(old, text))
         steps = [save, *steps]
     earlier = rollout.restarts_of(cluster.allocations())
-    _carry_out(steps, plan.warnings, asks=asks)
+    _carry_out(steps, plan.warnings, asks=asks, dry_run=dry_run)
+    if dry_run or plan.is_on_hold:
+        return
     say(
-        "Waiting for the monitoring job to start. On the first start, Nomad pulls any images that the job needs."
-        if plan.steps
+        "Waiting for the monitoring job to start. Nomad may have to pull images, and watches each of two copies for 90 s."
+        if any(step.line[2:].startswith("job") for step in plan.steps)
         else "Checking the job."
     )
     addresses = rollout.started(cluster, earlier, waiting)
@@ -201,17 +237,21 @@ def _deploy(
     if placed != text:
         write_files([File(file, placed)])
         say(f"Wrote the job's addresses into {file}.")
-    for note in rollout.ready(addresses, deployment.discovered_client(plan.settings), waiting):
-        say(f"note: {note}")
+    deploy = plan.settings.deploy
+    for copy in rollout.running_copies(cluster):
+        addresses = rollout.addresses_of(cluster, copy)
+        for note in rollout.ready(addresses, deployment.discovered_client(plan.settings), waiting, deploy):
+            say(f"note: {note}")
+        say("", *_places(addresses, deploy))
+    if deploy.password_file:
+        say("", f"Sign in as {deploy.login.username}, with the password in {deploy.password_file}.")
     say(
-        "",
-        *_places(addresses),
         "",
         "Next, run `outrider check`. Then run `outrider alert test` to send a test notification.",
     )
 
 
-def _destroy(cluster: Cluster, settings: Settings, *, deletes_data: bool, asks: bool) -> None:
+def _destroy(cluster: Cluster, settings: Settings, *, deletes_data: bool, asks: bool, dry_run: bool) -> None:
     deployed = cluster.deployed()
     volume = volume_of(deployed.job) if deployed.job else settings.deploy.volume or VOLUME
     steps = Planner(cluster, deployed, rollout.Waiting()).destroying(volume, deletes_data=deletes_data)
@@ -219,6 +259,7 @@ def _destroy(cluster: Cluster, settings: Settings, *, deletes_data: bool, asks: 
         steps,
         ["Without the monitoring job, Outrider does not monitor the cluster."] if deployed.job else [],
         asks=asks,
+        dry_run=dry_run,
     )
     if any(each["Name"] == volume for each in deployed.volumes):
         if not deletes_data:
@@ -236,14 +277,17 @@ def _destroy(cluster: Cluster, settings: Settings, *, deletes_data: bool, asks: 
         say(f"Your variable {OPERATORS_VARIABLE} is kept.")
 
 
-def _carry_out(steps: Sequence[Step], warnings: Sequence[str], *, asks: bool) -> None:
+def _carry_out(steps: Sequence[Step], warnings: Sequence[str], *, asks: bool, dry_run: bool = False) -> None:
     if not steps:
-        say("Nothing to change.")
+        say("Nothing to change.", *(f"WARNING: {each}" for each in warnings))
         return
     say("Plan:")
     for step in steps:
         say(f"  {step.line}", *(f"      {line}" for line in step.details))
     say("", *(f"WARNING: {each}" for each in warnings))
+    if dry_run:
+        say("This is a dry run. Nothing was changed.")
+        return
     if asks:
         try:
             is_accepted = click.confirm("Apply this plan?")
@@ -263,7 +307,7 @@ def _changes(old: str, new: str) -> tuple[str, ...]:
     return tuple(line for line in lines if not line.startswith("@@") and line[1:].strip())
 
 
-def _places(addresses: Mapping[str, str]) -> Iterator[str]:
+def _places(addresses: Mapping[str, str], deploy: DeploySettings) -> Iterator[str]:
     for name, title in _PLACES.items():
         if name in addresses:
-            yield f"{title:<13} http://{addresses[name]}/{'runbooks' if name == 'serve' else ''}"
+            yield f"{title:<13} {deploy.scheme(name)}://{addresses[name]}/{'runbooks' if name == 'serve' else ''}"

@@ -20,6 +20,7 @@ from compose.alertmanager.maintenance import (
     plan_unlisted,
     selector_of,
 )
+from compose.api_access import alertmanagers_for
 from compose.commands.shared import errors_as_sentences, settings_file
 from compose.settings.file import Settings, load_settings
 from compose.settings.yaml_reader import SettingsError
@@ -108,7 +109,7 @@ def add_command(
         seconds = _seconds(duration, is_confirmed=yes)
         clock = SystemClock()
         plan = _plan(settings, name, Where(region=region, cluster=cluster), clock, with_risk=with_risk)
-        alertmanagers = _alertmanagers(settings, alertmanager)
+        alertmanagers = alertmanagers_for(alertmanager, settings)
         for line in add(alertmanagers, plan, seconds, comment, clock):
             say(line)
         for line in _target_matches(settings, plan, clock):
@@ -120,7 +121,7 @@ def add_command(
 def list_command(file: Path, alertmanager: str | None) -> None:
     """List active and planned silences."""
     with errors_as_sentences(AlertmanagerError, MaintenanceError, SettingsError):
-        alertmanagers = _alertmanagers(None if alertmanager else load_settings(file), alertmanager)
+        alertmanagers = alertmanagers_for(alertmanager, None if alertmanager else load_settings(file))
         silences = alertmanagers.silences()
         if not silences:
             say(f"Nothing is silenced at {alertmanagers.last}.")
@@ -135,7 +136,7 @@ def list_command(file: Path, alertmanager: str | None) -> None:
 def end_command(silence_id: str, file: Path, alertmanager: str | None) -> None:
     """End the silence with this ID."""
     with errors_as_sentences(AlertmanagerError, MaintenanceError, SettingsError):
-        alertmanagers = _alertmanagers(None if alertmanager else load_settings(file), alertmanager)
+        alertmanagers = alertmanagers_for(alertmanager, None if alertmanager else load_settings(file))
         held = {silence.id for silence in alertmanagers.silences()}
         if silence_id not in held:
             raise MaintenanceError(
@@ -233,13 +234,6 @@ def _seconds(duration: str, *, is_confirmed: bool) -> float:
             " and can hide a real outage. Shorten the silence, or add --yes"
         )
     return seconds
-
-
-def _alertmanagers(settings: Settings | None, url: str | None) -> Alertmanagers:
-    if url is not None:
-        return Alertmanagers([url])
-    assert settings is not None, "without a URL the settings say the addresses"
-    return Alertmanagers(watcher(address).url for address in settings.description.alertmanagers)
 
 
 def _matchers(silence: Silence) -> str:

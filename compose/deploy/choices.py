@@ -15,8 +15,6 @@ from telemetry.shared.nomad_version import is_older
 VOLUME = "outrider"
 OLDEST = "1.6"
 """The job uses node pools and the Task API."""
-_IDENTITY_SINCE = "1.9.6"
-"""The event stream of an older Nomad refuses workload identities."""
 _VOLUMES_SINCE = "1.10.1"
 """The plugin mkdir of an older Nomad cannot give a volume to the user nobody."""
 _ALERTMANAGERS = {Driver.DOCKER.value: "0.33", Driver.EXEC.value: "0.28"}
@@ -126,11 +124,40 @@ def settle(document: Document, node: Body, driver: Driver, *, has_acl: bool, reg
     if not document.has("deploy", "volume"):
         can_have = VOLUME in (node.get("HostVolumes") or {}) or can_make_volumes(node)
         document.put("deploy", "volume", value=VOLUME if can_have else "")
-    if has_acl and (regions > 1 or is_older(version, _IDENTITY_SINCE)) and not document.has("deploy", "identity"):
+    if has_acl and not document.has("deploy", "identity"):
+        # Nomad refuses the identity of an allocation whose client it has lost, although the tasks keep running.
         document.put("deploy", "identity", value=False)
     if not has_acl and regions > 1:
         # Without ACLs, no token can be made and none is needed.
         document.put("deploy", "identity", value=True)
+
+
+def settle_copies(document: Document, nodes: Sequence[Body], host_network: str) -> None:
+    """Write the node pool of the one or two *nodes*, and how two copies find each other. Raises DeployError."""
+    pools = {node.get("NodePool") or "default" for node in nodes}
+    if pools != {"default"} or document.has("deploy", "node_pool"):
+        document.put("deploy", "node_pool", value=pools.pop() if len(pools) == 1 else "all")
+    if len(nodes) == 1:
+        document.drop("deploy", "second_client")
+        document.drop("deploy", "addresses")
+        return
+    document.put("deploy", "second_client", value=nodes[1]["Name"])
+    addresses = [address_of(node, host_network) for node in nodes]
+    if len(set(addresses) - {""}) != len(nodes):
+        raise DeployError(f"the host network {host_network} does not give each client its own address: {addresses}")
+    document.put("deploy", "addresses", value=addresses)
+
+
+def address_of(node: Body, host_network: str) -> str:
+    """Return the address on which the scheduler opens the ports: the first of the host network."""
+    networks = (node.get("NodeResources") or {}).get("NodeNetworks") or ()
+    found = (
+        each["Address"]
+        for network in networks
+        for each in network.get("Addresses") or ()
+        if each["Alias"] == host_network
+    )
+    return str(next(found, node["Attributes"].get("unique.network.ip-address", "") * (host_network == "default")))
 
 
 def can_make_volumes(node: Body) -> bool:

@@ -40,6 +40,12 @@ class Deployed:
     volumes: tuple[Body, ...] = ()
     """The dynamic host volumes of the namespace."""
 
+    @property
+    def clients(self) -> list[str]:
+        """The clients that the job names."""
+        named = (each for each in (self.job or {}).get("Constraints") or () if "node.unique.name" in each["LTarget"])
+        return [name for each in named for name in each["RTarget"].split(",")]
+
 
 class Cluster:
     """One namespace of the region that *api* reaches."""
@@ -110,6 +116,12 @@ class Cluster:
     def clients(self) -> list[Node]:
         """Return the clients."""
         return typed(self.get("/v1/nodes"), list[Node])
+
+    def series(self) -> int:
+        """Return about how many series the region has: 400 for a client, 40 for a job, and 30 for an allocation."""
+        jobs = self.get("/v1/jobs", {"namespace": "*"}) or ()
+        groups = (group for job in jobs for group in ((job.get("JobSummary") or {}).get("Summary") or {}).values())
+        return 400 * len(self.clients()) + 40 * len(jobs) + 30 * sum(int(group["Running"]) for group in groups)
 
     def parsed(self, text: str, revision: str) -> Body:
         """Return the job in *text*, as the cluster reads it."""

@@ -35,6 +35,12 @@ class Document:
         node = _below(self._top, path)
         return str(node.value) if isinstance(node, yaml.ScalarNode) else ""
 
+    def texts_at(self, *path: str) -> list[str]:
+        """Return the values of the list at *path*, or the single value there."""
+        node = _below(self._top, path)
+        found = node.value if isinstance(node, yaml.SequenceNode) else [node]
+        return [str(each.value) for each in found if isinstance(each, yaml.ScalarNode)]
+
     def put(self, *path: str, value: object) -> None:
         """Set the value at *path*, and make the sections above it."""
         new, old = _node(value), _below(self._top, path)

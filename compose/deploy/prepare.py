@@ -1,7 +1,7 @@
 """The first task of a job: saves the secrets and builds the configuration, so that no other task needs a server.
 
 The secrets are saved beside the data and not in a task's tmpfs: after a reboot of the client, Nomad starts the other
-tasks again, but not this one.
+tasks again, and this one may find no server.
 """
 
 import base64
@@ -11,23 +11,24 @@ import secrets
 import shutil
 import socket
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from http import HTTPStatus
 from pathlib import Path
 from urllib.parse import urlencode
 
 from compose.builder.generate import alertmanager_fragment, artefacts, mark_in
 from compose.builder.provisioning import DASHBOARDS_PATH
-from compose.deploy.carried import place, use_items
+from compose.deploy import guard
+from compose.deploy.carried import place, update_in, use_items
 from compose.deploy.document import Document
 from compose.deploy.errors import DeployError
-from compose.deploy.job import CONFIG, GRAFANA_PASSWORD, RENDERED, variable_paths
+from compose.deploy.job import CONFIG, GRAFANA_PASSWORD, RENDERED, STAMP, WEB_FILE, variable_paths
 from compose.settings.deploy import PROGRAMS, PROMETHEUS
 from compose.settings.file import parse_settings
 from compose.settings.topology import read_text
 from dashboards.render import FOLDER
-from telemetry.shared.address import join_host_port
-from telemetry.shared.whole_files import File, write_files
+from telemetry.shared.address import join_host_port, split_address
+from telemetry.shared.whole_files import File, Way, write_files
 
 _TIMEOUT_SECONDS = 20.0
 _LOADED = ("prometheus.yml", "rules/", "alertmanager.yml", "outrider.tmpl", f"{FOLDER}/")
@@ -48,21 +49,37 @@ class Task:
         return self.env[name]
 
     @property
+    def config(self) -> Path:
+        """The folder of the generated files."""
+        return Path(self["NOMAD_ALLOC_DIR"], Path(CONFIG).name)
+
+    @property
     def addresses(self) -> dict[str, str]:
         """The host:port of each program that the job has."""
         names = [each.name for each in PROGRAMS if f"NOMAD_IP_{each.name}" in self.env]
         return {name: join_host_port(self[f"NOMAD_IP_{name}"], int(self[f"NOMAD_PORT_{name}"])) for name in names}
 
 
-def prepare(task: Task, data: Path, items: Sequence[str]) -> None:
-    """Write the *items* below *data*, and the configuration. Raises DeployError, SettingsError or NotWritten."""
-    shared, own = Path(task["NOMAD_ALLOC_DIR"]), data / "secrets" / task["NOMAD_ALLOC_ID"]
-    link = shared / "secrets"
+@dataclass(frozen=True, slots=True)
+class Wanted:
+    """The settings and the secrets with which the job should run. *name* is that of their update, if there is one."""
+
+    name: str
+    text: str
+    values: Mapping[str, str] = field(repr=False)
+
+
+def prepare(task: Task, data: Path, items: Sequence[str]) -> Wanted | None:
+    """Write the *items* below *data*, and the configuration, unless they are there; return what was written.
+
+    Raises DeployError, SettingsError or NotWritten.
+    """
+    link, own = Path(task["NOMAD_ALLOC_DIR"], "secrets"), data / "secrets" / task["NOMAD_ALLOC_ID"]
     if link.is_dir():
-        # A restart of all tasks, perhaps without a leader. The link is made last, so everything is there.
-        return
-    files = configuration(read_text(Path(task["NOMAD_TASK_DIR"], "outrider.yaml")), task.addresses)
-    values = _values(task, items) | {GRAFANA_PASSWORD: secrets.token_urlsafe()}
+        # A restart, perhaps without a leader. The link is made last, so everything is there.
+        return None
+    found = wanted(task, items)
+    files = files_of(task, found, own)
     try:
         # An allocation on a lost client never deleted its own.
         shutil.rmtree(own.parent, ignore_errors=True)
@@ -71,12 +88,32 @@ def prepare(task: Task, data: Path, items: Sequence[str]) -> None:
         raise DeployError(
             f"cannot write to the volume: {error.strerror}; change the volume's owner to the user `nobody` (UID 65534)"
         ) from None
-    write_files(
-        [File(own / name, text, mode=0o600) for name, text in values.items()]
-        + [File(shared / Path(CONFIG).name / name, text) for name, text in files.items()]
-    )
+    write_files([*files, File(own / GRAFANA_PASSWORD, secrets.token_urlsafe(), mode=0o600), new_stamp(task)])
     link.unlink(missing_ok=True)
     link.symlink_to(own)
+    return found
+
+
+def files_of(task: Task, found: Wanted, folder: Path) -> list[File]:
+    """Return the configuration, and the secrets in *folder*. Raises SettingsError."""
+    files = configuration(found.text, task.addresses)
+    deploy = parse_settings(files["outrider.yaml"]).deploy
+    web = guard.web_file(deploy, found.values[Path(deploy.password_file).name] if deploy.password_file else "")
+    copies: dict[str, str] = {}
+    if "prometheus.yml" in files:
+        files["prometheus.yml"], copies = guard.versioned(files["prometheus.yml"], found.values, task["NOMAD_ALLOC_ID"])
+    return [
+        *(
+            File(folder / name, text, Way.REPLACE, 0o600)
+            for name, text in {**found.values, **copies, WEB_FILE: web}.items()
+        ),
+        *(File(task.config / name, text, Way.REPLACE) for name, text in files.items()),
+    ]
+
+
+def new_stamp(task: Task) -> File:
+    """Return the file whose writing makes the programs reload."""
+    return File(task.config / STAMP, secrets.token_hex(), Way.REPLACE)
 
 
 def configuration(text: str, addresses: Mapping[str, str]) -> dict[str, str]:
@@ -86,6 +123,9 @@ def configuration(text: str, addresses: Mapping[str, str]) -> dict[str, str]:
     if PROMETHEUS.name not in addresses:
         use_items(document)
         return {"outrider.yaml": document.bare()}
+    if split_address(addresses[PROMETHEUS.name])[0] not in document.texts_at("deploy", "addresses"):
+        # A copy whose client has a new address pages alone, and the other copy reports it as lost.
+        document.drop("deploy", "addresses")
     place(document, addresses)
     outside = parse_settings(document.bare())
     use_items(document)
@@ -96,20 +136,26 @@ def configuration(text: str, addresses: Mapping[str, str]) -> dict[str, str]:
     files["alertmanager.yml"] = files["alertmanager.yml"].replace(built, expected)
     return {name: content for name, content in files.items() if name.startswith(_LOADED)} | {
         "outrider.yaml": document.bare(),
-        "provisioning/datasources/outrider.yml": files["grafana/datasource.yml"],
+        "provisioning/datasources/outrider.yml": guard.data_source(
+            files["grafana/datasource.yml"], inside.deploy, addresses[PROMETHEUS.name]
+        ),
+        "prometheus.yml": guard.signed_in(files["prometheus.yml"], inside),
         "provisioning/dashboards/outrider.yml": files["grafana/dashboards.yml"].replace(
             DASHBOARDS_PATH, f"{CONFIG}/{FOLDER}"
         ),
     }
 
 
-def _values(task: Task, items: Sequence[str]) -> dict[str, str]:
-    if not items:
-        return {}
+def wanted(task: Task, items: Sequence[str]) -> Wanted:
+    """Read the variables. *items* are those that the settings in the job need. Raises DeployError."""
+    text, revision = read_text(Path(task["NOMAD_TASK_DIR"], "outrider.yaml")), task.env.get("REVISION", "")
     folder, paths = Path(task["NOMAD_SECRETS_DIR"]), variable_paths(task["NOMAD_JOB_ID"])
-    found = _rendered(folder / RENDERED)
+    # A job file of an older release that needs no item has neither the template nor the identity.
+    found = _rendered(folder / RENDERED) if items or (revision and (folder / RENDERED).exists()) else {}
     if found is None:
         found = {name: text for path in paths for name, text in _read(folder, path, task["NOMAD_NAMESPACE"]).items()}
+    if update := update_in(found, revision):
+        text, items = update.text, update.items
     # Alertmanager before 0.28 takes a final line break for a part of the secret.
     values = {name: found.get(name, "").removeprefix("\ufeff").strip() for name in items}
     if missing := [name for name, text in values.items() if not text]:
@@ -117,7 +163,7 @@ def _values(task: Task, items: Sequence[str]) -> dict[str, str]:
             f"the Nomad variable {paths[1]} is missing these items: {', '.join(missing)}; add each item with"
             " `nomad var put`"
         )
-    return values
+    return Wanted(update.name if update else "", text, values)
 
 
 def _rendered(file: Path) -> dict[str, str] | None:

@@ -1,5 +1,6 @@
 """Waits until the job runs and watches the cluster, and says why if it does not."""
 
+import re
 import threading
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
@@ -9,18 +10,22 @@ import requests
 
 from compose.deploy.cluster import Body, Cluster
 from compose.deploy.errors import DeployError
-from compose.deploy.job import JOB
-from compose.settings.deploy import ALERTMANAGER, GRAFANA, PROMETHEUS, SERVE
-from telemetry.apis.answer_time import new_session
+from compose.deploy.job import JOB, PREPARE
+from compose.settings.deploy import ALERTMANAGER, GRAFANA, PROMETHEUS, SERVE, DeploySettings
+from telemetry.apis.answer_time import cause_of
 from telemetry.nomad.bodies import typed
 from telemetry.nomad.diagnosis import faults_of
 from telemetry.nomad.job_bodies import Allocation
 from telemetry.shared.address import join_host_port
 from telemetry.shared.clock import Clock, SystemClock
 
+LOADED, NOT_LOADED = "loaded update", "cannot load update"
+"""What the first task logs. The log can be read through Nomad, even where a firewall hides the job's ports."""
+RELOAD_SECONDS = 120.0
+"""An Alertmanager that has just started reloads after its delay of 70 s."""
 _POLL_SECONDS = 1.0
-_START_SECONDS = 660.0
-"""The job's progress deadline; images may have to be pulled."""
+_START_SECONDS = 2 * 660.0
+"""The job's progress deadline for each copy; images may have to be pulled."""
 _LISTEN_SECONDS, _READY_SECONDS = 60.0, 180.0
 _ANSWER_SECONDS = 3.0
 _READY_PATHS = {
@@ -84,8 +89,39 @@ def started(cluster: Cluster, earlier: Mapping[tuple[str, str], int], waiting: W
         return "" if running and status == "successful" else f"the job is not healthy; see `nomad job status {JOB}`"
 
     waiting.until(complaint, _START_SECONDS)
-    ports = cluster.get(f"/v1/allocation/{running[0]['ID']}")["AllocatedResources"]["Shared"]["Ports"]
-    return {each["Label"]: join_host_port(each["HostIP"], each["Value"]) for each in ports}
+    return addresses_of(cluster, running[0])
+
+
+def running_copies(cluster: Cluster) -> list[Body]:
+    """Return the allocations that run and are meant to."""
+    return [
+        each for each in cluster.allocations() if (each["ClientStatus"], each["DesiredStatus"]) == ("running", "run")
+    ]
+
+
+def addresses_of(cluster: Cluster, allocation: Body) -> dict[str, str]:
+    """Return host:port of each program of *allocation*."""
+    ports = cluster.get(f"/v1/allocation/{allocation['ID']}")["AllocatedResources"]["Shared"]["Ports"]
+    return {
+        each["Label"]: join_host_port(each["HostIP"], each["Value"]) for each in ports if each["Label"] in _READY_PATHS
+    }
+
+
+def reloaded(cluster: Cluster, name: str, waiting: Waiting) -> None:
+    """Return once each running copy has loaded the update *name*. Raises DeployError."""
+
+    def complaint() -> str:
+        for each in running_copies(cluster):
+            log = cluster.log_end(each["ID"], PREPARE)
+            if refusal := re.search(f"{NOT_LOADED} {name}: (.*)", log):
+                raise DeployError(f"on client {each['NodeName']}, {refusal[1]}")
+            if f"{LOADED} {name}" not in log:
+                return (
+                    f"client {each['NodeName']} has not loaded the change. The log of {PREPARE} ends with: {log[-300:]}"
+                )
+        return ""
+
+    waiting.until(complaint, RELOAD_SECONDS + _LISTEN_SECONDS)
 
 
 def _failure(cluster: Cluster, allocation: str, task: str, reason: str, *, version: int) -> str:
@@ -100,13 +136,18 @@ def _failure(cluster: Cluster, allocation: str, task: str, reason: str, *, versi
     return f"the task {task} keeps failing: {reason}{log}\n{after}"
 
 
-def ready(addresses: Mapping[str, str], client: str, waiting: Waiting) -> Iterator[str]:
+def ready(
+    addresses: Mapping[str, str], client: str, waiting: Waiting, deploy: DeploySettings | None = None
+) -> Iterator[str]:
     """Wait until the programs answer and Prometheus has scraped every target, and yield notes. Raises DeployError.
 
     *client* is the agent that the discovery must have found; empty if there is no discovery.
     """
-    with new_session() as session:
-        healthy = f"http://{addresses[PROMETHEUS.name]}/-/healthy"
+    deploy = deploy or DeploySettings()
+    urls = {name: f"{deploy.scheme(name)}://{address}" for name, address in addresses.items()}
+    with deploy.login.credentials().session() as session:
+        session.headers.update(deploy.login.headers())
+        healthy = f"{urls[PROMETHEUS.name]}/-/healthy"
         try:
             # A program that is still starting refuses connections, as a firewall does.
             waiting.until(lambda: "no answer" if _answer(session, healthy) is None else "", _LISTEN_SECONDS)
@@ -120,11 +161,11 @@ def ready(addresses: Mapping[str, str], client: str, waiting: Waiting) -> Iterat
 
         def complaint() -> str:
             for name, address in addresses.items():
-                answer = _answer(session, f"http://{address}{_READY_PATHS[name]}")
+                answer = _answer(session, urls[name] + _READY_PATHS[name])
                 if answer is None or answer.status_code != HTTPStatus.OK:
                     excerpt = "no answer" if answer is None else " ".join(answer.text.split())[:300]
                     return f"{name} at {address} is not ready ({excerpt}); see `nomad alloc logs -stderr -job {JOB} {name}`"
-            answer = _answer(session, f"http://{addresses[PROMETHEUS.name]}/api/v1/targets?state=active")
+            answer = _answer(session, f"{urls[PROMETHEUS.name]}/api/v1/targets?state=active")
             targets[:] = answer.json()["data"]["activeTargets"] if answer else []
             return unscraped(targets, addresses, client)
 
@@ -148,5 +189,10 @@ def unscraped(targets: list[Body], addresses: Mapping[str, str], client: str) ->
 def _answer(session: requests.Session, url: str) -> requests.Response | None:
     try:
         return session.get(url, timeout=_ANSWER_SECONDS, allow_redirects=False)
+    except requests.exceptions.SSLError as error:
+        raise DeployError(
+            f"{url}: {cause_of(error)}. Prometheus then cannot send alerts either. `deploy.cert_file` must be valid for"
+            " this IP address, and be signed by `deploy.ca_file`"
+        ) from None
     except requests.RequestException:
         return None

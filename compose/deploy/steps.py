@@ -6,20 +6,24 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
+from secrets import token_hex
 
-from compose.deploy.carried import TOKEN_ITEM, Carried
+from compose.builder.nomad_templates import literal
+from compose.deploy.carried import TOKEN_ITEM, UPDATE_ITEM, Carried, Update, update_in
 from compose.deploy.cluster import Body, Cluster, Deployed
 from compose.deploy.errors import DeployError
 from compose.deploy.job import GROUP, JOB, PREPARE, monitoring_job, variable_paths
-from compose.deploy.rollout import Waiting
+from compose.deploy.rollout import Waiting, reloaded
 from compose.serve.files import policy_text
-from compose.settings.deploy import SERVE, DeploySettings, Driver
+from compose.settings.deploy import GRAFANA, SERVE, DeploySettings, Driver
 from telemetry.shared.saved_text import NoText, read_saved
 
 OWN_VARIABLE, OPERATORS_VARIABLE = variable_paths(JOB)
 _VARIABLE_BYTES_MAX = 64 * 1024
 _NOBODY = "65534"
 _VOLUME_SECONDS, _STOP_SECONDS = 60.0, 120.0
+_SERVE_SECONDS = 16.0
+"""`serve` reads changed settings within 10 s, and `outrider check` sees that after the next scrape."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,7 +37,7 @@ class Step:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Wish:
-    """What is to run. *build* identifies the generated files, so that a newer Outrider replaces the allocation."""
+    """What is to run. *build* identifies the generator, so that a newer Outrider replaces the allocation."""
 
     deploy: DeploySettings
     inside: Carried
@@ -42,6 +46,14 @@ class Wish:
     regions: int
     build: str
     policy: str = field(default_factory=policy_text)
+    second_node: Body | None = None
+    second_needs_volume: bool = False
+
+    @property
+    def without_volume(self) -> list[Body]:
+        """The clients on which the host volume must be created."""
+        pairs = ((self.node, self.needs_volume), (self.second_node, self.second_needs_volume))
+        return [node for node, needs in pairs if node and needs]
 
 
 def uploads(inside: Carried, given: Mapping[str, str], deployed: Deployed) -> dict[str, tuple[str, str]]:
@@ -69,7 +81,7 @@ def uploads(inside: Carried, given: Mapping[str, str], deployed: Deployed) -> di
             found[name] = (given[name], f"--{name.replace('_', '-')}")
         elif (text := _saved(path)) is not None:
             found[name] = (text, path)
-        elif name not in deployed.own.items:
+        elif not deployed.own.items.get(name):
             raise DeployError(
                 f"the settings refer to {path}, which does not exist on this machine. Create that file, or add the"
                 f" item {name} to the Nomad variable {OPERATORS_VARIABLE} with `nomad var put`"
@@ -108,21 +120,75 @@ class Planner:
 
     def trial(self, wish: Wish) -> Body:
         """Return the scheduler's plan. A volume that is still to be created is left out, or no client would fit."""
-        deploy = replace(wish.deploy, volume="") if wish.needs_volume else wish.deploy
-        return self._cluster.planned(self._cluster.parsed(monitoring_job(wish.inside, deploy), self._revision(wish)))
+        deploy = replace(wish.deploy, volume="") if wish.without_volume else wish.deploy
+        is_same = self._running_revision.startswith(_digest(wish)) and not self._deployed.has_failed
+        job = self._cluster.parsed(
+            monitoring_job(wish.inside, deploy), self._running_revision if is_same else self._revision(wish)
+        )
+        if is_same:
+            # The settings and their items can be reloaded, so they are no difference.
+            new, old = _first_task(job), _first_task(self._deployed.job)
+            new["Templates"][0]["EmbeddedTmpl"] = old["Templates"][0]["EmbeddedTmpl"]
+            new["Config"]["args"][3:] = old["Config"]["args"][3:]
+        return self._cluster.planned(job)
+
+    def restarts(self, wish: Wish, trial: Body, items: Mapping[str, tuple[str, str]]) -> bool:
+        """Return whether the change takes new allocations, and is no reload."""
+        deploy = wish.deploy
+        has_grafana = any(each.name == GRAFANA.name for each in deploy.programs)
+        read_once = {deploy.password_file, deploy.ca_file} if has_grafana else set()
+        stored = {**self._deployed.own.items, **{name: text for name, (text, _) in items.items()}}
+        size = len(str(stored | {UPDATE_ITEM: str(self._update(wish))}).encode())
+        return bool(
+            wish.without_volume
+            or trial["Diff"]["Type"] != "None"
+            or any(wish.inside.items[name] in read_once for name in items)
+            or (size > _VARIABLE_BYTES_MAX and (items or self._changes(wish)))
+        )
 
     def deploying(self, wish: Wish, trial: Body, items: Mapping[str, tuple[str, str]]) -> list[Step]:
         """Return the steps after which the job runs as wished, with these *items* written."""
         steps = [*self._policy(wish)]
-        if wish.needs_volume:
-            steps.append(Step(f"+ host volume {wish.deploy.volume}, for the data", partial(self._make_volume, wish)))
-        secrets = [*self._token(wish), *self._items(items)]
-        steps += secrets
-        if secrets or wish.needs_volume or trial["Diff"]["Type"] != "None":
+        for node in wish.without_volume:
+            line = f"+ host volume {wish.deploy.volume} on client {node['Name']}, for the data"
+            steps.append(Step(line, partial(self._make_volume, wish, node)))
+        token, secrets = [*self._token(wish)], [*self._items(items)]
+        if self.restarts(wish, trial, items):
             sign = "+" if self._deployed.job is None else "~"
-            line = f"{sign} job {JOB} in namespace {self._cluster.namespace}, on client {wish.node['Name']}"
-            steps.append(Step(line, partial(self._run, wish, trial["JobModifyIndex"]), tuple(self._details(wish))))
-        return steps
+            line = f"{sign} job {JOB} in namespace {self._cluster.namespace}, on client {' and '.join(wish.deploy.clients)}"
+            run = Step(line, partial(self._run, wish, trial["JobModifyIndex"]), tuple(self._details(wish)))
+            return [*steps, *token, *secrets, run]
+        details = (*(line for each in secrets for line in each.details), *self._changes(wish))
+        reload = Step(f"~ reload job {JOB}; its programs keep running", partial(self._reload, wish, items), details)
+        return [*steps, *token, reload] if token or details else steps
+
+    @property
+    def running_settings(self) -> str:
+        """The settings that the deployed job uses, as its template has them; empty without a job."""
+        if update := update_in(self._deployed.own.items, self._running_revision):
+            return literal(update.text)
+        return "".join(each["EmbeddedTmpl"] for each in _first_task(self._deployed.job).get("Templates", [])[:1])
+
+    @property
+    def _running_revision(self) -> str:
+        return str((_first_task(self._deployed.job).get("Env") or {}).get("REVISION", ""))
+
+    def _update(self, wish: Wish) -> Update:
+        return Update(self._running_revision, token_hex(4), wish.inside.text, list(wish.inside.items))
+
+    def _reload(self, wish: Wish, items: Mapping[str, tuple[str, str]]) -> None:
+        update = self._update(wish)
+        new = {name: text for name, (text, _) in items.items()} | {UPDATE_ITEM: str(update)}
+        self._write(new)
+        try:
+            reloaded(self._cluster, update.name, self._waiting)
+        except DeployError as error:
+            # The next allocation would not start with a change that the programs refuse.
+            self._write({name: self._deployed.own.items.get(name, "") for name in new})
+            raise DeployError(
+                f"{error}. The change was taken back. Fix the cause and run `outrider deploy` again"
+            ) from None
+        self._waiting.pause(_SERVE_SECONDS)
 
     def destroying(self, volume: str, *, deletes_data: bool) -> list[Step]:
         """Return the steps that remove what was deployed. Raises DeployError if the data cannot be kept."""
@@ -133,9 +199,15 @@ class Planner:
                     "removing the job also deletes its data, because the data is on a sticky ephemeral disk; add"
                     " --delete-data to confirm"
                 )
-            steps.append(Step(f"- job {JOB} in namespace {cluster.namespace}", self._stop))
+            lost = () if volume else ("with its metrics, silences and history of failures",)
+            steps.append(Step(f"- job {JOB} in namespace {cluster.namespace}", self._stop, lost))
         if deployed.own.index:
-            steps.append(Step(f"- variable {OWN_VARIABLE}", partial(cluster.delete, f"/v1/var/{OWN_VARIABLE}")))
+            steps.append(
+                Step(
+                    f"- variable {OWN_VARIABLE}, with the secrets that were given as options",
+                    partial(cluster.delete, f"/v1/var/{OWN_VARIABLE}"),
+                )
+            )
         steps += [
             Step(f"- ACL token {each['Name']}", partial(cluster.delete, f"/v1/acl/token/{each['AccessorID']}"))
             for each in deployed.tokens
@@ -152,7 +224,8 @@ class Planner:
     def _policy(self, wish: Wish) -> Iterator[Step]:
         name, old = self._cluster.policy_name, self._deployed.policy
         task = {"Namespace": self._cluster.namespace, "JobID": JOB, "Group": GROUP, "Task": SERVE.name}
-        new = {"Rules": wish.policy, "JobACL": task if wish.deploy.has_identity else None}
+        # A task that still uses its identity keeps running during the update, and returns if the update fails.
+        new = {"Rules": wish.policy, "JobACL": task if wish.deploy.has_identity else (old or {}).get("JobACL")}
         if self._deployed.has_acl and (old is None or any(old.get(key) != value for key, value in new.items())):
             body = {"Name": name, "Description": "Written by outrider deploy", **new}
             line = f"{'~' if old else '+'} ACL policy {name}: read-only access to the cluster for the task `serve`"
@@ -191,28 +264,28 @@ class Planner:
         body = {"Path": OWN_VARIABLE, "Namespace": self._cluster.namespace, "Items": {**old.items, **items}}
         self._cluster.put(f"/v1/var/{OWN_VARIABLE}", body)
 
-    def _make_volume(self, wish: Wish) -> None:
+    def _make_volume(self, wish: Wish, node: Body) -> None:
         volume = {
             "Name": wish.deploy.volume,
             "Namespace": self._cluster.namespace,
             "PluginID": "mkdir",
-            "NodeID": wish.node["ID"],
+            "NodeID": node["ID"],
             "RequestedCapabilities": [{"AccessMode": "single-node-writer", "AttachmentMode": "file-system"}],
             "Parameters": {"mode": "0700", "uid": _NOBODY, "gid": _NOBODY},
         }
         path = f"/v1/volume/host/{self._cluster.put('/v1/volume/host/create', {'Volume': volume})['Volume']['ID']}"
-        complaint = f"the host volume is not ready; see the log of client {wish.node['Name']}"
+        complaint = f"the host volume is not ready; see the log of client {node['Name']}"
         self._waiting.until(lambda: "" if self._cluster.get(path)["State"] == "ready" else complaint, _VOLUME_SECONDS)
 
     def _revision(self, wish: Wish) -> str:
-        """Return a text that changes with the generated files, with either variable, and after a failure.
+        """Return the revision of a new job. It differs from the running one, and from that of each earlier update.
 
         Nomad does not retry a failed deployment, even if the missing image is there by now.
         """
-        last = (_first_task(self._deployed.job).get("Env") or {}).get("REVISION", "").rpartition("-")[2]
-        attempt = (int(last) if last.isdecimal() else 0) + self._deployed.has_failed
-        indexes = (self._cluster.variable(path).index for path in variable_paths(JOB))
-        return "-".join([hashlib.sha256(wish.build.encode()).hexdigest()[:8], *map(str, indexes), str(attempt)])
+        last = self._running_revision.rpartition("-")[2]
+        return (
+            f"{_digest(wish)}-{self._cluster.variable(OWN_VARIABLE).index}-{int(last) + 1 if last.isdecimal() else 0}"
+        )
 
     def _run(self, wish: Wish, index: int) -> None:
         text, revision = monitoring_job(wish.inside, wish.deploy), self._revision(wish)
@@ -237,11 +310,17 @@ class Planner:
         for each in wish.deploy.programs:
             what = each.image if wish.deploy.driver is Driver.DOCKER else each.program
             yield f"{each.name:<12}  port {each.port:<5}  {each.memory_mb:>4} MB  {wish.deploy.driver.value} {what}"
-        if self._deployed.job is not None:
-            new = self._cluster.parsed(monitoring_job(wish.inside, wish.deploy), "")
-            lines = list(difflib.unified_diff(_settings_in(self._deployed.job), _settings_in(new), lineterm="", n=0))
-            yield from ["settings in the job:"] if lines else []
-            yield from (line for line in lines[2:] if not line.startswith("@@"))
+        yield f"Prometheus keeps {wish.deploy.retention} of samples, and at most {wish.deploy.retention_gb} GB"
+        yield from self._changes(wish) if self._deployed.job else ()
+
+    def _changes(self, wish: Wish) -> list[str]:
+        old, new = self.running_settings.splitlines(), literal(wish.inside.text).splitlines()
+        lines = [line for line in difflib.unified_diff(old, new, lineterm="", n=0) if not line.startswith("@@")]
+        return ["settings in the job:", *lines[2:]] if lines else []
+
+
+def _digest(wish: Wish) -> str:
+    return hashlib.sha256(wish.build.encode()).hexdigest()[:8]
 
 
 def volume_of(job: Body) -> str:
@@ -249,13 +328,14 @@ def volume_of(job: Body) -> str:
     return next((str(each["Source"]) for each in (job["TaskGroups"][0].get("Volumes") or {}).values()), "")
 
 
-def _first_task(job: Body | None) -> Body:
+def task_of(job: Body | None, name: str) -> Body:
+    """Return the task *name* of a deployed *job*; empty if there is none."""
     tasks = (task for group in (job or {}).get("TaskGroups", ()) for task in group["Tasks"])
-    return next((task for task in tasks if task["Name"] == PREPARE), {})
+    return next((task for task in tasks if task["Name"] == name), {})
 
 
-def _settings_in(job: Body) -> list[str]:
-    return [line for each in _first_task(job).get("Templates", [])[:1] for line in each["EmbeddedTmpl"].splitlines()]
+def _first_task(job: Body | None) -> Body:
+    return task_of(job, PREPARE)
 
 
 def misfit(trial: Body) -> str:
@@ -265,6 +345,6 @@ def misfit(trial: Body) -> str:
         for failed in (trial.get("FailedTGAllocs") or {}).values()
         for key, verb in (("DimensionExhausted", "is exhausted"), ("ConstraintFiltered", "is not met"))
         for reason in failed.get(key) or ()
-        if "node.unique.name" not in reason
+        if "node.unique.name" not in reason and reason != "distinct_hosts"
     ]
     return ", ".join(reasons) or ("the client is not eligible" if trial.get("FailedTGAllocs") else "")

@@ -1,15 +1,26 @@
 """The section `deploy` of outrider.yaml: how the Nomad jobs run, and on which client."""
 
-from dataclasses import dataclass
+import ipaddress
+import math
+from dataclasses import dataclass, replace
 from enum import Enum
+from importlib.metadata import version
 
+from compose.settings.backend import Login
 from compose.settings.yaml_reader import Section
+from telemetry.apis.job_login import USER
 from telemetry.scrape.duration import format_duration
 
 _PORT_MAX = 65_535
 _MEMORY_MIN_MB = 10
 """Nomad refuses less."""
 _RETENTION_SECONDS = 15 * 86_400.0
+SERIES_PER_SIZE = 100_000
+"""What Prometheus's default memory holds at 4 kB a series, with as much again for queries."""
+_GB_PER_SIZE = 16
+"""Those series for 15 days, every 5 s, at 0.6 bytes a sample."""
+_MB_PER_SIZE = {"prometheus": 1024, "serve": 64}
+FILES = ("password_file", "cert_file", "key_file", "ca_file")
 
 
 class Driver(Enum):
@@ -32,7 +43,7 @@ class Program:
     """Its share of a busy client. An evaluation of the rules that starves is a late page."""
 
 
-SERVE = Program(name="serve", image="outrider:local", program="outrider", port=4650, memory_mb=256)
+SERVE = Program(name="serve", image=f"outrider:{version('outrider')}", program="outrider", port=4650, memory_mb=256)
 PROMETHEUS = Program(
     name="prometheus", image="prom/prometheus:v3.5.3", program="prometheus", port=9090, memory_mb=1024, cpu_mhz=500
 )
@@ -58,6 +69,36 @@ class DeploySettings:
     """Whether `serve` uses its workload identity instead of a token."""
     retention: str = format_duration(_RETENTION_SECONDS)
     programs: tuple[Program, ...] = PROGRAMS
+    second_client: str = ""
+    copies: int = 0
+    """0 lets `outrider deploy` choose."""
+    addresses: tuple[str, ...] = ()
+    """The IP addresses of the two clients, by which the copies find each other; empty for one copy."""
+    gossip_port: int = 9094
+    node_pool: str = "default"
+    size: int = 1
+    retention_gb: int = _GB_PER_SIZE
+    wants_login: bool | None = None
+    password_file: str = ""
+    cert_file: str = ""
+    key_file: str = ""
+    ca_file: str = ""
+
+    @property
+    def clients(self) -> tuple[str, ...]:
+        """The clients that are named."""
+        return tuple(filter(None, (self.client, self.second_client)))
+
+    @property
+    def login(self) -> Login:
+        """How commands reach the job's ports."""
+        return Login(
+            username=USER if self.password_file else "", password_file=self.password_file, ca_file=self.ca_file
+        )
+
+    def scheme(self, program: str) -> str:
+        """Return how the port of *program* is reached."""
+        return "https" if self.cert_file and program != SERVE.name else "http"
 
 
 def read_deploy(top: Section, regions: int) -> DeploySettings:
@@ -65,9 +106,12 @@ def read_deploy(top: Section, regions: int) -> DeploySettings:
     section = top.fields("deploy")
     shipped = DeploySettings()
     programs: list[Program] = []
+    size, retention = _whole(section, "size", 1), section.seconds("retention", _RETENTION_SECONDS)
     for default in PROGRAMS:
         own = section.fields(default.name)
-        program = _program(own, default)
+        program = _program(
+            own, replace(default, memory_mb=default.memory_mb + (size - 1) * _MB_PER_SIZE.get(default.name, 0))
+        )
         if default is not GRAFANA or own.boolean("enabled", default=True):
             if other := next((each.name for each in programs if each.port == program.port), None):
                 raise own.error("port", f"is {program.port}, but {other} already uses that port; choose another port")
@@ -81,11 +125,47 @@ def read_deploy(top: Section, regions: int) -> DeploySettings:
         host_network=section.optional_text("host_network") or shipped.host_network,
         # Only the region that signed an identity accepts it.
         has_identity=section.boolean("identity", default=regions == 1),
-        retention=format_duration(section.seconds("retention", _RETENTION_SECONDS)),
+        retention=format_duration(retention),
         programs=tuple(programs),
+        node_pool=section.optional_text("node_pool") or shipped.node_pool,
+        size=size,
+        retention_gb=_whole(
+            section, "retention_gb", math.ceil(size * _GB_PER_SIZE * max(1, retention / _RETENTION_SECONDS))
+        ),
     )
+    found = _with_login(section, _with_copies(section, found))
     section.finish()
     return found
+
+
+def _whole(section: Section, name: str, default: int, most: int = _PORT_MAX) -> int:
+    number = section.integer(name, default)
+    if section.has(name) and not 0 < number <= most:
+        raise section.error(name, f"is {number}; write a number from 1 to {most}")
+    return number
+
+
+def _with_copies(section: Section, found: DeploySettings) -> DeploySettings:
+    second, addresses = section.optional_text("second_client") or "", section.texts("addresses", ())
+    copies, port = _whole(section, "copies", 0, 2), _whole(section, "gossip_port", found.gossip_port)
+    if second and found.client in {"", second}:
+        raise section.error("second_client", f"is {second!r}; set `client` to another client")
+    try:
+        is_pair = len(set(map(ipaddress.ip_address, addresses))) == len(addresses) == 2
+    except ValueError:
+        is_pair = False
+    if addresses and not is_pair:
+        raise section.error("addresses", f"is {list(addresses)}; two copies need two different IP addresses")
+    return replace(found, second_client=second, copies=copies, addresses=addresses, gossip_port=port)
+
+
+def _with_login(section: Section, found: DeploySettings) -> DeploySettings:
+    section.refuse_secrets("password")
+    password, cert, key, authority = (section.optional_text(name) or "" for name in FILES)
+    if (cert or key or authority) and not (cert and key):
+        raise section.error("key_file" if cert else "cert_file", "is missing; TLS needs `cert_file` and `key_file`")
+    wanted = section.boolean("login", default=True) if section.has("login") else None
+    return replace(found, wants_login=wanted, password_file=password, cert_file=cert, key_file=key, ca_file=authority)
 
 
 def _program(section: Section, default: Program) -> Program:

@@ -117,7 +117,7 @@ def parse_settings(text: str, file: str = "outrider.yaml") -> Settings:
         manifest=manifest,
         serve=serve,
         deploy=deploy,
-        login=login,
+        login=deploy.login if login == Login() else login,
         source=text,
         named_watchers=frozenset(name for name in _WATCHERS if top.has(name)),
     )

@@ -158,10 +158,12 @@ class Outage:
     def is_paging(self):
         """Fail on a "resolved"; return whether Prometheus fires the page and Alertmanager has it."""
         assert "resolved" not in self.statuses(), "the page was resolved without a quorum"
-        description = self.settings.description
+        description, login = self.settings.description, self.settings.login.headers()
         with suppress(requests.RequestException, ValueError):
-            fired = requests.get(f"http://{description.prometheus}/api/v1/alerts", timeout=20).json()["data"]["alerts"]
-            known = requests.get(f"http://{description.alertmanager}/api/v2/alerts", timeout=20).json()
+            fired = requests.get(f"http://{description.prometheus}/api/v1/alerts", headers=login, timeout=20).json()[
+                "data"
+            ]["alerts"]
+            known = requests.get(f"http://{description.alertmanager}/api/v2/alerts", headers=login, timeout=20).json()
             requests.get(f"http://{self.settings.serve.addresses[0]}/livez", timeout=20).raise_for_status()
             return all(
                 any(each["labels"]["alertname"] == "NomadQuorumLost" for each in some) for some in (fired, known)
@@ -223,11 +225,12 @@ def prove_outage(cluster, operator):
 
 
 def oldest_sample(operator):
-    address = load_settings(operator.folder / "outrider.yaml").description.prometheus
+    settings = load_settings(operator.folder / "outrider.yaml")
+    address, login = settings.description.prometheus, settings.login.headers()
     query = {"query": 'min(min_over_time(timestamp(up{job="prometheus"})[1d:5s]))'}
-    return requests.get(f"http://{address}/api/v1/query", params=query, timeout=30).json()["data"]["result"][0][
-        "value"
-    ][1]
+    return requests.get(f"http://{address}/api/v1/query", params=query, headers=login, timeout=30).json()["data"][
+        "result"
+    ][0]["value"][1]
 
 
 def prove_changes(cluster, operator, hook):
@@ -272,6 +275,7 @@ def prove_job_files(cluster, operator, hook):
     (operator.folder / "hook").write_text(hook + "\n")
     files = {"webhook": operator.folder / "hook", "dead": operator.folder / "hook"}
     files |= {"ca_pem": operator.env["NOMAD_CACERT"], "key_pem": operator.env["NOMAD_CLIENT_KEY"]}
+    files["password"] = operator.folder / "outrider-password"
     program = cluster.settings.nomad or cluster.settings.agent_command[0]
     if not load_settings(operator.folder / "outrider.yaml").deploy.has_identity:
         (operator.folder / "token").write_text(operator.env["NOMAD_TOKEN"])
@@ -351,7 +355,7 @@ def prove(folder, chosen):
             operator.run(deploy, answer="y\n")
             print(f"installing took {installed - began:.0f} s, and deploying {time.monotonic() - installed:.0f} s")
             operator.run(check, must_succeed=False)
-            stage.prove_clean(operator, check)
+            stage.prove_clean(operator, check, expected={"dead-mans-switch"})
             operator.env["NOMAD_ADDR"] = address
             if "pages" in chosen.parts:
                 paging.prove_dead_job_pages(cluster)

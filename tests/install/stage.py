@@ -113,11 +113,11 @@ class Operator:
         return done
 
 
-def prove_clean(operator, command="outrider check"):
-    """Wait until `check` finds nothing but the latencies of this machine, and has no note about missing rights."""
+def prove_clean(operator, command="outrider check", expected=frozenset()):
+    """Wait until `check` finds only *expected* and this machine's latencies, and has no note about missing rights."""
 
     def is_clean():
         said = json.loads(operator.run(f"{command} --json", must_succeed=False).stdout)
-        return not said["unasked"] and all(each["check"] in OF_THE_MACHINE for each in said["findings"])
+        return not said["unasked"] and {each["check"] for each in said["findings"]} - OF_THE_MACHINE == expected
 
     wait_until(is_clean, 120, "`check` finds nothing")

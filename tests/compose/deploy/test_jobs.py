@@ -62,11 +62,18 @@ def test_the_data_follows_the_variable_volume():
     assert all(task["VolumeMounts"] for task in with_volume.values())
 
 
+def test_grafanas_image_keeps_its_own_folders():
+    """Its entry point stops if the parent of the plugins' folder is missing."""
+    env = tasks_of(SETTINGS, JOBS[0])[1]["grafana"]["Env"]
+
+    assert ["GF_PATHS_PROVISIONING"] == [name for name in env if name.startswith("GF_PATHS")]
+
+
 def test_serve_alone_carries_no_receiver():
     """Its variable needs only the TLS files."""
     _, tasks = tasks_of(SETTINGS, JOBS[1])
 
-    assert ["prepare", "serve", "forget"] == list(tasks)
+    assert ["prepare", "wait", "serve", "forget"] == list(tasks)
     assert ["ca_pem"] == tasks["prepare"]["Config"]["args"][3:]
     assert "slack" not in json.dumps(tasks)
 
@@ -153,6 +160,10 @@ def test_only_our_own_link_to_grafana_moves_with_the_job(link, expected):
     [
         ("{driver: podman}", "deploy.driver is 'podman'"),
         ("{grafana: {port: 9090}}", "deploy.grafana.port is 9090, but prometheus already uses that port"),
+        ("{client: a, second_client: a}", "set `client` to another client"),
+        ("{copies: 3}", "deploy.copies is 3"),
+        ("{addresses: [a, b]}", "two different IP addresses"),
+        ("{cert_file: a}", "deploy.key_file is missing"),
         ("{serve: {port: 70000}}", "deploy.serve.port is 70000"),
         ("{prometheus: {memory: 4}}", "deploy.prometheus.memory is 4; write a number of megabytes"),
         ("{prometheus: {enabled: false}}", "deploy.prometheus.enabled"),

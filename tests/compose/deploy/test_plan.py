@@ -1,12 +1,15 @@
 """What `outrider deploy` plans, writes and removes."""
 
 import json
+from contextlib import nullcontext
 from itertools import chain, repeat
+from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
 from click.testing import CliRunner
 
+from compose.commands import deploy as command
 from compose.commands.deploy import deploy_group
 from compose.deploy import deployment, rollout
 from compose.deploy.cluster import Cluster
@@ -14,6 +17,7 @@ from compose.deploy.errors import DeployError
 from compose.deploy.steps import OPERATORS_VARIABLE, OWN_VARIABLE, Planner
 from compose.settings.file import parse_settings
 from telemetry.shared.clock import ManualClock
+from tests.certificates import Authority
 from tests.compose.deploy.world import FakeNomad, node
 
 PLAIN = 'cluster: prod\nservers: [{name: s1, address: "10.0.0.11:4646"}]\n'
@@ -21,7 +25,8 @@ HOOK = {"webhook": "https://example.com/s3cret"}
 
 
 @pytest.fixture(autouse=True)
-def _without_generated_files(monkeypatch):
+def _without_generated_files(monkeypatch, tmp_path):
+    monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(deployment, "artefacts", lambda settings: {})
 
 
@@ -53,22 +58,23 @@ def test_planning_changes_nothing_and_shows_no_secret():
 
     plan = planned(nomad, secrets=HOOK)
 
-    assert {} == nomad.stored
-    assert ["+ ACL", "+ hos", "+ var", "+ job"] == [step.line[:5] for step in plan.steps]
+    assert ({}, []) == (nomad.stored, [*Path().iterdir()])
+    assert ["+ fil", "+ ACL", "+ hos", "+ ACL", "+ var", "+ job"] == [step.line[:5] for step in plan.steps]
     assert "s3cret" not in str([(step.line, step.details) for step in plan.steps]) + plan.settings.source
 
 
 def test_a_second_run_has_nothing_to_do_until_a_secret_changes():
-    """The addresses that the first run wrote do not change the job; a secret does, and is only in the variable."""
+    """The addresses that the first run wrote do not change the job; a secret is a reload, and is only in the variable."""
     nomad = FakeNomad(node("c1"))
     addresses = dict.fromkeys(("serve", "prometheus", "alertmanager", "grafana"), "10.0.0.5:1")
     text = deployment.with_addresses(applied(nomad, secrets=HOOK), addresses)
     assert [] == planned(nomad, text).steps == planned(nomad, text, HOOK).steps
     assert [f"/v1/var/{OWN_VARIABLE}"] == [path for path, body in nomad.stored.items() if "s3cret" in json.dumps(body)]
 
+    assert ["~ rel"] == [step.line[:5] for step in planned(nomad, text, {"webhook": "https://example.com/b"}).steps]
     nomad.put(f"/v1/var/{OPERATORS_VARIABLE}", {"Items": {"webhook": "https://example.com/new"}})
 
-    assert ["~ job"] == [step.line[:5] for step in planned(nomad, text).steps]
+    assert [] == planned(nomad, text).steps, "the job follows that variable by itself"
     with pytest.raises(DeployError, match="--webhook would have no effect"):
         planned(nomad, text, HOOK)
 
@@ -105,7 +111,7 @@ def test_an_older_nomad_gets_a_token_and_a_sticky_disk():
 
     settings = applied(nomad)
 
-    assert {"nomad_token": "made-secret"} == nomad.stored[f"/v1/var/{OWN_VARIABLE}"]["Items"]
+    assert "made-secret" == nomad.stored[f"/v1/var/{OWN_VARIABLE}"]["Items"]["nomad_token"]
     assert ("", []) == (settings.deploy.volume, planned(nomad, settings.source).steps)
     with pytest.raises(DeployError, match="sticky ephemeral disk"):
         destroyed(nomad, "", deletes_data=False)
@@ -140,7 +146,7 @@ def test_a_saved_secret_is_uploaded_as_a_clean_one(tmp_path):
 
     applied(nomad, text)
 
-    assert {"pd_key": "abc"} == nomad.stored[f"/v1/var/{OWN_VARIABLE}"]["Items"]
+    assert "abc" == nomad.stored[f"/v1/var/{OWN_VARIABLE}"]["Items"]["pd_key"]
 
 
 def test_the_dead_mans_switch_gets_only_the_heartbeat():
@@ -150,7 +156,7 @@ def test_the_dead_mans_switch_gets_only_the_heartbeat():
     plan = planned(nomad, secrets={"dead_mans_switch": "https://example.com/ping", **HOOK})
 
     assert [(True, ())] == [(each.watchdog, each.severities) for each in plan.settings.rules.receivers[1:]]
-    assert (1, 3) == (len(plan.warnings), len(planned(nomad).warnings))
+    assert (2, 4) == (len(plan.warnings), len(planned(nomad).warnings))
 
 
 @pytest.mark.parametrize(
@@ -211,3 +217,96 @@ def test_a_prometheus_that_listens_late_is_waited_for(monkeypatch, refusals, not
     [said] = rollout.ready({"prometheus": "h:1"}, "", waiting())
 
     assert note in said
+
+
+def three_clients():
+    return FakeNomad(*(node(f"c{each}", address=f"127.0.0.{each}") | {"NodePool": "ops"} for each in (1, 2, 3)))
+
+
+def test_a_new_job_has_two_copies_and_a_login_even_after_the_files_are_lost():
+    """They go to the clients that have room, in their pool, and are updated one at a time."""
+    nomad = three_clients()
+    nomad.full = {"c2"}
+    deploy = applied(nomad).deploy
+    job, password = nomad.stored["/v1/job/outrider"], Path(deploy.password_file).read_text()
+    Path(deploy.password_file).unlink()
+
+    assert (("c1", "c3"), "ops") == (deploy.clients, job["NodePool"])
+    assert [(2, 1)] == [(each["Count"], each["Update"]["MaxParallel"]) for each in job["TaskGroups"]]
+    assert (deploy, password) == (applied(nomad).deploy, Path(deploy.password_file).read_text())
+
+
+def test_a_job_that_exists_keeps_its_copy_its_image_and_its_open_ports():
+    """The plan names the one step for each."""
+    nomad = three_clients()
+    applied(nomad, PLAIN + "deploy: {copies: 1, login: false, serve: {image: 'outrider:local'}}")
+
+    plan = planned(nomad)
+
+    assert [] == plan.steps
+    assert all(step in str(plan.warnings) for step in ("--copies 2", "--login", "--dead-mans-switch"))
+    assert ("c1", "c2") == planned(nomad, PLAIN + "deploy: {copies: 2}").settings.deploy.clients
+
+
+def test_a_threshold_is_a_reload_also_during_a_drain():
+    """A restart would then stop the last copy. A reload that fails is taken back."""
+    nomad = three_clients()
+    text = applied(nomad).source + "rules: {NomadCommitSlow: {limit: 1s}}\n"
+    job, nomad.fixed["/v1/nodes"][0]["SchedulingEligibility"] = nomad.stored["/v1/job/outrider"], "ineligible"
+
+    applied(nomad, text, HOOK)
+
+    assert job is nomad.stored["/v1/job/outrider"]
+    with pytest.raises(DeployError, match="c1 is down or ineligible"):
+        planned(nomad, text.replace("deploy:\n", "deploy:\n  retention: 1d\n"))
+    copy = {"ID": "a", "NodeID": "id-c2", "NodeName": "c2", "ClientStatus": "running", "DesiredStatus": "run"}
+    nomad.fixed["/v1/job/outrider/allocations"] = [copy | {"TaskGroup": "monitoring", "CreateIndex": 1}]
+    nomad.get_text = lambda *_: ""
+    with pytest.raises(DeployError, match="taken back"):
+        applied(nomad, text.replace("1s", "2s"), {"webhook": "https://example.com/b"})
+    assert [] == planned(nomad, text, HOOK).steps
+
+
+def test_memory_and_disk_grow_with_the_cluster():
+    """A value of the operator's stays."""
+    nomad = FakeNomad(node("c1"))
+    nomad.fixed["/v1/jobs"] = [{"JobSummary": {"Summary": {"g": {"Running": 4}}}}] * 2000
+
+    deploy = planned(nomad, PLAIN + "deploy: {serve: {memory: 300}}").settings.deploy
+
+    assert ([300, 4096], 64) == ([each.memory_mb for each in deploy.programs[:2]], deploy.retention_gb)
+
+
+@pytest.mark.parametrize(
+    ("words", "lost"), [("--client c3", "that it has on client c1"), ("--destroy --delete-data", "with its data")]
+)
+def test_a_dry_run_shows_the_loss_and_changes_nothing(monkeypatch, words, lost):
+    """It asks nothing, and exits with 0."""
+    nomad, file = three_clients(), Path("outrider.yaml")
+    file.write_text(applied(nomad).source)
+    before = dict(nomad.stored), file.read_text()
+    monkeypatch.setattr(command, "_connected", lambda *_, **__: nullcontext(nomad))
+
+    done = CliRunner().invoke(deploy_group, f"--dry-run {words}")
+
+    assert (0, True) == (done.exit_code, lost in done.output), done.output
+    assert before == (nomad.stored, file.read_text())
+
+
+def test_a_certificate_must_name_both_clients(tmp_path):
+    """With another one, the job would run and deliver no alert."""
+    files = Authority(tmp_path).certificate("client", addresses=("127.0.0.3",))
+    text = f"{PLAIN}deploy:\n  cert_file: {files.certificate}\n  key_file: {files.key}\n  ca_file: {files.ca}\n"
+
+    assert planned(three_clients(), text + "  client: c1\n  second_client: c3\n").steps
+    with pytest.raises(DeployError, match=r"for the IP address 127\.0\.0\.2"):
+        planned(three_clients(), text)
+
+
+def test_the_running_task_keeps_its_rights_while_the_job_gets_a_token():
+    """It would be blind until it is replaced, and for good if Nomad reverts the job."""
+    nomad = FakeNomad(node("c1"))
+    applied(nomad, PLAIN + "deploy: {identity: true}")
+
+    assert not applied(nomad).deploy.has_identity
+    assert nomad.stored["/v1/acl/policy/outrider-deploy"]["JobACL"]

@@ -12,10 +12,14 @@ from pathlib import Path
 import pytest
 
 from compose.builder.generate import artefacts
-from compose.deploy import carried, deployment
+from compose.deploy import carried, deployment, guard
 from compose.deploy.errors import DeployError
 from compose.deploy.prepare import Task, configuration, prepare
+from compose.deploy.reloading import Follower
 from compose.settings.file import parse_settings
+from telemetry.apis import job_login
+from tests.compose.check.fakes import Answer, serving
+from tests.compose.deploy.test_plan import waiting
 from tests.compose.deploy.world import SETTINGS
 
 
@@ -32,9 +36,13 @@ def folder():
 
 
 def run(folder, *items):
+    prepare(task_in(folder), folder / "data", items)
+
+
+def task_in(folder, **more):
     places = {"NOMAD_ALLOC_DIR": "alloc", "NOMAD_TASK_DIR": "local", "NOMAD_SECRETS_DIR": "secrets"}
     names = {"NOMAD_ALLOC_ID": "now", "NOMAD_JOB_ID": "j", "NOMAD_NAMESPACE": "ops"}
-    prepare(Task({name: str(folder / each) for name, each in places.items()} | names), folder / "data", items)
+    return Task({name: str(folder / each) for name, each in places.items()} | names | more)
 
 
 @contextmanager
@@ -110,3 +118,42 @@ def test_the_job_loads_what_check_expects():
     assert outside["prometheus.yml"].replace("/tls/ca.pem", "/alloc/secrets/ca_pem") == inside["prometheus.yml"]
     assert "path: /alloc/config/dashboards\n" in inside["provisioning/dashboards/outrider.yml"]
     assert "dashboards/outrider-cluster.json" in inside
+
+
+def test_only_an_update_that_works_stays(folder):
+    """One for another revision, a wrong one, a refused one and the loss of the servers leave the files as they are."""
+    items, metrics = {"a": "1"}, Answer()
+    with serving({"/metrics": metrics}) as url, task_api(folder, {"nomad/jobs/j": items}):
+        task = task_in(
+            folder, REVISION="r1", NOMAD_IP_alertmanager="127.0.0.1", NOMAD_PORT_alertmanager=url.rpartition(":")[2]
+        )
+        follower = Follower(task, folder / "data", ["a"], waiting())
+        for revision, name, works in (("r1", "good", 1), ("r1", "[", 1), ("r1", "refused", 0)):
+            metrics.body = f"a_config_last_reload_successful {works}\na_config_last_reload_success_timestamp_seconds {1e12 if works else -1}"
+            update = carried.Update(revision, name, SETTINGS.replace("prod", name), ["a"])
+            items |= {"a": name, carried.UPDATE_ITEM: str(update)}
+            follower.look()
+    follower.look()
+
+    assert "cluster: good" in (task.config / "outrider.yaml").read_text()
+    assert "good" == (folder / "alloc/secrets/a").read_text()
+    assert None is carried.update_in(items, "r")
+
+
+def test_serve_shows_jobs_only_with_the_password(folder, monkeypatch):
+    """Runbooks stay open, because pages link to them."""
+    assert job_login.admits("/metrics", "")
+    monkeypatch.setenv(job_login.FILE_VARIABLE, str(folder / "secrets/nomad_token"))
+
+    assert [False, False, True] == [
+        job_login.admits("/metrics", each) for each in ("", "Basic é", "Basic b3V0cmlkZXI6and0")
+    ]
+    assert job_login.admits("/runbooks/", "")
+
+
+def test_a_new_password_changes_prometheus_yml():
+    """Otherwise Prometheus keeps scraping with the old one, and no job pages."""
+    (old, _), (new, files) = (guard.versioned("password_file: /alloc/secrets/p", {"p": each}, "a") for each in "12")
+
+    assert old != new
+    assert {Path(new).name: "2"} == files

@@ -18,10 +18,10 @@ receivers:
 """
 
 
-def node(name, version="1.11.3", drivers=("docker", "exec")):
+def node(name, version="1.11.3", drivers=("docker", "exec"), address=""):
     return {
         "ID": f"id-{name}", "Name": name, "Status": "ready", "SchedulingEligibility": "eligible",
-        "Drivers": {each: {"Healthy": True} for each in drivers}, "Attributes": {"nomad.version": version},
+        "Drivers": {each: {"Healthy": True} for each in drivers}, "Attributes": {"nomad.version": version, "unique.network.ip-address": address},
     }  # fmt: skip
 
 
@@ -56,7 +56,7 @@ class FakeNomad:
                 return ApiAnswer(parse_job(body["JobHCL"], "input.hcl", values_in(body["Variables"], "variables")))
             case "/v1/job/outrider/plan":
                 diff = {"Type": "None" if body["Job"] == self.stored.get("/v1/job/outrider") else "Edited"}
-                is_full = body["Job"]["Constraints"][0]["RTarget"] in self.full
+                is_full = self.full.intersection(body["Job"]["Constraints"][0]["RTarget"].split(","))
                 failed = {"monitoring": {"DimensionExhausted": {"memory": 1}}} if is_full else None
                 return ApiAnswer({"Diff": diff, "FailedTGAllocs": failed, "JobModifyIndex": 0})
             case "/v1/jobs":
