@@ -104,6 +104,11 @@ install-deploy: $(TESTS) tools $(if $(filter docker,$(DRIVERS)),needs-docker) ne
 		$(BIN)/python -m tests.install.deployed --driver $$driver --nomad "$$program" $(ARGS) && \
 		$(BIN)/python -m tests.install.deployed --driver $$driver $(ARGS) || exit 1; done
 
+year: $(TESTS) tools needs-root ## Changes, rotations, drains and an upgrade, while jobs break and must page. ONLY=deploy SEED=7
+	@program=$$(compose/fetch-nomad $(VERSION)) && for kind in $(or $(ONLY),deploy existing); do \
+		unshare --net --pid --mount-proc --kill-child bash -c '"$$@"; exit' year \
+		$(BIN)/python -m tests.install.year "$$program" $$kind --seed $(SEED) $(ARGS) || exit 1; done
+
 containers: $(TESTS) needs-docker ## `docker compose up`, and the drill's faults in its containers.
 	@$(BIN)/pytest -rs -m proof $(CONTAINER_TESTS) $(ARGS)
 
