@@ -18,7 +18,7 @@ from urllib.parse import urlencode
 
 from compose.builder.generate import alertmanager_fragment, artefacts, mark_in
 from compose.builder.provisioning import DASHBOARDS_PATH
-from compose.deploy import guard
+from compose.deploy import catching_up, guard
 from compose.deploy.carried import place, update_in, use_items
 from compose.deploy.document import Document
 from compose.deploy.errors import DeployError
@@ -79,7 +79,7 @@ def prepare(task: Task, data: Path, items: Sequence[str]) -> Wanted | None:
         # A restart, perhaps without a leader. The link is made last, so everything is there.
         return None
     found = wanted(task, items)
-    files = files_of(task, found, own)
+    files = files_of(task, found, own, is_back=(data / PROMETHEUS.name).exists())
     try:
         # An allocation on a lost client never deleted its own.
         shutil.rmtree(own.parent, ignore_errors=True)
@@ -94,11 +94,13 @@ def prepare(task: Task, data: Path, items: Sequence[str]) -> Wanted | None:
     return found
 
 
-def files_of(task: Task, found: Wanted, folder: Path) -> list[File]:
-    """Return the configuration, and the secrets in *folder*. Raises SettingsError."""
+def files_of(task: Task, found: Wanted, folder: Path, *, is_back: bool = False) -> list[File]:
+    """Return the configuration, and the secrets in *folder*. A copy that *is_back* has old data. Raises SettingsError."""
     files = configuration(found.text, task.addresses)
     deploy = parse_settings(files["outrider.yaml"]).deploy
     web = guard.web_file(deploy, found.values[Path(deploy.password_file).name] if deploy.password_file else "")
+    if is_back and catching_up.other_runs(deploy, task.addresses):
+        files["prometheus.yml"] = catching_up.holding(files["prometheus.yml"])
     copies: dict[str, str] = {}
     if "prometheus.yml" in files:
         files["prometheus.yml"], copies = guard.versioned(files["prometheus.yml"], found.values, task["NOMAD_ALLOC_ID"])

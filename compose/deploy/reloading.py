@@ -11,13 +11,14 @@ from pathlib import Path
 
 import requests
 
+from compose.deploy import catching_up
 from compose.deploy.errors import DeployError
 from compose.deploy.prepare import Task, Wanted, files_of, new_stamp, prepare, wanted
 from compose.deploy.rollout import LOADED, NOT_LOADED, RELOAD_SECONDS, Waiting
 from compose.settings.deploy import ALERTMANAGER, PROMETHEUS, DeploySettings
 from compose.settings.file import load_settings
 from compose.settings.yaml_reader import SettingsError
-from telemetry.shared.whole_files import write_files
+from telemetry.shared.whole_files import File, Way, write_files
 
 POLL_SECONDS = 3.0
 _RELOADED = re.compile(r"^\w+_config_last_reload_(successful|success_timestamp_seconds) (\S+)", re.MULTILINE)
@@ -41,6 +42,7 @@ class Follower:
 
     def look(self) -> None:
         """Load what has changed in the variables, and log the outcome."""
+        self._catch_up()
         try:
             found = wanted(self._task, self._items)
         except DeployError as error:
@@ -56,6 +58,16 @@ class Follower:
                 log.info("%s %s", LOADED, found.name)
             except (DeployError, SettingsError, OSError) as error:
                 log.warning("%s %s: %s", NOT_LOADED, found.name, error)
+
+    def _catch_up(self) -> None:
+        """Let Prometheus send alerts once it may. The state is in the file, so it outlives a crash of this task."""
+        file = self._task.config / "prometheus.yml"
+        text = file.read_text(encoding="utf-8") if file.exists() else ""
+        if catching_up.sending(text) != text:
+            deploy, began = load_settings(self._task.config / "outrider.yaml").deploy, file.stat().st_mtime
+            if not catching_up.is_behind(deploy, self._task.addresses, began, self._waiting.clock.wall()):
+                write_files([File(file, catching_up.sending(text), Way.REPLACE), new_stamp(self._task)])
+                log.info("this copy sends alerts again")
 
     def _load(self, found: Wanted) -> None:
         files = files_of(self._task, found, self._task.config.with_name("secrets"))

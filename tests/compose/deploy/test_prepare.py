@@ -2,6 +2,7 @@
 
 import http.server
 import json
+import socket
 import socketserver
 import stat
 import tempfile
@@ -12,15 +13,18 @@ from pathlib import Path
 import pytest
 
 from compose.builder.generate import artefacts
-from compose.deploy import carried, deployment, guard
+from compose.deploy import carried, catching_up, deployment, guard
 from compose.deploy.errors import DeployError
 from compose.deploy.prepare import Task, configuration, prepare
 from compose.deploy.reloading import Follower
+from compose.settings.deploy import DeploySettings
 from compose.settings.file import parse_settings
+from compose.settings.yaml_loader import load_values
 from telemetry.apis import job_login
 from tests.compose.check.fakes import Answer, serving
 from tests.compose.deploy.test_plan import waiting
 from tests.compose.deploy.world import SETTINGS
+from tests.tools import find
 
 
 @pytest.fixture
@@ -118,6 +122,9 @@ def test_the_job_loads_what_check_expects():
     assert outside["prometheus.yml"].replace("/tls/ca.pem", "/alloc/secrets/ca_pem") == inside["prometheus.yml"]
     assert "path: /alloc/config/dashboards\n" in inside["provisioning/dashboards/outrider.yml"]
     assert "dashboards/outrider-cluster.json" in inside
+    held = catching_up.holding(inside["prometheus.yml"])
+    assert ["alert_relabel_configs", "alertmanagers"] == list(load_values(held)["alerting"])
+    assert inside["prometheus.yml"] == catching_up.sending(held)
 
 
 def test_only_an_update_that_works_stays(folder):
@@ -157,3 +164,42 @@ def test_a_new_password_changes_prometheus_yml():
 
     assert old != new
     assert {Path(new).name: "2"} == files
+
+
+def test_a_returned_copy_holds_its_alerts_only_while_it_is_behind_and_the_other_runs():
+    """Its last judgement is from second 50."""
+    body = {"status": "success", "data": {"resultType": "scalar", "result": [0, "50"]}}
+    deploy = DeploySettings(addresses=("127.0.0.1", "127.0.0.2"))
+    with serving({"/api/v1/query": Answer(json.dumps(body))}) as url:
+        own = {"prometheus": url.removeprefix("http://")}
+        with socket.create_server(("127.0.0.2", int(url.rpartition(":")[2]))):
+            assert [True, False, False] == [
+                catching_up.is_behind(deploy, own, *times) for times in ((60, 70), (40, 70), (60, 999))
+            ]
+        assert not catching_up.is_behind(deploy, own, 60, 70)
+
+
+@pytest.mark.slow
+def test_a_returned_copy_sends_alerts_once_the_other_one_stops(folder):
+    """Also if its first task has crashed meanwhile. Prometheus must accept the file that holds them back."""
+    (folder / "data/prometheus").mkdir()
+    (folder / "local/outrider.yaml").write_text(SETTINGS + "deploy: {addresses: [127.0.0.1, 127.0.0.2]}\n")
+    with socket.create_server(("127.0.0.2", 0)) as other:
+        place = {"IP": "127.0.0.1", "PORT": str(other.getsockname()[1])}
+        task = task_in(
+            folder,
+            **{
+                f"NOMAD_{key}_{name}": text
+                for key, text in place.items()
+                for name in ("serve", "prometheus", "alertmanager")
+            },
+        )
+        prepare(task, folder / "data", [])
+    file, stamp = task.config / "prometheus.yml", (task.config / "reload").read_text()
+    assert "alert_relabel_configs" in file.read_text()
+    assert not any(each.run("check", "config", "--syntax-only", str(file)).returncode for each in find("promtool"))
+
+    Follower(task, folder / "data", ["needs_a_server"], waiting()).look()
+
+    assert "alert_relabel_configs" not in file.read_text()
+    assert stamp != (task.config / "reload").read_text()

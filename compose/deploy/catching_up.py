@@ -1,0 +1,58 @@
+"""Keeps a copy that returns from sending alerts until it has caught up, as long as the other copy runs.
+
+Its Prometheus has the alerts that were open when it stopped, and would page again for those that have ended.
+"""
+
+import socket
+from collections.abc import Mapping
+
+from compose.settings.deploy import PROMETHEUS, DeploySettings
+from telemetry.apis.prometheus_api import Prometheus, PrometheusFailure
+from telemetry.catalogue.verdicts import ALERT_JUDGED
+from telemetry.shared.address import split_address
+
+SECONDS_MAX = 300.0
+"""The other copy may be unable to page although its port is open."""
+_ANSWER_SECONDS = 2.0
+_SENDING = "\nalerting:\n"
+_HOLDING = _SENDING + "  alert_relabel_configs: [{action: drop, regex: '.*'}]\n"
+_JUDGED = f'max({ALERT_JUDGED.name}{{alert="NomadJobDown"}} offset 20s)'
+"""The rules end an alert 12 s after a newer judgement, at their next evaluation."""
+
+
+def holding(text: str) -> str:
+    """Return the prometheus.yml in *text* with every alert dropped. One with its own relabelling stays as it is."""
+    return text if "alert_relabel_configs:" in text else text.replace(_SENDING, _HOLDING)
+
+
+def sending(text: str) -> str:
+    """Return *text* as it was before `holding`."""
+    return text.replace(_HOLDING, _SENDING)
+
+
+def other_runs(deploy: DeploySettings, addresses: Mapping[str, str]) -> bool:
+    """Return whether the Prometheus of the other copy listens. *addresses* are those of this copy."""
+    if not deploy.addresses:
+        return False
+    own, port = split_address(addresses[PROMETHEUS.name])
+    try:
+        socket.create_connection(
+            (next(each for each in deploy.addresses if each != own), port), _ANSWER_SECONDS
+        ).close()
+    except OSError:
+        return False
+    return True
+
+
+def is_behind(deploy: DeploySettings, addresses: Mapping[str, str], began: float, now: float) -> bool:
+    """Return whether the copy that *began* then should still leave the alerts to the other one."""
+    if not 0 <= now - began < SECONDS_MAX or not other_runs(deploy, addresses):
+        return False
+    url = f"{deploy.scheme(PROMETHEUS.name)}://{addresses[PROMETHEUS.name]}"
+    try:
+        judged = Prometheus(url, timeout_seconds=_ANSWER_SECONDS, credentials=deploy.login.credentials()).query(
+            _JUDGED, now
+        )
+    except PrometheusFailure:
+        return True  # It is starting.
+    return all(each.last < began for each in judged)
