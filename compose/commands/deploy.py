@@ -50,7 +50,7 @@ _SAVED = {
     "grafana": ("grafana", "enabled"),
 }
 """The options that are saved, and their places below `deploy` in outrider.yaml."""
-_PLACES = {"grafana": "Grafana", "prometheus": "Prometheus", "alertmanager": "Alertmanager", "serve": "Runbooks"}
+_PLACES = {"grafana": "Grafana", "prometheus": "Prometheus", "alertmanager": "Alertmanager", "serve": "Incidents"}
 
 
 def _shared_options(command: Callable[..., None]) -> Callable[..., None]:
@@ -310,4 +310,4 @@ def _changes(old: str, new: str) -> tuple[str, ...]:
 def _places(addresses: Mapping[str, str], deploy: DeploySettings) -> Iterator[str]:
     for name, title in _PLACES.items():
         if name in addresses:
-            yield f"{title:<13} {deploy.scheme(name)}://{addresses[name]}/{'runbooks' if name == 'serve' else ''}"
+            yield f"{title:<13} {deploy.scheme(name)}://{addresses[name]}/"

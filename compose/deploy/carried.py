@@ -23,7 +23,18 @@ TOKEN_ITEM = "nomad_token"  # noqa: S105, a name
 UPDATE_ITEM = "outrider_update"
 """Holds an `Update`."""
 
-_WITH_FILES = ("receivers", "scrape", "http", "consul", "consul_checks", "nomad", "regions", "clusters", "deploy")
+_WITH_FILES = (
+    "receivers",
+    "scrape",
+    "http",
+    "consul",
+    "consul_checks",
+    "nomad",
+    "regions",
+    "clusters",
+    "deploy",
+    "serve",
+)
 _DASHBOARD = "/d/outrider-cluster"
 
 

@@ -4,6 +4,8 @@ import logging
 import ssl
 from pathlib import Path
 
+from compose.settings.topology import handed_over
+
 log = logging.getLogger("outrider.serve")
 
 
@@ -21,6 +23,7 @@ class Certificate:
         if files is None:
             self.context, self._loaded = None, []
             return
+        files = handed_over(files[0]), handed_over(files[1])
         try:
             if (content := [Path(each).read_bytes() for each in files]) != self._loaded:
                 context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)

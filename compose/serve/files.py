@@ -134,6 +134,7 @@ def _units(serve: ServeSettings, settings: Settings) -> dict[str, str]:
     options = "".join(f" --{option} ${{CREDENTIALS_DIRECTORY}}/{option}" for option in given)
     consuls = read_consuls(read_sections(settings.source, "outrider.yaml")).values() if settings.source else ()
     given |= {credential_name(path): path for each in consuls if each for path in each.access.files.values()}
+    given |= {credential_name(path): path for path in serve.tls or ()}
     lines = "".join(f"LoadCredential={option}:{_unit_path(path)}\n" for option, path in given.items())
     unit = {UNIT_FILE: _UNIT.format(credentials=_CREDENTIALS + lines if lines else "", options=options)}
     watch = _WATCH.format(paths="".join(f"PathChanged={_unit_path(path)}\n" for path in given.values()))

@@ -49,9 +49,9 @@ class _Handler(BoundedHandler):
     def do_GET(self) -> None:
         path, _, text = self.path.partition("?")
         query = query_of(text)
+        if self._turns_away(path, query):
+            return
         match path:
-            case _ if not admits(path, self.headers.get("Authorization", "")):
-                self.answer(HTTPStatus.UNAUTHORIZED, b"send the login that `outrider deploy` printed\n")
             case "/metrics" | "/state":
                 self._of_region(path, query)
             case "/targets":
@@ -79,8 +79,24 @@ class _Handler(BoundedHandler):
             self.answer(HTTPStatus.BAD_REQUEST, b"only the sign-in form can be posted\n")
         elif self.headers.get("Sec-Fetch-Site", "same-origin") != "same-origin":
             self.answer(HTTPStatus.FORBIDDEN, b"sign in on Outrider's own page\n")
-        else:
+        elif not self._turns_away(path, query_of(text)):
             self._visit(path, query_of(text), int(length))
+
+    @property
+    def _is_secure(self) -> bool:
+        return isinstance(self.connection, ssl.SSLSocket) or self.headers.get("X-Forwarded-Proto") == "https"
+
+    def _turns_away(self, path: str, query: Mapping[str, str]) -> bool:
+        """Answer a request that needs TLS or the job's login. TLS comes first, so that no browser sends a password without."""
+        serve = self._service.plan.settings.serve
+        if path in _PAGES and serve and serve.tls and not self._is_secure:
+            self.answer(HTTPStatus.SEE_OTHER, b"", headers={"Location": f"{serve.home}{path}?{urlencode(query)}"})
+        elif not admits(path, self.headers.get("Authorization", "")):
+            asks = {"WWW-Authenticate": 'Basic realm="Outrider"'}
+            self.answer(HTTPStatus.UNAUTHORIZED, b"send the login that `outrider deploy` printed\n", headers=asks)
+        else:
+            return False
+        return True
 
     def tls_context(self) -> ssl.SSLContext | None:
         return self._service.certificate.context
@@ -100,12 +116,7 @@ class _Handler(BoundedHandler):
             visitors.release()
 
     def _page(self, path: str, query: Mapping[str, str], form: Mapping[str, str] | None) -> None:
-        serve = self._service.plan.settings.serve
-        is_secure = isinstance(self.connection, ssl.SSLSocket) or self.headers.get("X-Forwarded-Proto") == "https"
-        if serve and serve.tls and not is_secure:
-            self.answer(HTTPStatus.SEE_OTHER, b"", headers={"Location": f"{serve.home}{path}?{urlencode(query)}"})
-            return
-        request = Request(path, query, self.headers.get("Cookie", ""), self.clock.wall(), is_secure, form)
+        request = Request(path, query, self.headers.get("Cookie", ""), self.clock.wall(), self._is_secure, form)
         page = cast("Server", self.server).site.answer(self._service, request)
         self.answer(
             page.status, page.body.encode(errors="replace"), HTML, policy=POLICY, headers={**_PRIVATE, **page.headers}

@@ -48,15 +48,18 @@ def load_consuls(path: Path) -> dict[tuple[str, str], ConsulSettings | None]:
 
 
 def credential_name(path: str) -> str:
-    """Return the name under which the systemd unit hands over the Consul file at *path*."""
-    return f"consul-{hashlib.sha256(path.encode()).hexdigest()[:8]}"
+    """Return the name under which the systemd unit hands over the file at *path*."""
+    return f"file-{hashlib.sha256(path.encode()).hexdigest()[:8]}"
+
+
+def handed_over(path: str) -> str:
+    """Return the path of systemd's copy of a file, or *path* itself if there is no copy."""
+    folder = os.environ.get("CREDENTIALS_DIRECTORY")
+    return str(copy) if folder and (copy := Path(folder, credential_name(path))).exists() else path
 
 
 def _handed_over(access: Access) -> Access:
-    """Return *access* with systemd's copies of its files, where there are any."""
-    folder = os.environ.get("CREDENTIALS_DIRECTORY")
-    copies = {name: Path(folder, credential_name(path)) for name, path in access.files.items() if folder}
-    found: dict[str, Any] = {name: str(copy) for name, copy in copies.items() if copy.exists()}
+    found: dict[str, Any] = {name: handed_over(path) for name, path in access.files.items()}
     return replace(access, **found)
 
 

@@ -7,8 +7,8 @@ from pathlib import Path
 
 USER = "outrider"
 FILE_VARIABLE = "OUTRIDER_PASSWORD_FILE"
-_GUARDED = ("/metrics", "/state", "/targets")
-"""The other paths show no job, or ask for a Nomad token."""
+_GUARDED = ("/", "/incident", "/metrics", "/state", "/targets")
+"""Without ACLs, the pages would show every job. The other paths show no job, or ask for a Nomad token."""
 
 
 def own_login() -> str:

@@ -29,6 +29,17 @@ def test_slow_visitors_leave_connections_for_a_scrape(running):
         assert running.get("/metrics?region=east").ok
 
 
+def test_the_login_of_the_monitoring_job_also_guards_the_pages(running, tmp_path, monkeypatch):
+    """The answer to a refused sign-in is a page too."""
+    (tmp_path / "password").write_text("right")
+    monkeypatch.setenv("OUTRIDER_PASSWORD_FILE", str(tmp_path / "password"))
+    page = running.get("/")
+
+    assert "Basic" in page.headers["WWW-Authenticate"]
+    assert [401, 401] == [each.status_code for each in (running.get("/incident"), requests.post(page.url))]
+    assert requests.get(page.url, auth=("outrider", "right")).ok
+
+
 def test_with_a_certificate_pages_need_tls_and_a_scrape_does_not(running, tmp_path):
     """A broken renewal keeps the last certificate, and /healthz reports it."""
     local = LocalSettings(directory=tmp_path, tls=True)
