@@ -41,6 +41,7 @@ _NO_LEADER = (
     "timeout",
     "deadline exceeded",
     "not ready",
+    "not been initialized",
     "no path to region",
     "shutdown",
 )
