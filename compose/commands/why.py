@@ -168,7 +168,9 @@ def _history(url: str, settings: "Settings | None", *, is_named: bool) -> Histor
     serve = settings.serve if settings else None
     if serve is None or not serve.history.enabled:
         return None
-    return HistorySource(url=serve.home, is_named=is_named)
+    return HistorySource(
+        url=serve.home, is_named=is_named, ca_file=settings.deploy.ca_file if settings and serve.tls else ""
+    )
 
 
 def _of_cluster(

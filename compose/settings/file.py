@@ -61,6 +61,9 @@ def parse_settings(text: str, file: str = "outrider.yaml") -> Settings:
     scrape = read_scrape(top, times.scrape_interval_seconds)
     cluster, regions = read_clusters(top, lookups)
     regions = served(top, regions, serve)
+    deploy = read_deploy(top, len(regions))
+    if serve and deploy.cert_file and not (serve.tls or serve.url):
+        serve = replace(serve, tls=(deploy.cert_file, deploy.key_file))
     links = _links(top.fields("links"), serve)
     mute_times = read_mute_times(top)
     version = read_version(top)
@@ -107,7 +110,7 @@ def parse_settings(text: str, file: str = "outrider.yaml") -> Settings:
         has_serve=all(region.has_exporter for region in regions),
         backend=with_form(backend, times, regions),
     )
-    manifest, deploy = manifest_of(top), read_deploy(top, len(regions))
+    manifest = manifest_of(top)
     read_job_defaults(top)  # for the exporter, which reads them by itself
     top.finish()
     _check_rules(top, rules)

@@ -20,6 +20,7 @@ class HistorySource:
     cluster: str = ""
     is_named: bool = True
     allows_http: bool = False
+    ca_file: str = ""
 
     def objection(self, nomad: ApiSettings) -> str:
         """Return why the caller's token must not be sent there; "" if it may."""
@@ -37,7 +38,9 @@ class HistorySource:
         place = {"cluster": self.cluster, "region": region, "namespace": namespace, "job": job}
         try:
             # Only the token: the login and the certificates are for Nomad.
-            with NomadApi(ApiSettings(address=self.url, token=nomad.token, timeout_seconds=TIMEOUT_SECONDS)) as api:
+            with NomadApi(
+                ApiSettings(address=self.url, token=nomad.token, ca_cert=self.ca_file, timeout_seconds=TIMEOUT_SECONDS)
+            ) as api:
                 params = {name: value for name, value in place.items() if value}
                 history: History = api.get("/history", params, decode=msgspec.json.Decoder(History).decode).value
         except ApiError as error:

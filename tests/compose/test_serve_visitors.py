@@ -11,9 +11,10 @@ from compose.local.settings import LocalSettings
 from compose.local.tls import files_of, make_certificates
 from compose.serve.chronicle import KEPT_SECONDS, Chronicle
 from compose.serve.plan import Options, read_plan
+from compose.settings.file import parse_settings
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.judging.records import Record
-from tests.compose.test_serve import running  # noqa: F401
+from tests.compose.test_serve import ONE, running  # noqa: F401
 from tests.harness.waiting import wait_until
 
 # ruff: noqa: F811
@@ -58,6 +59,12 @@ def test_with_a_certificate_pages_need_tls_and_a_scrape_does_not(running, tmp_pa
 
     assert [(200, "https"), (200, "http:")] == [(each.status_code, each.url[:5]) for each in (page, scrape)]
     assert "serve.tls: cannot use" in running.get("/healthz").text
+
+
+def test_the_certificate_of_the_monitoring_job_is_also_that_of_the_pages():
+    settings = parse_settings(ONE + "serve: {}\ndeploy: {cert_file: c.pem, key_file: k.pem}")
+
+    assert (("c.pem", "k.pem"), "https://127.0.0.1:4650") == (settings.serve.tls, settings.rules.links.serve_url)
 
 
 def test_ended_incidents_and_their_changes_outlive_a_restart_for_30_days(tmp_path):
