@@ -3,11 +3,13 @@
 The baseline is the release df76fb2c in the same run.
 """
 
+import contextlib
 import tempfile
 from pathlib import Path
 
 import psutil
 
+from agent.shared.mounts import unmount_below
 from tests.bench.figures import figure
 from tests.harness.agents import batch_job, client_of, server_agents
 from tests.harness.cluster import running
@@ -19,7 +21,8 @@ ROUNDS, WARM_ROUNDS, DISPATCHES = 12, 4, 100
 
 def measure(command=None):
     """Return the client's resident kB after each round."""
-    with tempfile.TemporaryDirectory() as name:
+    with tempfile.TemporaryDirectory() as name, contextlib.ExitStack() as stack:
+        stack.callback(unmount_below, Path(name))
         [server] = server_agents(Path(name), 1)
         client, sizes = client_of(Path(name), [server]), []
         if command:
@@ -30,7 +33,7 @@ def measure(command=None):
 
         def is_collected():
             server.put("/v1/system/gc", None, 60)
-            return len(server.get("/v1/jobs", 60).json()) == 1 and not any(Path(name, "data-c1/alloc").iterdir())
+            return len(server.get("/v1/jobs", 60).json()) == 1  # The client learns of it with its next allocation.
 
         with running(server, client):
             wait_until(lambda: server.put("/v1/jobs", body).ok, 60, "the job")
