@@ -89,7 +89,7 @@ def _victims(
 
 def _working_day(rng: random.Random, jobs: Sequence[Job], seconds: float) -> Iterator[Step]:
     chores: list[list[tuple[Kind, str, float, float]]] = [
-        *([(Kind.REBOOT, client, rng.uniform(45, 70), 130)] for client in rng.sample(CLIENTS, 2)),
+        *([(Kind.REBOOT, client, rng.uniform(45, 70), 130.0)] for client in rng.sample(CLIENTS, 2)),
         [(Kind.ROLLING_RESTART, "", 0, 130)],
         [(Kind.SERVER_REPLACED, "", 10, 80)],
         [(Kind.SCALE_OUT, "", 30, 50), (Kind.SCALE_IN, "", 10, 50)],
