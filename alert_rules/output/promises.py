@@ -47,7 +47,7 @@ take five minutes longer.
    no alert. That includes clients that joined up to 5 minutes before the loss, whatever their size.
 7. **Without its state, `serve` [starts from what Nomad shows](../compose/exporter/EXPORTER.md#state).** An open page
    can then become a warning, or be resolved and sent again.
-8. **Two `serve` processes must reach each other,** or one outage can page twice. Their clocks, and those of Nomad's agents, must
+8. **Two `serve` processes must reach each other,** or one outage can page twice, or be resolved early. Their clocks, and those of Nomad's agents, must
    agree within a few seconds.
 9. **If a silence or restart hides the end of a page,** the next page can wait for `repeat_interval` in two cases: a job pages again
    within two minutes, or `serve` did not see the cluster's outage begin. A silence on the first alerts of a shared
