@@ -53,7 +53,7 @@ take five minutes longer.
    within two minutes, or `serve` did not see the cluster's outage begin. A silence on the first alerts of a shared
    incident delays its other alerts by up to five minutes.
 10. **Without `serve`,** jobs and the keyring are not watched. For 6 minutes after an election, clients that Prometheus
-    cannot scrape then count as lost.
+    cannot scrape then count as lost. On other stacks, a quorum loss of less than a minute can then go unreported.
 """
 
 
