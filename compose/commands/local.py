@@ -201,6 +201,7 @@ def _asking(settings: LocalSettings, outrider: str) -> list[str]:
         return [
             f"  metrics         {address}/v1/metrics?format=prometheus",
             f"  members         {outrider} server members -address={address}",
+            f"  causes          {outrider} why -address={address} -f {shlex.quote(_relative(settings.serve_file))}",
         ]
     named = {
         "NOMAD_ADDR": address,

@@ -78,7 +78,11 @@ def read_records(path: Path) -> list[Record]:
 def describe(notification: Notification, received_at: float) -> str:
     """Return the notification as text for people, ending in a newline; *received_at* is in Unix seconds."""
     at = datetime.fromtimestamp(received_at, UTC).strftime("%Y-%m-%d %H:%M:%S")
-    lines = []
+    shared = {each.labels.get("about", ""): each for each in notification.alerts if each.labels.get("together")}
+    lines = [
+        f"{at} UTC  INCIDENT  {_cut(title)}\n    {'affected':12} {_cut(alert.annotations.get('affected_jobs', ''))}"
+        for title, alert in list(shared.items())[:1]
+    ]
     for alert in notification.alerts[:SHOWN_ALERTS]:
         severity = alert.labels.get("severity", "none").upper()
         name = alert.labels.get("alertname", "?")
