@@ -122,3 +122,7 @@ dashboards-scene: $(TESTS) tools
 # Run `runbooks`, and record the samples of output that the runbooks show.
 runbooks-samples: $(TESTS) tools nomad
 	@RUNBOOKS=samples $(BIN)/pytest -rs tests/integration/test_runbooks.py $(ARGS)
+
+# Record how a real Nomad renders the generated templates.
+templates-record: $(TESTS)
+	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/python -m tests.sequences.record "$$program"

@@ -62,15 +62,13 @@ def parse_settings(text: str, file: str = "outrider.yaml") -> Settings:
     cluster, regions = read_clusters(top, lookups)
     regions = served(top, regions, serve)
     deploy = read_deploy(top, len(regions))
-    if serve and deploy.cert_file and not (serve.tls or serve.url):
-        serve = replace(serve, tls=(deploy.cert_file, deploy.key_file))
+    serve = _with_certificate(serve, deploy)
     links = _links(top.fields("links"), serve)
     mute_times = read_mute_times(top)
     version = read_version(top)
     receivers = read_receivers(top, version, mute_times)
     watchers = {name: _addresses(top, name, default) for name, default in _WATCHERS.items()}
-    external_labels = label_values(top, "external_labels")
-    names = label_names(top)
+    external_labels, names = label_values(top, "external_labels"), label_names(top)
     refuse_same_labels(top, names, cluster, regions)
     description = ClusterDescription(
         cluster=cluster,
@@ -161,6 +159,13 @@ def _replica_label(top: Section, external_labels: dict[str, str]) -> str:
             "replica_label", f"is {name!r}, which is not in `external_labels`; add the label to `external_labels`"
         )
     return name
+
+
+def _with_certificate(serve: ServeSettings | None, deploy: DeploySettings) -> ServeSettings | None:
+    """The pages get the certificate of the monitoring job, unless they have their own certificate or URL."""
+    if serve and deploy.cert_file and not (serve.tls or serve.url):
+        return replace(serve, tls=(deploy.cert_file, deploy.key_file))
+    return serve
 
 
 def _links(section: Section, serve: ServeSettings | None) -> Links:
