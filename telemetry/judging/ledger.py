@@ -53,6 +53,8 @@ class _Book:
     """When this process last found each record true."""
     unproven: set[Subject] = field(default_factory=set)
     """Subjects whose last finding could only keep a record."""
+    offered: dict[Subject, tuple[float, Record]] = field(default_factory=dict)
+    """The open records of another process for which this one had no finding, and when they were last offered."""
     judged_at: float = -math.inf
     complete_at: int | None = None
     """The time of the last judgement, if that may end alerts that an earlier process or the fall-back has opened."""
@@ -70,6 +72,9 @@ class _Book:
             for subject, each in found.items()
             if subject not in self.open
         }
+        self.offered = {subject: each for subject, each in self.offered.items() if now - each[0] <= GAP_SECONDS}
+        for subject in self.pending.keys() & self.offered.keys():
+            self.learn(self.offered[subject][1], now)
         due = {name for name, each in self.pending.items() if now - each.since >= hold + found[name].wait_seconds}
         ready = {subject for subject in due if found[subject].may_open}
         for subject in ready:
@@ -91,6 +96,9 @@ class _Book:
         """Take in a record of another process. While this process is blind, the other one knows better."""
         subject, is_blind = theirs.subject, now - self.judged_at > GAP_SECONDS
         mine, last = self.open.get(subject), self.ended.get(subject)
+        self.offered.pop(subject, None)
+        if not (theirs.ended_at or mine or is_blind or subject in self.pending):
+            self.offered[subject] = now, theirs
         if theirs.ended_at and mine:
             is_better = (is_blind or subject in self.unproven) and theirs.ended_at > mine.opened_at
         elif theirs.ended_at:

@@ -98,6 +98,7 @@ def sample(kind):
 
 
 def _sample_of(kind):
+    kind = int if kind == int | None else kind
     if isinstance(kind, type) and issubclass(kind, msgspec.Struct):
         return msgspec.to_builtins(sample(kind))
     if kind is str or getattr(kind, "__supertype__", None) is str:

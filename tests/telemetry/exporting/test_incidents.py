@@ -149,6 +149,20 @@ def test_the_younger_process_takes_the_incident_of_the_older_one():
     assert [older.records()[0].about] * 4 == [each.about for each in younger.records()]
 
 
+def test_a_process_that_finds_a_failure_later_takes_the_record_of_the_other_one():
+    """Each reads the checks at its own moments. The later one sees a wave, and must not page that job a second time."""
+    first, later = Ledger(), Ledger()
+    found = [Finding(("ns", name, "g"), age_seconds=30) for name in "abc"]
+    first.judge({JOB_DOWN: found[:1]}, START)
+    later.judge({JOB_DOWN: []}, START)
+    later.learn(first.current(START + 1), START + 1)
+    assert [] == later.records()
+
+    later.judge({JOB_DOWN: found}, START + 2)
+
+    assert first.records()[0] in later.records()
+
+
 @pytest.mark.parametrize(("earlier", "quiet", "alone"), [(1, 60, 1), (1, 200, 0), (3, 60, 0)])
 def test_a_job_whose_own_page_has_just_ended_stays_out_of_a_wave(earlier, quiet, alone):
     """The end of that page may arrive late, and would be the last word about the job. Three such jobs are a wave."""
