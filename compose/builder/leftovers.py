@@ -1,6 +1,6 @@
 """Silences the alerts that Alertmanager still holds when our routes stop taking them.
 
-Prometheus does not end the alerts of a rule that it no longer has. They expire after some minutes, and until then
+Prometheus does not end the alerts of a removed rule. They expire after some minutes, and until then
 they would go to the operator's receivers: Watchdog as a page, and an open page as "resolved".
 """
 
@@ -30,7 +30,7 @@ _MARGIN = timedelta(minutes=2)
 def silence_leftovers(
     settings: Settings, merged: Merged, urls: Sequence[str], say: Callable[[str], object]
 ) -> Iterator[None]:
-    """Silence the alerts that our routes take now, and no longer in *merged*. End the silences if the block fails."""
+    """Silence the alerts that our loaded routes take and those of *merged* do not. End the silences if the block fails."""
     prefix, api, made = prefix_of(settings.rules), Alertmanagers(urls), []
     before, after = (_our_routes(text, prefix) for text in (read_text(merged.theirs), merged.text))
     try:

@@ -90,7 +90,7 @@ class _Asking:
 
 
 class LossReader(_Asking):
-    """Looks once at each lost client: which jobs it had, and whether its agent still runs."""
+    """Finds the jobs of each lost client, and asks whether its agent still runs."""
 
     def step(self) -> float:
         """Look at the new ones."""
