@@ -134,17 +134,21 @@ def test_scheduler_namespaces_pools_and_keys(cli, tmp_path):
 
 
 def test_no_secret_is_in_a_debug_bundle_an_error_or_the_process_list(cli, agents, tmp_path):
-    """The bundle has configuration, metrics and log."""
-    server = agents[0]
+    """The bundle has configuration, metrics and log. Nomad's command adds recent events, which hold whole jobs."""
+    server, argument = agents[0], str(uuid.uuid4())
     written(server, "/v1/var/hidden", {"Items": {"a": HIDDEN}})
-    written(server, "/v1/jobs", batch_job("listed", 0, "/bin/echo", HIDDEN))
+    written(server, "/v1/jobs", batch_job("listed", 0, "/bin/echo", argument))
     seen = cli("operator debug -duration 1s -interval 1s") + cli(f"acl token self -token {HIDDEN}", code=1)
     with tarfile.open(next(tmp_path.glob("*.tar.gz"))) as archive:
-        seen += "".join(archive.extractfile(each).read().decode(errors="replace") for each in archive if each.isfile())
-    seen += " ".join(psutil.Process(server.process.pid).cmdline())
+        files = {
+            each.name: archive.extractfile(each).read().decode(errors="replace") for each in archive if each.isfile()
+        }
+    seen += "".join(files.values()) + " ".join(psutil.Process(server.process.pid).cmdline())
 
     assert all(each in seen for each in ("listed", "nomad.runtime.", "BootstrapExpect", "-encrypt ***"))
     assert [] == [each for each in (ROOT, HIDDEN, GOSSIP_KEY) if each in seen]
+    assert {Path(name).name for name, text in files.items() if argument in text} <= {"eventstream.json"}
+    assert argument not in server.text()
 
 
 def test_a_server_relays_logs_only_with_the_right(agents):
