@@ -76,11 +76,13 @@ _LOSS = (
         Group.CLIENTS,
         f"""
         group by (cluster, region) (
-          outrider:heartbeats_missed - outrider:clients_excused >= {_MANY} or ({_LEADER_CANNOT_TELL})
+          outrider:heartbeats_missed - outrider:clients_excused >= {_MANY}
+          or (({_LEADER_CANNOT_TELL}) and on (cluster, region) last_over_time(up{{role="client"}}[$bridge]) == 0)
         )
         {_OR_ZERO}
         """,
-        "A firewall in front of Prometheus costs no heartbeats. A new leader waits five minutes for them.",
+        "A firewall in front of Prometheus costs no heartbeats. A new leader waits five minutes for them."
+        " Failed scrapes must be fresh, because a restarted Prometheus does not mark removed targets stale.",
     ),
     Recorded(
         recorded.LOSS_LASTS,

@@ -20,6 +20,7 @@ ALWAYS = {
     "the leader has just changed (nomad, away 120 s)",
     "a follower is dead (nomad, away 330 s)",
     "clients are removed (nomad, away 30 s)",
+    "clients are removed (exporter, away 15 s)",
     "quorum lost meanwhile (nomad, away 30 s)",
     "quorum lost meanwhile (exporter, away 30 s)",
     "leader lost for hours (nomad, away 390 s)",

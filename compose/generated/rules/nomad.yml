@@ -761,7 +761,8 @@ groups:
       or 0 * outrider:servers_expected{cluster="demo"}
 
   # 1 if the leader has missed the heartbeats of many clients, or cannot tell; otherwise 0. A firewall in front of
-  # Prometheus costs no heartbeats. A new leader waits five minutes for them.
+  # Prometheus costs no heartbeats. A new leader waits five minutes for them. Failed scrapes must be fresh, because a
+  # restarted Prometheus does not mark removed targets stale.
   - record: outrider:client_loss_confirmed
     expr: |-
       group by (cluster, region) (
@@ -780,6 +781,7 @@ groups:
               unless present_over_time(outrider:heartbeats_active{cluster="demo"}[12s])
             )
           )
+          and on (cluster, region) last_over_time(up{cluster="demo", role="client"}[12s]) == 0
         )
       )
       or 0 * outrider:servers_expected{cluster="demo"}
