@@ -106,7 +106,7 @@ class ClusterJudge:
     """The pages of one record."""
 
     def __init__(self, record: Record, sight: Sight, incidents: Sequence[Incident]) -> None:
-        self._end, self._slower = record.seconds, record.slower
+        self._end, self._slower, self._ends_later = record.seconds, record.slower, record.ends_later
         self._sight = sight
         pages = (each for each in incidents if (each.is_page or each.alert == _RULES_FAIL) and each.alert != JOB_DOWN)
         self._pages = [each for each in pages if not _is_raised_warning(record, sight, each)]
@@ -186,7 +186,7 @@ class ClusterJudge:
 
     def _unresolved(self, duty: Duty, page: Incident) -> Iterator[Violation]:
         lingers = _LINGERS + EXPIRY * bool(self._sight.prometheus_away.within(page.opened, page.closed))
-        lingers += UPDATE * page.first.is_shared
+        lingers += UPDATE * page.first.is_shared + self._ends_later
         explained = self._after(duty, duty.possible | duty.cut_off, lingers) | duty.covered
         until = min(page.closed, self._end, self._sight.end_is_lost_at(page.opened, duty.certain))
         for start, _ in list(Spans([(page.opened, until)]) - explained)[:1]:

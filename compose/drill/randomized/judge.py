@@ -109,6 +109,7 @@ def judge(record: Record) -> Judgement:
                 truths[truth.job.key],
                 record.slower,
                 [*readers[receiver].threads.values()],
+                record.ends_later,
             )
             violations += case.violations()
             if receiver == OPERATORS:
@@ -167,6 +168,7 @@ class _Case:
     """A list names the job while any of its groups is down."""
     slower: float
     threads: Sequence[Thread]
+    ends_later: float
 
     def violations(self) -> Iterator[Violation]:
         yield from self._missed()
@@ -250,14 +252,15 @@ class _Case:
 
     def _false(self, page: Page) -> Iterator[Violation]:
         """A page needs an outage that lasted long enough, and must end after it."""
-        if not _true_pages(self.truth, _DELIVERY + self.slower).has(page.opened):
+        stale = self.ends_later * self._is_update(page)  # An update lists a job until its end reaches Alertmanager.
+        if not _true_pages(self.truth, _DELIVERY + self.slower + stale).has(page.opened):
             what = f"a page came without an outage of {DUE - MARGIN:.0f} s"
             yield self._violation(Promise.NO_FALSE_PAGE, page.opened - PAGED_WITHIN, page.opened, what)
             return
         lingers = (
             _DELIVERY + GROUP_INTERVAL + EXPIRY * bool(self.sight.prometheus_away.within(page.opened, page.closed))
         )
-        lingers += UPDATE * page.is_listed
+        lingers += UPDATE * page.is_listed + self.ends_later
         outages = (each for truth in (self.of_job if page.is_listed else [self.truth]) for each in truth.possible)
         explained = Spans((each.start, self.truth.blind.after(each.end, lingers + self.slower)) for each in outages)
         lost_at = self.sight.end_is_lost_at(page.opened, Spans((each.start, each.end) for each in self.truth.certain))

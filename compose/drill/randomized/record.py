@@ -295,3 +295,8 @@ class Record(msgspec.Struct, frozen=True, kw_only=True):
     slower: float = 0.0
     """By how many seconds the stack's promise for a page is longer than that of the default settings."""
     story: Story = Story.MIXED
+
+    @property
+    def ends_later(self) -> float:
+        """The further delay of a "resolved". BACKENDS.md states that vmalert can hold it back until its next resend."""
+        return 60.0 if self.stack == "victoriametrics-resend" else 0.0
