@@ -45,7 +45,8 @@ def judge_jobs(
     early = [
         Trouble(_start(group), key[:2], origins[key[:2]][key[2]])
         for key, group in outages.items()
-        if key not in paged and (group.streaks or not group.running or group.checks.failing(group.members))
+        if key not in paged
+        if origins[key[:2]][key[2]] or group.streaks or not group.running or group.checks.failing(group.members)
     ]
     pages = [
         Finding(

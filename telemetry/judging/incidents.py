@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from telemetry.judging.alerts import JOB_DOWN, Alert
 from telemetry.judging.causes import Cause, CauseKind, counted
-from telemetry.judging.records import Finding, Shared, Subject
+from telemetry.judging.records import AND_MORE, Finding, Shared, Subject
 
 WAVE_JOBS = 3
 WAVE_SECONDS = 30.0
@@ -54,7 +54,8 @@ class Grouping:
         key, since = self._place(origin, start)
         window = CAUSE_SECONDS if origin else WAVE_SECONDS
         for each in reversed(self._recent):
-            is_notified = is_of_job and each.is_page and (origin is not None or since <= each.opened_at)
+            is_named = since <= each.opened_at and each.names(finding.subject[:2])
+            is_notified = is_of_job and each.is_page and (origin is not None or is_named)
             if each.key == key and abs(since - each.since) <= window and (is_notified or not is_page):
                 return each
         others = self._troubles.get(key, [])
@@ -67,7 +68,7 @@ class Grouping:
             return None
         names = ", ".join(sorted("/".join(job) for job in jobs)).encode()
         if len(names) > JOBS_BYTES_MAX:
-            names = names[:JOBS_BYTES_MAX].rpartition(b", ")[0] + b" and more"
+            names = names[:JOBS_BYTES_MAX].rpartition(b", ")[0] + AND_MORE.encode()
         number = f"{zlib.crc32(f'{key} {since:.0f} {is_page}'.encode()):08x}"
         title = self._title(origin, len(jobs))
         self._recent.append(Shared(number, title, key, since, self._now, is_page, names.decode()))

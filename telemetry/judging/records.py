@@ -12,6 +12,7 @@ from telemetry.judging.causes import Cause
 NAMES_MAX = 9
 """Names in one sentence. VictoriaMetrics and Mimir limit the length of a label."""
 CAUSE_LETTERS_MAX = 500
+AND_MORE = " and more"
 
 Subject = tuple[str, ...]
 """The values of an alert's `subject` labels."""
@@ -53,6 +54,10 @@ class Shared(msgspec.Struct, frozen=True):
     opened_at: float
     is_page: bool
     jobs: str = ""
+
+    def names(self, job: Subject) -> bool:
+        """Say whether its first message names *job*. A list that was cut off counts as naming every job."""
+        return self.jobs.endswith(AND_MORE) or "/".join(job) in self.jobs.split(", ")
 
 
 class Record(msgspec.Struct, frozen=True, omit_defaults=True):

@@ -65,6 +65,26 @@ def test_every_job_is_named_by_a_page_within_30_s(seed):
         assert shared is None or (shared.is_page and name in shared.jobs)
 
 
+@pytest.mark.parametrize("status", ["failed", "lost"])
+def test_a_job_that_runs_again_at_the_first_message_and_then_fails_is_named(status):
+    life = Life()
+    for name in "abcd":
+        life.job(name=name)
+        life.allocation(1.0, "running", name=name, job=name)
+    for name in "abcd":
+        life.allocation(100.0, status, name=name, job=name)
+    life.allocation(112.0, "running", name="again", job="d")
+    for now in range(112, 180):
+        if now == 135:
+            life.allocation(now, "failed", name="again", job="d")
+        life.workload.judge(START + now)
+
+    pages = {subject[1]: record for subject, record in life.workload.ledger.open(JOB_DOWN).items()}
+
+    assert ("abcd" if status == "lost" else "abc d") == parts(pages)
+    assert (status == "lost") == pages["a"].shared.names(("default", "d"))
+
+
 ZONE = Cause(CauseKind.ZONE, "b", START + 80, "1 server, 2 clients")
 VARIABLE = Cause(CauseKind.VARIABLE, "db", START + 98)
 ON_AB = [("default", "a"), ("default", "b")]
@@ -146,7 +166,7 @@ def test_the_younger_process_takes_the_incident_of_the_older_one():
     younger.learn(older.current(START + 1), START + 1)
     younger.judge({JOB_DOWN: found}, START + 3)
 
-    assert [older.records()[0].about] * 4 == [each.about for each in younger.records()]
+    assert [older.records()[0].about] * 3 + ["Job ns/d is down."] == [each.about for each in younger.records()]
 
 
 def test_a_process_that_finds_a_failure_later_takes_the_record_of_the_other_one():
