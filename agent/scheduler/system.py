@@ -56,15 +56,19 @@ def _group(
     unsettled = 0
     comparison = updates.Comparison(state, job, group)
     for alloc in sorted(allocs, key=lambda alloc: (alloc.terminal, alloc.create_index, alloc.id)):
+        # Nomad matches allocations by their name, so a renamed job starts anew.
+        is_renamed = alloc.job is not None and (alloc.job.name or job.id) != (job.name or job.id)
         if alloc.terminal:
-            if _holds_its_node(alloc, evaluation, job, comparison):
+            if not is_renamed and _holds_its_node(alloc, evaluation, job, comparison):
                 served.add(alloc.node_id)
                 changes.ignore += 1
                 unsettled += alloc.client_status == ClientStatus.FAILED
         elif node_gone(state, alloc.node_id):
             changes.stop.append(Stop(alloc, LOST, lost=True))
-        elif alloc.node_id in served or alloc.desired_transition.migrate or not _may_stay(state, alloc, wanted):
-            changes.stop.append(Stop(alloc, NOT_NEEDED if alloc.node_id in served else NOT_ALLOWED))
+        elif alloc.node_id in served or is_renamed:
+            changes.stop.append(Stop(alloc, NOT_NEEDED))
+        elif alloc.desired_transition.migrate or not _may_stay(state, alloc, wanted):
+            changes.stop.append(Stop(alloc, NOT_ALLOWED))
         else:
             served.add(alloc.node_id)
             match comparison.needed(alloc):

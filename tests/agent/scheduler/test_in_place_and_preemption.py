@@ -130,3 +130,14 @@ def test_finished_sysbatch_work_is_repeated_only_if_its_tasks_change(task, runs)
     world.register(changed(first, task))
 
     assert runs == len(world.allocs())
+
+
+@pytest.mark.parametrize(("kind", "status"), [(JobType.SYSTEM, "running"), (JobType.SYSBATCH, "complete")])
+def test_a_renamed_job_for_every_client_starts_anew(kind, status):
+    world, first = World(nodes=1), job(count=1, kind=kind)
+    world.register(first)
+    world.report(world.allocs()[0].id, status)
+
+    world.register(replace(first, name="other"))
+
+    assert ["other"] == [each.name.partition(".")[0] for each in world.live()]
