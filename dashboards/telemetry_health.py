@@ -153,12 +153,13 @@ _TRUST = Row(
         Panel(
             title="Certificate expiry",
             description=(
-                "Time until the certificates of agents and their CAs expire. Renew them before they reach the lower "
-                "line."
+                "Time until the certificates of agents and CAs expire, and the exporter's certificate and token. Renew them "
+                "before they reach the lower line, unless a program does that."
             ),
             series=(
                 Series(_certificates("cert"), "{{instance}} certificate"),
                 Series(_certificates("ca"), "{{instance}} CA"),
+                Series(f"outrider_credential_expiration_seconds{{{_WHERE}}}", "{{instance}} {{credential}}"),
             ),
             limits=(
                 Limit(CERTIFICATE_EXPIRING, "left", color=Color.CAUTION, is_floor=True),
@@ -337,6 +338,10 @@ _OURS = Row(
             series=(
                 Series(f"outrider_jobs_blind{{{_WHERE}}}", "{{instance}}: {{reason}}"),
                 Series(f"outrider_exporter_source_denied{{{_WHERE}}} == 1", "{{instance}}: {{source}} denied"),
+                Series(
+                    f"group by (namespace, reason) (outrider_jobs_skipped{{{_WHERE}}})",
+                    "{{namespace}}: jobs {{reason}}",
+                ),
             ),
             words=((1, "blind", Color.BAD),),
             when_empty="none",

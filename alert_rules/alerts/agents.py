@@ -1,8 +1,10 @@
 """Alerts about the agents and their metrics: without these, the other alerts are blind."""
 
+from dataclasses import replace
+
 from alert_rules import budget
 from alert_rules.alerts.blindness import EXPORTER_DOWN as EXPORTER_DOWN  # noqa: PLC0414, a released name
-from alert_rules.alerts.blindness import QUORUM_HOLDS
+from alert_rules.alerts.blindness import QUORUM_HOLDS, RENEWAL_LEFT, RENEWAL_SHARE
 from alert_rules.groups import Group
 from alert_rules.recording.evidence import SCRAPED, current
 from alert_rules.recording.rules import own
@@ -10,6 +12,7 @@ from alert_rules.rule_types import Part
 from alert_rules.settings import Severity
 from alert_rules.spec import KEPT_SECONDS, AlertSpec, Number
 from alert_rules.views import FLEET, TELEMETRY, Also
+from telemetry.apis.certificate import SHORT_SECONDS
 from telemetry.catalogue.external import UP
 from telemetry.catalogue.metric import Unit
 
@@ -196,6 +199,16 @@ SCRAPE_SLOW = AlertSpec(
     no_fault="Needs an agent that answers late.",
 )
 
+_AUTHORITY = Part(
+    "authority_seconds",
+    f"""
+    min by (cluster, region, instance) (
+      label_replace(nomad_agent_tls_ca_expiration_seconds, "of", "agent", "", "")
+      or {own("outrider_tls_ca_expiration_seconds")}
+    )
+    """,
+    "Time until the authority of an agent's certificate expires.",
+)
 _CERTIFICATE = Part(
     "certificate_seconds",
     f"""
@@ -208,6 +221,12 @@ _CERTIFICATE = Part(
     """,
     "Time until an agent's certificate or its authority expires. The exporter reports it where Nomad does not.",
 )
+_EXPIRES = f"""
+$certificate_seconds < $left
+unless (
+  $certificate_seconds > $share * (outrider:certificate_lifetime_seconds < {SHORT_SECONDS:.0f}) unless $authority_seconds < $left
+)
+"""
 
 CERTIFICATE_EXPIRING = AlertSpec(
     alert="NomadCertificateExpiring",
@@ -215,22 +234,14 @@ CERTIFICATE_EXPIRING = AlertSpec(
     why="An agent with an expired certificate cannot connect to the other agents.",
     oldest_nomad="1.11.3",
     works_with_exporter=True,
-    expr="$certificate_seconds < $left",
-    parts=(_CERTIFICATE,),
+    expr=_EXPIRES,
+    parts=(_CERTIFICATE, _AUTHORITY),
     onset=budget.SCRAPE,
     hold_seconds=240.0,
     hold_why="An agent needs a moment to read a new certificate.",
     keep_firing_seconds=KEPT_SECONDS,
     unit=Unit.SECONDS,
-    numbers=(
-        Number(
-            name="left",
-            default=14 * 86_400.0,
-            unit=Unit.SECONDS,
-            least=3_600.0,
-            why="Enough time to order and install a new certificate.",
-        ),
-    ),
+    numbers=(RENEWAL_LEFT, RENEWAL_SHARE),
     severity=Severity.WARNING,
     summary="Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} has a certificate that expires soon.",
     description="""
@@ -249,8 +260,8 @@ CERTIFICATE_ALMOST_EXPIRED = AlertSpec(
     why="The same condition as NomadCertificateExpiring, with a shorter limit.",
     oldest_nomad="1.11.3",
     works_with_exporter=True,
-    expr="$certificate_seconds < $left",
-    parts=(_CERTIFICATE,),
+    expr=_EXPIRES,
+    parts=(_CERTIFICATE, _AUTHORITY),
     onset=budget.SCRAPE,
     hold_seconds=20.0,
     hold_why="Two scrapes.",
@@ -264,6 +275,7 @@ CERTIFICATE_ALMOST_EXPIRED = AlertSpec(
             least=0.0,
             why="The last day to renew the certificate without an outage.",
         ),
+        replace(RENEWAL_SHARE, default=RENEWAL_SHARE.default / 2),
     ),
     severity=Severity.CRITICAL,
     summary="Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} has a certificate that is about to expire.",

@@ -8,6 +8,7 @@ from alert_rules.rule_types import Part
 from alert_rules.settings import Severity
 from alert_rules.spec import AlertSpec, Number
 from alert_rules.views import TELEMETRY
+from telemetry.apis.certificate import SHORT_SECONDS, WARNING_SECONDS, WARNING_SHARE
 from telemetry.catalogue.external import UP
 from telemetry.catalogue.metric import Unit
 from telemetry.exporting.sight import STALE_SECONDS
@@ -36,7 +37,7 @@ _REMEDIES = {
     ),
     "no leader": "Check the Nomad servers. They report that the cluster has no leader.",
     "unreadable": "Read the exporter's log. The exporter cannot parse a response from Nomad.",
-    "too many jobs": "Purge dead jobs with `nomad system gc`. The cluster has more jobs than the exporter can monitor.",
+    "clock": "Check the clocks of the Nomad servers. Their time was set back, so alerts can come and end late.",
     "checks": (
         "Check the exporter's token. Also check that the Nomad servers can reach the clients. The exporter cannot read the"
         " results of Nomad's health checks."
@@ -241,6 +242,75 @@ EXPORTER_DENIED = AlertSpec(
     no_fault=_NEEDS_ACLS,
 )
 
+JOBS_SKIPPED = AlertSpec(
+    alert="OutriderJobsSkipped",
+    group=Group.EXPORTER,
+    why="One alert for each namespace, so that a silence for one team's job hides no blindness to other jobs.",
+    expr=carrying("outrider_jobs_skipped", "cluster, region, namespace, reason", "cause"),
+    onset=_NOTICED,
+    hold_seconds=RESTART_SECONDS,
+    hold_why="After a start or a large deployment, the exporter is behind for a moment.",
+    keep_firing_seconds=RESTART_SECONDS,
+    unit=Unit.COUNT,
+    oldest_nomad=None,
+    works_with_exporter=True,
+    severity=Severity.WARNING,
+    summary="Some jobs in namespace {{ $labels.namespace }} are not fully monitored (Nomad cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
+    description="""
+    Run `outrider check`. {{ index $labels "__name__" }} Affected jobs: {{ $value }}. If one of them goes down, you are
+    paged late or not at all.
+    """,
+    dashboard=TELEMETRY,
+    panels=("Reasons for blindness",),
+    no_fault="Needs a job past a limit, or thousands of checks.",
+)
+
+RENEWAL_LEFT = Number(
+    name="left",
+    default=WARNING_SECONDS,
+    unit=Unit.SECONDS,
+    least=3_600.0,
+    why="Enough time to order and install a new certificate.",
+)
+RENEWAL_SHARE = Number(
+    name="share",
+    default=WARNING_SHARE,
+    unit=Unit.RATIO,
+    least=0.001,
+    most=1.0,
+    why="With a lifetime below 35 days, the alert waits until only this share is left. consul-template renews at 5 to 15 %."
+    " With 1, the lifetime is ignored.",
+)
+
+CREDENTIAL_EXPIRING = AlertSpec(
+    alert="OutriderCredentialExpiring",
+    group=Group.EXPORTER,
+    why="Without its certificate or token, the exporter is blind. Prometheus usually has the same certificate.",
+    expr=f"""
+    min by ({_EXPORTER}, credential) (
+      outrider_credential_expiration_seconds < $left
+      unless outrider_credential_expiration_seconds > $share * (outrider_credential_lifetime_seconds < {SHORT_SECONDS:.0f})
+    )
+    """,
+    onset=Onset(scrapes=1, seconds=60.0),
+    hold_seconds=90.0,
+    hold_why="The exporter looks at a renewed certificate within a minute.",
+    keep_firing_seconds=RESTART_SECONDS,
+    unit=Unit.SECONDS,
+    numbers=(RENEWAL_LEFT, RENEWAL_SHARE),
+    oldest_nomad=None,
+    works_with_exporter=True,
+    severity=Severity.WARNING,
+    summary=f"The exporter {_NAMED} has a {{{{ $labels.credential }}}} that expires soon.",
+    description="""
+    Renew the {{ $labels.credential }} with which the exporter reads Nomad. It expires in
+    {{ $value | humanizeDuration }}. After that, you are not paged when a job in region {{ $labels.region }} goes down.
+    """,
+    dashboard=TELEMETRY,
+    panels=("Certificate expiry",),
+    no_fault=_NEEDS_ACLS,
+)
+
 DISCOVERY_STALE = AlertSpec(
     alert="OutriderDiscoveryStale",
     group=Group.EXPORTER,
@@ -294,4 +364,14 @@ HISTORY_FAILING = AlertSpec(
     fault="history-unwritable",
 )
 
-ALERTS = (EXPORTER_DOWN, JOBS_UNWATCHED, BLIND, NAMESPACES_UNWATCHED, EXPORTER_DENIED, DISCOVERY_STALE, HISTORY_FAILING)
+ALERTS = (
+    EXPORTER_DOWN,
+    JOBS_UNWATCHED,
+    BLIND,
+    NAMESPACES_UNWATCHED,
+    EXPORTER_DENIED,
+    JOBS_SKIPPED,
+    CREDENTIAL_EXPIRING,
+    DISCOVERY_STALE,
+    HISTORY_FAILING,
+)

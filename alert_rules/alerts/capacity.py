@@ -48,7 +48,7 @@ DISK_FILLING = AlertSpec(
     expr=f"""
     max by (cluster, region, instance, disk) (
       (nomad_client_host_disk_used_percent > $used and {FILLING})
-      or (nomad_client_host_disk_used_percent{{disk!~"/dev/sr.*"}} >= 99 unless nomad_client_host_disk_inodes_percent == 100)
+      or (nomad_client_host_disk_used_percent{{disk!~"/dev/sr.*"}} >= $full unless nomad_client_host_disk_inodes_percent == 100)
     )
     """,
     onset=_RECORDED,
@@ -65,9 +65,17 @@ DISK_FILLING = AlertSpec(
             most=100.0,
             why="Fast growth is harmless while a disk is mostly empty.",
         ),
+        Number(
+            name="full",
+            default=95.0,
+            unit=Unit.PERCENT,
+            least=1.0,
+            most=100.0,
+            why="At this level the alert fires without growth. Nomad has collected all finished allocations long before.",
+        ),
     ),
     severity=Severity.WARNING,
-    summary="Disk {{ $labels.disk }} on Nomad client {{ $labels.instance }} is full or will be within four hours"
+    summary="Disk {{ $labels.disk }} on Nomad client {{ $labels.instance }} is almost full, or will be full within four hours"
     " (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
     description="""
     Free up space on this disk. Look for large logs, old allocations and unused images. The disk is

@@ -448,9 +448,11 @@ SERVER_UNHEALTHY = decided(
 EXPECTED_OUTDATED = AlertSpec(
     alert="NomadExpectedServersOutdated",
     group=Group.SERVERS,
-    why="The alerts about the quorum compute the majority from `expected_servers`, so that setting must be right.",
+    why="The alerts about the quorum compute the majority from `expected_servers`, so that setting must be right."
+    " Servers without a vote do not count, but only the exporter knows them.",
     expr="""
     outrider:servers_up > outrider:servers_expected
+    unless max by (cluster, region) (outrider_raft_voters) <= outrider:servers_expected
     """,
     onset=budget.SCRAPE,
     hold_seconds=600.0,

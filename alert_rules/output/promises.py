@@ -17,7 +17,7 @@ With `outrider serve`, the default settings, and a Prometheus that scrapes every
 | NomadZoneDown | All servers and clients of a datacenter are gone. | {{NomadZoneDown:g}} s | One is back. |
 | NomadManyClientsDown | Nomad lost at least two clients and 20 % in one outage. Drained and replaced clients do not count. | 20 s after Nomad marks them | Enough are back, replaced or purged. |
 | NomadKeyringBroken | A server is missing a root key. | {{NomadKeyringBroken:g}} s | It has the key. |
-| NomadJobDown | A service group had served for 10 s, and has now been down for 30 s. | 60 s, plus a failing check's interval | It has served for 30 s, or is stopped, removed or scaled to zero. |
+| NomadJobDown | A service or system group had served for 10 s, and has now been down for 30 s. | 60 s, plus a failing check's interval | It has served for 30 s, or is stopped, removed or scaled to zero. |
 | NomadCertificateAlmostExpired | A certificate is about to expire. | {{NomadCertificateAlmostExpired:g}} s | It is renewed. |
 | OutriderBlind | Outrider cannot read the jobs. | 16 minutes; a warning in {{OutriderJobsUnwatched:g}} s | It can read them. |
 
@@ -39,15 +39,16 @@ take five minutes longer.
 3. **Outrider knows what Nomad reports.** Nomad marks a lost client after 10 to 30 s, later with over 500 clients, and
    after 5 minutes if a leader is elected meanwhile. `serve` then checks up to 500 clients itself within 30 s, or 100 s
    behind a firewall; the pages about their jobs wait for Nomad. Allocations on a disconnected client neither open nor end a page.
-4. **Nomad keeps no history of checks.** A check that changes during blindness counts from the next read. With more than
-   75 groups that have Nomad checks, raise `-checks-per-second`.
+4. **Nomad keeps no history of checks.** A check that changes during blindness counts from the next read. OutriderJobsSkipped
+   warns if checks are read too late, or if a job is past a [limit](../compose/exporter/EXPORTER.md#limits).
 5. **Nomad's own actions can end a page:** garbage collection of lost clients or of a job that `auto_revert` stopped, and
-   a revert that removes the group, scales it to zero or turns its alerts off.
+   a revert that removes the group, scales it to zero or turns its alerts off. A loss of Nomad's data ends the page about
+   clients, and a day later the pages about the lost jobs.
 6. **A scale-out can hide a loss.** Each client that joins a node pool replaces one older, lost client, which then raises
    no alert. That includes clients that joined up to 5 minutes before the loss, whatever their size.
 7. **Without its state, `serve` [starts from what Nomad shows](../compose/exporter/EXPORTER.md#state).** An open page
    can then become a warning, or be resolved and sent again.
-8. **Two `serve` processes must reach each other,** or one outage can page twice, or be resolved early. Their clocks, and those of Nomad's agents, must
+8. **Two `serve` processes must reach each other,** or one outage can page twice, or be resolved early. The clocks of Nomad's agents must
    agree within a few seconds.
 9. **If a silence or restart hides the end of a page,** the next page can wait for `repeat_interval` in two cases: a job pages again
    within two minutes, or `serve` did not see the cluster's outage begin. A silence on the first alerts of a shared

@@ -12,6 +12,7 @@ from alert_rules.recording.voters import VOTER_RULES
 from alert_rules.rule_types import Recorded, RecordingRule
 from alert_rules.settings import RuleSettings
 from alert_rules.spec import standard, substitute
+from telemetry.apis.certificate import SHORT_SECONDS
 
 
 def recording_rules(settings: RuleSettings) -> list[RecordingRule]:
@@ -497,5 +498,33 @@ _SCHEDULER: list[Recorded] = [
     Recorded(recorded.SCHEDULING_MILLISECONDS, Group.PLANS, SCHEDULING),
 ]
 
+_LEFT = "nomad_agent_tls_cert_expiration_seconds"
+_OF_SERVERS = "on (cluster, region) group_left () outrider:server_certificate_lifetime_seconds"
+_SERVER_LIFETIME = Recorded(
+    recorded.SERVER_CERTIFICATE_LIFETIME, Group.AGENTS, "max by (cluster, region) (outrider_tls_cert_lifetime_seconds)"
+)
+_LIFETIME = Recorded(
+    recorded.CERTIFICATE_LIFETIME,
+    Group.AGENTS,
+    f"""
+    {own("outrider_tls_cert_lifetime_seconds")}
+    or max by (cluster, region, instance) ({_LEFT} > {_LEFT} offset 5m)
+    or (last_over_time(outrider:certificate_lifetime_seconds[15m]) and on (cluster, region, instance) up)
+    or max by (cluster, region, instance) (({_LEFT} > {_OF_SERVERS}) + {SHORT_SECONDS:.0f} or 0 * {_LEFT} + {_OF_SERVERS})
+    """,
+    "The exporter reads it from the servers. For a client, it is what was left"
+    " after the last renewal. Before that, it is the servers' lifetime, or counts as long if more than that is left.",
+)
 
-_RULES = [*_SIZES, *_OWN, *_LEADERSHIP, *VOTER_RULES, *_RAFT, *_GOSSIP, *_CLIENTS, *_SCHEDULER]
+_RULES = [
+    *_SIZES,
+    *_OWN,
+    *_LEADERSHIP,
+    *VOTER_RULES,
+    *_RAFT,
+    *_GOSSIP,
+    *_CLIENTS,
+    *_SCHEDULER,
+    _SERVER_LIFETIME,
+    _LIFETIME,
+]

@@ -332,6 +332,19 @@ GROUP_OOM_KILLS = _recorded(
     labels=("cluster", "region", "namespace", "exported_job", "task_group"),
     present=Presence.AFTER_FIRST_EVENT,
 )
+SERVER_CERTIFICATE_LIFETIME = _recorded(
+    "outrider:server_certificate_lifetime_seconds",
+    "The longest lifetime among the servers' certificates; absent without an exporter.",
+    present=Presence.AFTER_FIRST_EVENT,
+    unit=Unit.SECONDS,
+)
+CERTIFICATE_LIFETIME = _recorded(
+    "outrider:certificate_lifetime_seconds",
+    "The lifetime of an agent's certificate, as far as it is known.",
+    present=Presence.AFTER_FIRST_EVENT,
+    unit=Unit.SECONDS,
+    labels=(*_REGION, "instance"),
+)
 SCHEDULING_MILLISECONDS = _recorded(
     "outrider:scheduling_milliseconds",
     "Mean time of one scheduling, by scheduler; absent while nothing is scheduled.",

@@ -1,5 +1,6 @@
 """Checks of `outrider exporter`: whether it runs, and what it cannot see. Both come from Prometheus."""
 
+import math
 from collections.abc import Iterator
 from dataclasses import dataclass
 
@@ -9,23 +10,26 @@ from compose.check.check import Check, Seen, some
 from compose.check.facts import Facts, PrometheusFacts, ScrapeTarget
 from compose.check.targets import answering, from_build, of_clusters, takes, with_settings
 from compose.settings.thresholds import thresholds_of
+from telemetry.apis.certificate import Validity
 from telemetry.apis.prometheus_api import Result
 from telemetry.catalogue import conditions, exporter, outrider, verdicts, workload
 from telemetry.catalogue.catalogue import metrics_of
 from telemetry.catalogue.metric import Metric
+from telemetry.exporting.check_readers import ROUND_SECONDS_MAX
 from telemetry.exporting.source import Source
 from telemetry.exporting.state_file import StateWriter
 from telemetry.judging.alerts import BY_NAME
 from telemetry.shared.finding import Weight
 
-ROUND_SECONDS_MAX = 10.0
-"""What the 60 s of a page leave for reading checks, after 30 s of outage, scrape, evaluation and group_wait."""
 _NAMES_SHOWN = 10
 
 _OF_ITS_VIEW = (
     workload.BLIND,
     workload.HISTORY_FAILING,
     workload.PARTIAL,
+    workload.SKIPPED,
+    exporter.CREDENTIAL_EXPIRATION_SECONDS,
+    exporter.CREDENTIAL_LIFETIME_SECONDS,
     workload.NAMESPACE_SEEN,
     workload.SERVICES_UNWATCHED,
     workload.SERVICE_UNWATCHED,
@@ -76,7 +80,7 @@ _BLIND_REMEDIES = {
     "unreachable": "start the Nomad servers, or correct their addresses and the TLS settings in outrider.yaml",
     "no leader": "read the runbook: `outrider runbook NomadNoLeader`",
     "unreadable": "read the exporter's log to see which Nomad response it could not parse",
-    "too many jobs": "purge unneeded Nomad jobs with `nomad job stop -purge JOB`",
+    "clock": "synchronize the clocks of the Nomad servers; the problem ends when their time has caught up",
     "checks": f"make sure that the Nomad servers can reach the clients, and {_LOG}",
     "consul": _CONSUL,
 }
@@ -120,7 +124,8 @@ class Watched:
 
     def gaps(self) -> list[Gap]:
         """Return everything that it does not see."""
-        return [*_blindness(self), *_namespaces(self), *_services(self), *_round(self), *_state(self), *_history(self)]
+        looks = (_blindness, _namespaces, _skipped, _services, _round, _credentials, _state, _history)
+        return [gap for look in looks for gap in look(self)]
 
 
 def exporters_of(prometheus: PrometheusFacts, facts: Facts, region: str = "") -> list[Watched]:
@@ -180,6 +185,24 @@ def _namespaces(watched: Watched) -> Iterator[Gap]:
         )
 
 
+def _skipped(watched: Watched) -> Iterator[Gap]:
+    for each in watched.of(workload.SKIPPED):
+        if _label(each, "reason") == "skipped":  # `_round` reports the other reason.
+            text = f"skips {each.last:g} of the jobs in namespace {_label(each, 'namespace')}. {_label(each, 'cause')}"
+            remedy = "change or purge these jobs; see `outrider runbook OutriderJobsSkipped`"
+            yield Gap(Weight.WARNING, text, remedy, _OF_JOBS, why="A skipped job gets no alerts.")
+
+
+def _credentials(watched: Watched) -> Iterator[Gap]:
+    lifetimes = {_label(each, "credential"): each.last for each in watched.of(exporter.CREDENTIAL_LIFETIME_SECONDS)}
+    for each in watched.all_of(exporter.CREDENTIAL_EXPIRATION_SECONDS):
+        name = _label(each, "credential")
+        if (validity := Validity(each.last, lifetimes.get(name, math.inf))).is_due:
+            remedy = "renew it; see `outrider runbook OutriderCredentialExpiring`"
+            why = f"Without a valid {name}, the exporter cannot see the jobs."
+            yield Gap(Weight.WARNING, f"has a {name} that {validity.text}", remedy, (), why=why)
+
+
 def _services(watched: Watched) -> Iterator[Gap]:
     for counted in watched.of(workload.SERVICES_UNWATCHED):
         reason = _label(counted, "reason")
@@ -209,8 +232,7 @@ def _round(watched: Watched) -> Iterator[Gap]:
             yield Gap(
                 Weight.WARNING,
                 f"reads each task group's service checks only once every {round(each.last, 1):g} s",
-                f"raise the exporter's `-checks-per-second` flag by a factor of"
-                f" {each.last / ROUND_SECONDS_MAX + 0.05:.1f}",
+                "remove the exporter's `-checks-per-second` flag, or give the exporter more CPU",
                 _OF_CHECKS,
                 why=f"If the exporter reads service checks less often than every {ROUND_SECONDS_MAX:g} s, a failing"
                 " check may take more than 60 s to page you.",

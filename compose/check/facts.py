@@ -14,6 +14,7 @@ from alert_rules.dialect import SELECTORS_WITH_BOTH, SHIPPED_SELECTORS, Dialect
 from alert_rules.promql import canonical
 from alert_rules.settings import RuleSettings
 from compose.alertmanager.notified import Routing
+from telemetry.apis.certificate import Validity
 from telemetry.apis.prometheus_api import Result
 from telemetry.catalogue.comparison import AgentState
 from telemetry.catalogue.metric import Role
@@ -360,8 +361,8 @@ class Facts:
     """The token files of Prometheus that can be read here, each with why Prometheus cannot use it; empty if it can."""
     job: JobFacts | None = None
     """None unless `outrider deploy` runs the monitoring."""
-    certificates: Mapping[str, float] = field(default_factory=dict)
-    """The seconds that the monitoring's own certificates have left, by path."""
+    certificates: Mapping[str, Validity] = field(default_factory=dict)
+    """The monitoring's own certificates, by path."""
     version: str = ""
     """Of this command."""
     shortest_window_seconds: float = 60.0

@@ -7,7 +7,6 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import cache
 from itertools import pairwise
-from pathlib import Path
 from typing import Any
 
 from msgspec import to_builtins
@@ -34,11 +33,12 @@ from compose.deploy.errors import DeployError
 from compose.deploy.job import JOB
 from compose.settings.deploy import DeploySettings
 from compose.settings.yaml_loader import YamlError, load_values
-from telemetry.apis.certificate import CertificateError, saved_in
+from telemetry.apis.certificate import Validity
 from telemetry.apis.nomad_api import ApiFailure, ApiSettings, NomadApi, with_overrides
 from telemetry.apis.prometheus_api import Credentials, Prometheus, PrometheusFailure, Result
 from telemetry.catalogue.metric import Role
 from telemetry.catalogue.workload import SETTING_REFUSED
+from telemetry.exporting.credentials import of_certificate
 from telemetry.nomad.reader import Reader
 from telemetry.nomad.refusals import is_refusal, token_remedy
 from telemetry.shared.clock import Clock, SystemClock
@@ -307,10 +307,6 @@ def ask_job(deploy: DeploySettings, api: ApiSettings) -> JobFacts | None:
     return JobFacts(copies=len(clients), missing={name: nodes.get(name) for name in clients if name not in running})
 
 
-def seconds_left(*paths: str) -> dict[str, float]:
+def validities(*paths: str) -> dict[str, Validity]:
     """Return for how long each certificate is valid. One that cannot be read may be on Prometheus's machine."""
-    found = {}
-    for path in filter(None, paths):
-        with suppress(CertificateError, IndexError):
-            found[path] = saved_in(Path(path))[0].expires_at - SystemClock().wall()
-    return found
+    return {path: found for path in filter(None, paths) if (found := of_certificate(path, SystemClock().wall()))}

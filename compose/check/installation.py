@@ -9,8 +9,6 @@ from telemetry.scrape.duration import format_duration
 from telemetry.shared.finding import Weight
 
 NO_SWITCH = "no dead man's switch gets the alert Watchdog, so nobody is notified if the monitoring stops"
-_CERTIFICATE_SECONDS = 86_400.0
-"""Not longer, because certificates from Vault often last only a few days."""
 
 
 def lacks_switch(facts: Facts) -> bool:
@@ -55,10 +53,9 @@ def _delivery(_: object, facts: Facts) -> Iterator[Seen]:
 
 
 def _certificate(path: str, facts: Facts) -> Iterator[Seen]:
-    if (seconds := facts.certificates[path]) <= 0:
-        yield Seen(Weight.ERROR, path, "the monitoring's own certificate has expired")
-    elif seconds < _CERTIFICATE_SECONDS:
-        yield Seen(Weight.WARNING, path, f"the monitoring's own certificate expires in {seconds / 3600:.1f} hours")
+    if (validity := facts.certificates[path]).is_due:
+        weight = Weight.WARNING if validity.left > 0 else Weight.ERROR
+        yield Seen(weight, path, f"the monitoring's own certificate {validity.text}")
 
 
 INSTALLATION_CHECKS = (
@@ -80,7 +77,8 @@ INSTALLATION_CHECKS = (
     ),
     Check(
         name="own-certificate",
-        what="The certificates in `scrape.cert_file` and `deploy.cert_file` should be valid for one more day. This check skips a file that"
+        what="The certificates in `scrape.cert_file` and `deploy.cert_file` should be valid for 14 more days, or for 4 % of a lifetime below 35 days."
+        " This check skips a file that"
         " cannot be read on this machine.",
         why="With an expired certificate, the monitoring pages for a healthy cluster, or cannot page at all.",
         remedy="Renew the certificate.",

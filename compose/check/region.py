@@ -8,7 +8,7 @@ from compose.check.check import Check, Seen, counted
 from compose.check.facts import AgentFacts, Facts, RegionFacts
 from telemetry.catalogue import outrider, raft
 from telemetry.catalogue.metric import Metric
-from telemetry.nomad.bodies import Health, typed
+from telemetry.nomad.bodies import Health, typed, votes
 from telemetry.shared.finding import Weight
 from telemetry.shared.scraped import Scrape
 
@@ -82,7 +82,7 @@ def _named(region: RegionFacts) -> str:
 
 
 def _size(region: RegionFacts, _: Facts) -> Iterator[Seen]:
-    many = len(region.servers)
+    many = votes(region.servers)
     size = next((each for each in SIZES if each.servers == many), None)
     if size is None:
         yield Seen(Weight.WARNING, _named(region), f"the region has {many} servers; the recommended maximum is 7")
@@ -100,7 +100,7 @@ def _members(region: RegionFacts, facts: Facts) -> Iterator[Seen]:
         if member.Status != "alive":
             yield Seen(Weight.ERROR, f"server {member.Name}", f"the server's gossip status is {member.Status}")
     expected = facts.expected.get(region.name)
-    alive = sum(member.Status == "alive" for member in region.servers)
+    alive = votes(member for member in region.servers if member.Status == "alive")
     if expected is not None and alive != expected.servers:
         yield Seen(
             Weight.ERROR if alive < expected.servers else Weight.WARNING,
@@ -134,7 +134,8 @@ def _autopilot(region: RegionFacts, _: Facts) -> Iterator[Seen]:
             f"the region tolerates {counted(tolerance, 'server failure')}, but a region with {voters} voters should"
             f" tolerate {expected}",
         )
-    others = [server.Name for server in health.Servers or () if not server.Voter]
+    standing = {each.Name for each in region.servers if each.vote != each.Name}
+    others = [server.Name for server in health.Servers or () if not server.Voter and server.Name not in standing]
     if others:
         yield Seen(
             Weight.WARNING,

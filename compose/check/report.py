@@ -1,15 +1,20 @@
 """What a person or a program reads of findings: lines of text, or JSON."""
 
 import json
+import re
 from collections.abc import Iterator, Sequence
+from itertools import chain
 from typing import Any
 
-from compose.check.check import counted
+from compose.check.check import counted, some
 from telemetry.shared.finding import Finding, Weight
 
 FOUND_NOTHING, FOUND, COULD_NOT_LOOK = 0, 1, 2
 """Exit codes."""
 
+ALIKE_MAX = 3
+"""Findings that are printed one by one, although they differ only in place, numbers and addresses."""
+_NUMBERS = re.compile(r"[\w.:-]*\d[\w.:-]*")
 _ORDER = (Weight.ERROR, Weight.WARNING)
 _WORST = (
     "monitoring-job",
@@ -25,13 +30,23 @@ _WORST = (
 
 
 def lines(findings: Sequence[Finding], checked: int, agents: int) -> Iterator[str]:
-    """Yield the report: errors first, then a line that counts."""
-    for finding in _sorted(findings):
+    """Yield the report: errors first, then a line that counts. A finding that many places share is printed once."""
+    alike: dict[object, list[Finding]] = {}
+    for each in _sorted(findings):
+        texts = (_NUMBERS.sub("", text) for text in (each.seen, each.why, each.remedy))
+        alike.setdefault((each.check, each.weight, *texts), []).append(each)
+    for finding, *others in chain.from_iterable(map(_printed, alike.values())):
         yield f"{finding.weight.value.upper():<8} {finding.place}: {finding.seen}"
+        if others:
+            yield f"{'':<8} also: {some([each.place for each in others])}; `--json` lists all"
         yield f"{'':<8} why: {finding.why}"
         yield f"{'':<8} do:  {finding.remedy}"
     summary = _totals(findings) if findings else "no problems found" if checked else "nothing could be checked"
     yield f"checked {counted(checked, 'thing')} on {counted(agents, 'agent')}: {summary}"
+
+
+def _printed(alike: list[Finding]) -> list[list[Finding]]:
+    return [alike] if len(alike) > ALIKE_MAX else [[each] for each in alike]
 
 
 def first_change(findings: Sequence[Finding]) -> list[str]:

@@ -36,7 +36,7 @@ from compose.check.gather import (
     ask_job,
     ask_prometheus,
     ask_region,
-    seconds_left,
+    validities,
     with_disks,
 )
 from compose.check.installation import NO_SWITCH, lacks_switch
@@ -224,7 +224,7 @@ def gathered(
         has_unrouted_pages=settings is not None and _leaves_pages(settings, file),
         token_files={} if settings is None else prometheus_token_files(settings.description),
         job=_job(settings, api, wanted, agents),
-        certificates=seconds_left(settings.description.access.cert_file, settings.deploy.cert_file) if settings else {},
+        certificates=validities(settings.description.access.cert_file, settings.deploy.cert_file) if settings else {},
         version=version("outrider"),
         shortest_window_seconds=shortest_window_seconds(rules),
         longest_scrape_interval_seconds=rules.times.scrape_interval_seconds if settings else _LONGEST_SECONDS,

@@ -13,7 +13,7 @@ from compose.configure.found import ConfigureError, FoundCluster, FoundRegion, S
 from compose.configure.members import http_addresses, servers_among
 from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, ApiUnreachable, NomadApi
 from telemetry.catalogue.metric import Role
-from telemetry.nomad.bodies import Gossip, Member, Node, NodeDetails
+from telemetry.nomad.bodies import Gossip, Member, Node, NodeDetails, votes
 from telemetry.nomad.reader import Reader
 from telemetry.nomad.refusals import READING_TOKEN, explained, is_refusal
 from telemetry.scrape.access import REGION, ROLE, Access
@@ -110,7 +110,7 @@ def _region(reader: Reader, name: str, members: list[Member], agent: AgentFacts,
             beside = reader.get(f"/v1/node/{node.ID}", NodeDetails, {"region": name}).HTTPAddr
         servers.append(_server(member, list(http_addresses(member, agent.config, beside)), beside, api))
     hosts = {client: node.Address for client, node in clients.items()}
-    return FoundRegion(name=name, servers=tuple(servers), clients=hosts)
+    return FoundRegion(name=name, servers=tuple(servers), clients=hosts, voters=votes(servers_among(members, name)))
 
 
 def _server(member: Member, addresses: list[str], client: str, api: ApiSettings) -> Server:

@@ -30,6 +30,7 @@ class FoundRegion:
     name: str
     servers: tuple[Server, ...]
     clients: Mapping[str, str] = field(default_factory=dict)
+    voters: int = 0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -119,6 +119,8 @@ def _topology(cluster: FoundCluster, scraping: Scraping | None) -> Iterator[Bloc
     yield Block("region", region.name, "The name of the Nomad region.")
     agents = _agents(region, scraping)
     yield Block("servers", agents["servers"], about)
+    if "expected_servers" in agents:
+        yield Block("expected_servers", region.voters, "The number of servers that vote.")
     if "clients" in agents:
         yield Block(
             "clients",
@@ -135,7 +137,8 @@ def _agents(region: FoundRegion, scraping: Scraping | None) -> dict[str, Any]:
         zone = {"datacenter": server.datacenter} if server.datacenter else {}
         listed.append({"name": name, "address": address, **zone})
     both = [entry for entry, server in zip(listed, region.servers, strict=True) if server.is_client]
-    return {"servers": listed, **({"clients": [dict(entry) for entry in both]} if both else {})}
+    voters = {"expected_servers": region.voters} if 0 < region.voters < len(listed) else {}
+    return {"servers": listed, **voters, **({"clients": [dict(entry) for entry in both]} if both else {})}
 
 
 def _serve(found: Found) -> Block:

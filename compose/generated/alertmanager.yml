@@ -245,5 +245,5 @@ inhibit_rules:
   - cluster
   - region
 time_intervals:
-- name: outrider/demo/built-23b09c9b
+- name: outrider/demo/built-226992b3
   time_intervals: []

@@ -49,8 +49,8 @@ def renew_certificate(settings: LocalSettings, name: str, now: float, seconds: f
         else CertificateRequest(role=TlsRole.CLI, region=settings.region)
     )
     authority = Issued(files.authority.read_bytes(), files.authority_key.read_bytes())
-    # Certificates are made for whole days: one that ends earlier began earlier.
-    days = math.ceil(seconds / DAY_SECONDS)
+    # A certificate that ends earlier began earlier, because the alerts depend on its lifetime.
+    days = math.ceil(max(seconds, CERTIFICATE_SECONDS) / DAY_SECONDS)
     issued = issue_certificate(now + seconds - days * DAY_SECONDS, days, request, authority)
     _save(issued, files.certificate(name), files.key(name))
 

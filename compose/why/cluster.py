@@ -126,7 +126,10 @@ def _suspects(stubs: Sequence[JobStub]) -> Iterator[_Key]:
         if stub.Type.endswith("batch"):
             is_down = any(each.Failed and not each.Running and not each.Complete for each in groups)
         else:
-            is_down = any((each.Failed or each.Lost or each.Starting) and not each.Running for each in groups)
+            is_down = any(
+                (each.Failed or each.Lost or each.Starting or stub.Type == "system") and not each.Running
+                for each in groups
+            )
         if not stub.Stop and (is_down or any(each.Queued or each.Starting or each.Unknown for each in groups)):
             changed = -(stub.JobSummary.ModifyIndex if stub.JobSummary else 0), -stub.SubmitTime
             found.append((not is_down, changed, stub.Namespace, stub.ParentID or stub.ID))

@@ -5,7 +5,15 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from telemetry.nomad.bodies import Node
-from telemetry.nomad.job_bodies import Allocation, CheckResult, Deployment, Evaluation, Job, PlacementFailure
+from telemetry.nomad.job_bodies import (
+    Allocation,
+    CheckResult,
+    Deployment,
+    Evaluation,
+    Job,
+    PlacementFailure,
+    Registration,
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -38,6 +46,8 @@ class Evidence:
     """By ID; None if they were not read."""
     checks: Mapping[str, tuple[CheckResult, ...]] = field(default_factory=dict)
     """For each allocation whose checks were read."""
+    catalog: tuple[Registration, ...] | None = None
+    """The job's entries in Nomad's catalog; None if they were not read."""
     logs: Mapping[tuple[str, str], str] = field(default_factory=dict)
     """What the history has of stderr, by allocation and task."""
     notes: tuple[str, ...] = ()

@@ -29,6 +29,7 @@ from telemetry.nomad.job_bodies import (
     JobVersions,
     PlacementFailure,
     Plan,
+    Registration,
     Summaries,
 )
 from telemetry.nomad.reader import Reader, stderr_of
@@ -140,8 +141,18 @@ class Gatherer:
             )
         planned, problem = plan.result() if plan else ({}, "")
         notes += _about_old_reason(evidence, planned, problem) if plan else ()
-        evidence = replace(evidence, nodes=nodes.result(), checks=checks, planned=planned)
+        evidence = replace(
+            evidence, nodes=nodes.result(), checks=checks, planned=planned, catalog=self._catalog(evidence, notes)
+        )
         return replace(evidence, notes=tuple(dict.fromkeys((*notes, *history.notes))))
+
+    def _catalog(self, evidence: Evidence, notes: list[str]) -> tuple[Registration, ...] | None:
+        job = evidence.job
+        if job is None or job.Type.endswith("batch") or not any(each.registrations for each in job.TaskGroups or ()):
+            return None
+        path, params = f"/v1/job/{quote(job.ID, safe='')}/services", {"namespace": job.Namespace}
+        found = optional("the catalog", "read-job", notes, lambda: self.nomad.get(path, list[Registration], params))
+        return None if found is None else tuple(found)
 
     def _plan(self, namespace: str, name: str) -> tuple[dict[str, PlacementFailure | None], str]:
         """Return what the scheduler would do with the job now, or else a sentence about why that is unknown."""

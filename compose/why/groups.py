@@ -7,10 +7,11 @@ from itertools import pairwise
 
 from compose.why.changes import changes_of
 from compose.why.evidence import Evidence
+from telemetry.exporting.group_series import templates_of
 from telemetry.exporting.groups import Group
 from telemetry.exporting.members import RECOVERED_SECONDS
 from telemetry.exporting.outages import State
-from telemetry.nomad.diagnosis import Fault, Kind, diagnose, faults_of, unplaced, waiting
+from telemetry.nomad.diagnosis import BY_TEMPLATE, Fault, Kind, diagnose, faults_of, unplaced, waiting
 from telemetry.nomad.job_bodies import (
     NANOSECONDS,
     Allocation,
@@ -78,14 +79,14 @@ class GroupCase:
 
     def verdict(self) -> Verdict:
         """Return the group's state."""
-        failing = list(self._failing_checks())
+        failing = [*self._failing_checks(), *self._unregistered()]
         unhealthy = {fault.allocation.ID for fault in failing if fault.allocation}
         working = [each for each in self._all if self._works(each) and each.ID not in unhealthy]
         faults = (fault for each in self._all for fault in diagnose(each) if not self._is_routine(fault))
-        past = sorted(faults, key=lambda fault: fault.at)
+        past = sorted(map(self._with_template, faults), key=lambda fault: fault.at)
         placement, is_waiting = self._placement(past)
         past = [fault for fault in past if fault.kind is not Kind.DRAIN]
-        current = [*(fault for fault in past if self._goes_on(fault)), *self._waits()]
+        current = [*(fault for fault in past if self._is_in_loop(fault) or self._goes_on(fault)), *self._waits()]
         if placement and is_waiting:
             # The placement names a lost client itself, unless that client is back.
             current = [placement, *(fault for fault in current if fault.task)]
@@ -102,7 +103,9 @@ class GroupCase:
         return Verdict(
             state=judged.state,
             group=self._group.Name,
-            wanted=self._wanted(is_waiting=is_waiting),
+            wanted=max(
+                0, self._wanted(is_waiting=is_waiting) - sum(each.is_paused for each in self._judged.members.values())
+            ),
             working=len(working),
             fault=fault,
             is_current=bool(current or failing),
@@ -116,8 +119,23 @@ class GroupCase:
     def _is_routine(self, fault: Fault) -> bool:
         """Tell whether *fault* is a requested restart that neither cut a run short nor is part of an outage."""
         judged = self._judged.verdict
-        is_in_outage = judged.state.is_paged and fault.at >= judged.since
+        is_in_outage = (judged.state.is_paged and fault.at >= judged.since) or self._is_in_loop(fault)
         return fault.kind is Kind.RESTART and not is_in_outage and not 0 < fault.ran < RECOVERED_SECONDS
+
+    def _is_in_loop(self, fault: Fault) -> bool:
+        return fault.reason == BY_TEMPLATE and self._judged.loop is not None and fault.at >= self._judged.loop.first_at
+
+    def _with_template(self, fault: Fault) -> Fault:
+        names = templates_of(self._judged, fault.task) if fault.reason == BY_TEMPLATE else ""
+        return replace(fault, text=f'Task "{fault.task}" was {BY_TEMPLATE}: {names}.') if names else fault
+
+    def _unregistered(self) -> Iterator[Fault]:
+        unusable = self._judged.unusable
+        return (
+            Fault(kind=Kind.UNREGISTERED, text=unusable[each.ID], allocation=each)
+            for each in self._live
+            if each.ID in unusable
+        )
 
     def _wanted(self, *, is_waiting: bool) -> int:
         if not self._on_every_client:
@@ -183,18 +201,14 @@ class GroupCase:
         return found
 
     def _failing_checks(self) -> Iterator[Fault]:
-        """Yield the checks that fail everywhere, or that hold up a deployment. Replicas may fail a check by design."""
+        """Yield the checks that fail everywhere, or where Nomad expects them to pass. Replicas may fail a check by design."""
         for service, results in sorted(self._results().items()):
             for allocation, result in results:
                 is_everywhere = all(each is not None for _, each in results)
-                if result is not None and (is_everywhere or self._awaits_checks(allocation)):
+                if result is not None and (is_everywhere or self._judged.must_pass(allocation.ID, service)):
                     answer = f"HTTP status {result.StatusCode}" if result.StatusCode else result.Output.strip()
                     text = f'Check "{result.Check}" of service "{service}" fails{": " * bool(answer)}{answer}'
                     yield Fault(kind=Kind.CHECK, text=f"{text.removesuffix('.')}.", allocation=allocation)
-
-    def _awaits_checks(self, allocation: Allocation) -> bool:
-        is_healthy = allocation.DeploymentStatus is not None and allocation.DeploymentStatus.Healthy
-        return self._group.is_deployed and self._group.is_judged_by_checks and not self._job.Stable and not is_healthy
 
     def _partial_checks(self) -> Iterator[str]:
         for service, results in sorted(self._results().items()):
@@ -218,7 +232,7 @@ class GroupCase:
             failure, is_waiting = PlacementFailure(), True
         elif self._on_every_client and not failure.DimensionExhausted:
             # Constraints choose the clients of a system job.
-            if self._all:
+            if self._all and not self._judged.blocked:
                 return None, is_waiting
             is_waiting = True
         placed = max((each.CreateIndex for each in self._all), default=0)

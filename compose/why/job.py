@@ -7,7 +7,7 @@ from compose.why.answer import Answer, clock_time, command, moment, span
 from compose.why.changes import changes_of
 from compose.why.evidence import Evidence
 from compose.why.groups import GroupCase, Verdict
-from telemetry.exporting.deployments import versions_as_intended
+from telemetry.exporting.deployments import ENDED, versions_as_intended
 from telemetry.exporting.groups import Group
 from telemetry.exporting.outages import State
 from telemetry.exporting.owner import owner_of
@@ -77,7 +77,9 @@ def _judged(evidence: Evidence, job: Job, spec: TaskGroup) -> Group:
             group.allocation(each, evidence.now)
             if each.ID in evidence.collected:
                 group.members[each.ID].collect(each.ModifyTime / NANOSECONDS)
-    if job.Type == "service":
+    if evidence.catalog is not None and (evidence.deployment is None or evidence.deployment.Status in ENDED):
+        group.registered(evidence.catalog, evidence.now)
+    if job.Type in {"service", "system"}:
         group.look(evidence.now)
     return group
 
@@ -123,6 +125,7 @@ def _state(evidence: Evidence, verdicts: list[Verdict]) -> Answer:
     if is_well:
         since = f" since {moment(max(each.working_since for each in verdicts), now)}"
         word = "healthy" if any(each.is_wanted for each in evidence.allocations) else "complete"
+        word, since = (word, since) if wanted else ("paused", "")
     else:
         since = (
             f" since {moment(first.since, now)}" if (first.is_current or first.state.is_paged) and first.since else ""
@@ -296,8 +299,8 @@ def _next(
     if allocation.ID in evidence.collected:
         # Nothing is left to look at until the task fails again.
         return status if evidence.run else command("nomad", "job", "eval", "-force-reschedule", *place, "--", name)
-    if fault.kind is Kind.CHECK and not fault.task:
-        return command("nomad", "alloc", "checks", *place, allocation.ID)
+    if fault.kind in {Kind.CHECK, Kind.UNREGISTERED} and not fault.task:
+        return command("nomad", "alloc", "checks" if fault.kind is Kind.CHECK else "stop", *place, allocation.ID)
     if fault.kind in {Kind.EXIT, Kind.PRESTART, Kind.CHECK}:
         return command("nomad", "alloc", "logs", *place, "-stderr", "-task", fault.task, allocation.ID)
     return command("nomad", "alloc", "status", *place, allocation.ID)

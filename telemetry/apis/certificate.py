@@ -5,11 +5,13 @@ the fields of verified certificates alone, and `cryptography` comes with the age
 read from DER. Source: RFC 5280, section 4.1.
 """
 
+import math
 import socket
 import ssl
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
+from typing import NamedTuple
 from urllib.parse import urlsplit
 
 from telemetry.apis.nomad_api import ApiSettings
@@ -17,6 +19,35 @@ from telemetry.apis.tls import certificates_in, client_context
 
 _VERSION, _UTC_TIME = 0xA0, 0x17
 """Tags of DER: of a version, which the first one leaves out, and of a time with two digits of the year."""
+
+WARNING_SECONDS = 14 * 86_400.0
+SHORT_SECONDS = 35 * 86_400.0
+"""What lasts less long is taken to be renewed by a program. Vault's default limit is 32 days."""
+WARNING_SHARE = 0.04
+"""Of such a lifetime. consul-template renews when 5 to 15 % are left."""
+
+
+class Validity(NamedTuple):
+    """How long a certificate or token is still valid, and its whole lifetime, in seconds."""
+
+    left: float
+    lifetime: float
+
+    @property
+    def text(self) -> str:
+        """The end of a sentence about it."""
+        if self.left <= 0:
+            return "has expired"
+        return (
+            f"expires in {self.left / 3600:.1f} hours"
+            if self.left < 172_800
+            else f"expires in {self.left / 86_400:.0f} days"
+        )
+
+    @property
+    def is_due(self) -> bool:
+        """Whether it should have been renewed."""
+        return self.left < (WARNING_SHARE * self.lifetime if self.lifetime < SHORT_SECONDS else WARNING_SECONDS)
 
 
 class CertificateError(Exception):
@@ -30,6 +61,7 @@ class Certificate:
     issuer: bytes
     subject: bytes
     expires_at: float
+    lifetime: float = math.inf
 
 
 def shown_by(api: ApiSettings) -> Certificate:
@@ -75,12 +107,15 @@ def parse(der: bytes) -> Certificate:
         if fields[0][0] == _VERSION:
             fields = fields[1:]
         _serial, _algorithm, issuer, validity, subject, *_ = fields
-        tag, end = _elements(validity[1])[1]
-        form = "%y%m%d%H%M%SZ" if tag == _UTC_TIME else "%Y%m%d%H%M%SZ"
-        expires = datetime.strptime(end.decode("ascii"), form).replace(tzinfo=UTC)
+        start, end = (_moment(*each) for each in _elements(validity[1]))
     except (ValueError, IndexError) as error:
         raise CertificateError(f"{len(der)} bytes are not a certificate: {error}") from error
-    return Certificate(issuer[1], subject[1], expires.timestamp())
+    return Certificate(issuer[1], subject[1], end, end - start)
+
+
+def _moment(tag: int, text: bytes) -> float:
+    form = "%y%m%d%H%M%SZ" if tag == _UTC_TIME else "%Y%m%d%H%M%SZ"
+    return datetime.strptime(text.decode("ascii"), form).replace(tzinfo=UTC).timestamp()
 
 
 def _elements(data: bytes) -> list[tuple[int, bytes]]:

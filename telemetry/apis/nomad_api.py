@@ -23,6 +23,7 @@ from collections.abc import Callable, Collection, Generator, Iterator, Mapping, 
 from contextlib import closing, contextmanager
 from dataclasses import dataclass, field, fields, replace
 from email.utils import parsedate_to_datetime
+from http.client import LineTooLong
 from typing import Any, BinaryIO, Self
 from urllib.parse import urlencode, urlsplit
 
@@ -46,6 +47,7 @@ BODY_BYTES_MAX = 256 * 1024 * 1024
 """A list of 50,000 allocations is about 100 MB."""
 
 RETRY_PAUSE_SECONDS = 0.25
+_TOKEN_LETTERS_MAX = 1_000
 
 Params = Mapping[str, str | int]
 
@@ -308,13 +310,19 @@ class NomadApi:
         Items are dictionaries or objects with `ID` and, if they have one, `Namespace`. Nomad compares page tokens as
         text, in another order than the list has, so a page can start too early (for ever) or too late. A page counts
         only if it starts with the item that its token names. Otherwise the rest comes from one read without pages.
+        The same happens if a token, which holds an ID, is too long for a header or a URL.
         Source: Nomad, nomad/state/paginator.
         """
         seen: set[_Key] = set()
         token = ""
         while True:
             paging: Params = {"per_page": per_page, "next_token": token} if token else {"per_page": per_page}
-            answer = self.get(path, {**(params or {}), **paging}, decode=decode)
+            try:
+                answer = self.get(path, {**(params or {}), **paging}, decode=decode)
+            except ApiUnreachable as error:
+                if not any(isinstance(cause, LineTooLong) for cause in _causes(error)):
+                    raise
+                break
             items = _items(answer, path)
             if not token and not answer.next_token:
                 yield from items
@@ -326,6 +334,8 @@ class NomadApi:
             token = answer.next_token
             if not token:
                 return
+            if len(token) > _TOKEN_LETTERS_MAX:
+                break
         timeout = max(self.settings.timeout_seconds, TIMEOUT_SECONDS)
         whole = _answer(self._send("GET", path, dict(params or {}), None, timeout), (), decode)
         yield from _unseen(_items(whole, path), seen)

@@ -74,10 +74,25 @@ CERT_EXPIRATION_SECONDS = _read(
     "Time until the certificate expires that this server shows on its HTTP port, negative once it has; with TLS alone.",
     Unit.SECONDS,
 )
+CERT_LIFETIME_SECONDS = _read(
+    "outrider_tls_cert_lifetime_seconds", "The whole lifetime of that certificate.", Unit.SECONDS
+)
 CA_EXPIRATION_SECONDS = _read(
     "outrider_tls_ca_expiration_seconds",
     "Time until the authority expires that signed this certificate, as the exporter's CA file has it.",
     Unit.SECONDS,
+)
+CREDENTIAL_EXPIRATION_SECONDS = _read(
+    "outrider_credential_expiration_seconds",
+    "Time until the exporter's own `credential` expires: certificate or token. Absent for a token without an end.",
+    Unit.SECONDS,
+    labels=("credential",),
+)
+CREDENTIAL_LIFETIME_SECONDS = _read(
+    "outrider_credential_lifetime_seconds",
+    "The whole lifetime of that credential.",
+    Unit.SECONDS,
+    labels=("credential",),
 )
 
 # Of the exporter itself.

@@ -26,7 +26,7 @@ WANTED = _gauge("outrider_job_wanted", Unit.COUNT, "Allocations that the job ask
 RUNNING = _gauge("outrider_job_running", Unit.COUNT, "Allocations whose main tasks all run.", *_GROUP)
 PENDING = _gauge("outrider_job_pending", Unit.COUNT, "Allocations that are placed and do not run yet.", *_GROUP)
 LEFT_OUT = _gauge(
-    "outrider_jobs_left_out", Unit.COUNT, "Jobs without series, because there are more than the exporter follows."
+    "outrider_jobs_left_out", Unit.COUNT, "Jobs without series, because they are past a limit or cannot be read."
 )
 
 # What the exporter can see.
@@ -41,8 +41,17 @@ BLIND = _gauge(
     "outrider_jobs_blind",
     Unit.BOOLEAN,
     "1 while the exporter cannot see what it should; absent otherwise. `reason` is starting, denied, unreachable,"
-    " no leader, unreadable, too many jobs, checks or consul.",
+    " no leader, unreadable, clock, checks or consul.",
     "reason",
+)
+SKIPPED = _gauge(
+    "outrider_jobs_skipped",
+    Unit.COUNT,
+    "Jobs of the namespace that are not watched (`reason` is skipped), or whose checks are read too late (behind)."
+    " `cause` names up to five skipped jobs.",
+    "namespace",
+    "reason",
+    "cause",
 )
 HISTORY_FAILING = _gauge(
     "outrider_history_failing",
@@ -103,7 +112,7 @@ CHANGE_DEADLINE = _gauge(
 STATE_SECONDS = _trouble(
     "outrider_job_state_seconds",
     Unit.SECONDS,
-    "How long a wanted service group has not served steadily. `state` is starting, replacing, interrupted, unknown, down"
+    "How long a wanted group has not served steadily. `state` is starting, replacing, interrupted, unknown, down"
     " or recovering, and `cause` says in a sentence what broke.",
     *_GROUP,
     "state",
@@ -112,7 +121,7 @@ STATE_SECONDS = _trouble(
 DOWN = _trouble(
     "outrider_job_down",
     Unit.COUNT,
-    "0 from the moment a service group that served stops serving, and how many allocations it wants once that lasts too"
+    "0 from the moment a group that served stops serving, and how many allocations it wants once that lasts too"
     " long; absent otherwise, and while a healthy group is being replaced. `together` is yes if its page shares an"
     " incident with other alerts.",
     *_GROUP,
@@ -161,11 +170,26 @@ UNPLACED = _trouble(
 MISSING = _trouble(
     "outrider_job_missing",
     Unit.COUNT,
-    "Allocations that the job asks for and that do not run, while nothing is under way to replace them. `type` is the"
+    "Allocations that the job asks for and that do not run or are unusable, while nothing is under way to replace them. `type` is the"
     " job's; `cause` is client where they were lost with one.",
     *_GROUP,
     "type",
     "cause",
+)
+UNUSABLE = _trouble(
+    "outrider_job_unusable",
+    Unit.COUNT,
+    "Allocations that run, but fail a check that deployments require, or are missing from Nomad's catalog.",
+    *_GROUP,
+    "reason",
+)
+TEMPLATE_LOOP_SECONDS = _trouble(
+    "outrider_job_template_loop_seconds",
+    Unit.SECONDS,
+    "How long templates have been restarting `task` at least every two minutes. `template` lists those that can.",
+    *_GROUP,
+    "task",
+    "template",
 )
 FAILURES = _trouble(
     "outrider_job_failures",

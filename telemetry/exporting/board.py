@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from typing import TypeVar
 
 from telemetry.catalogue import exporter, outrider
+from telemetry.exporting.drivers import Had, with_lost_drivers
 from telemetry.exporting.memory import Memory
 from telemetry.exporting.series import Expiry, Found, ServerView, certificate_series, cluster_series, server_series
 from telemetry.exporting.settings import CLIENTS_ASKED, ExporterSettings
@@ -98,7 +99,10 @@ class Board:
         self.sight = Sight()
         self._differences = 0
         memory = settings.memory or Memory()
-        self._stored_groups = memory.groups
+        self._stored = memory
+        self._drivers: Had = memory.drivers
+        self._listed: tuple[NodeCounts, NodeCounts] | None = None
+        """The last list of nodes, as it was read and with the lost drivers."""
         self.ledger = Ledger(memory.records)
         self._server_judge = Servers(self.ledger, memory.servers)
         self._client_judge = Clients(self.ledger, self._server_judge, memory.clients)
@@ -203,6 +207,7 @@ class Board:
         """Take down what *source* of the cluster gave, by *server*."""
         with self._lock:
             if server in self._servers:
+                found = self._with_lost_drivers(found) if isinstance(found, NodeCounts) else found
                 self._cluster[source] = _Reading(server, found, now)
                 if isinstance(found, NodeCounts) and found.is_current:
                     self._nodes = found, now
@@ -258,7 +263,7 @@ class Board:
             self._server_judge.judge(self._evidence(now), wall)
             self._client_judge.judge(nodes, wall)
             ledger.judge(conditions.of_servers(shown, self._servers, ledger), wall)
-            ledger.judge(conditions.of_clients(nodes, shown), wall)
+            ledger.judge(conditions.of_clients(nodes, shown, ledger), wall)
             ledger.judge(conditions.of_storage(plugins, volumes, ledger), wall)
             self._verdicts.update(nodes, wall, settings.hold_seconds)
 
@@ -272,10 +277,12 @@ class Board:
 
     def memory(self) -> Memory:
         """Return what the next process needs to go on."""
-        groups = self._stored_groups if self.workload is None else self.workload.stored()
+        groups = self._stored.groups if self.workload is None else self.workload.stored()
+        vanished = self._stored.vanished if self.workload is None else self.workload.vanished()
         with self._lock:
             servers, clients = dict(self._server_judge.known), dict(self._client_judge.known)
-            return Memory(self.ledger.records(), groups, servers, clients, self.client_addresses)
+            records, drivers = self.ledger.records(), dict(self._drivers)
+            return Memory(records, groups, servers, clients, self.client_addresses, vanished=vanished, drivers=drivers)
 
     def sample(self, now: float) -> list[Sampled]:
         """Return the present value of every series but those of the process, the jobs and the records."""
@@ -292,6 +299,12 @@ class Board:
             assert set(self._reads) == {(name, source) for name in self._servers for source in Source}
             assert all(seen.server in self._servers for seen in self._cluster.values())
             assert all(0 <= reads.failed <= reads.ended for reads in self._reads.values())
+
+    def _with_lost_drivers(self, nodes: NodeCounts) -> NodeCounts:
+        if self._listed is None or self._listed[0] is not nodes:
+            completed, had = with_lost_drivers(nodes, self._drivers)
+            self._listed, self._drivers = (nodes, completed), had if nodes.is_current else self._drivers
+        return self._listed[1]
 
     def _current_nodes(self, now: float) -> NodeCounts | None:
         return self._nodes[0] if self._nodes and now - self._nodes[1] <= self._settings.list_kept_seconds else None

@@ -57,7 +57,7 @@ class Stream:
 
     def _run(self) -> None:
         failure: ApiFailure = ApiUnreachable("the stream of events ended")
-        rest = b""
+        rest = bytearray()
         try:
             with self._api as api:
                 for part in api.follow(
@@ -65,16 +65,15 @@ class Stream:
                 ):
                     if self._closed.is_set() or self._lines.qsize() > LINES_MAX:
                         break
-                    if not (rest + part).lstrip().startswith(b"{") and (rest + part).strip():
-                        raise ApiError(
-                            500, (rest + part).decode(errors="replace")
-                        )  # how Nomad ends a stream with an error
+                    rest += part
+                    if (start := rest[:100].strip()) and not start.startswith(b"{"):
+                        raise ApiError(500, rest.decode(errors="replace"))  # how Nomad ends a stream with an error
                     self._has_heartbeat = True
                     self._answered.set()
-                    *lines, rest = (rest + part).split(b"\n")
+                    *lines, rest = rest.split(b"\n") if b"\n" in part else [rest]
                     for line in lines:
                         if len(line) > len(b"{}"):
-                            self._lines.put(line)
+                            self._lines.put(bytes(line))
         except ApiFailure as error:
             failure = error
         self._lines.put(failure)

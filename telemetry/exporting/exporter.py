@@ -22,6 +22,7 @@ from telemetry.exporting.board import Board
 from telemetry.exporting.jobs import text_of
 from telemetry.exporting.peers import state_for_peer, with_peers
 from telemetry.exporting.poller import Poller
+from telemetry.exporting.region_clock import RegionClock
 from telemetry.exporting.settings import ExporterSettings
 from telemetry.exporting.sight import Blindness
 from telemetry.exporting.state_file import StateWriter
@@ -46,7 +47,7 @@ class RegionExporter:
     """Reads the servers of one region, and gives their series. It has no port of its own."""
 
     def __init__(self, settings: ExporterSettings, clock: Clock, version: str = "") -> None:
-        self._clock = clock
+        self._clock = clock = RegionClock(clock, len(settings.servers))
         self.board = Board(replace(settings, memory=with_peers(settings)), clock.monotonic(), clock.wall())
         self._poller = Poller(self.board, clock)
         self._registry = CollectorRegistry()
@@ -76,7 +77,7 @@ class RegionExporter:
         """Return the series in the format that the header *accept* asks for, and its type. *more* is appended."""
         encode, content_type = choose_encoder(accept)
         body = encode(self._registry)
-        # As text: there are up to 30,000 series of jobs, and prometheus_client needs 10 µs for each.
+        # As text: each group has three series, and prometheus_client needs 10 µs for each.
         jobs = (self.board.workload or Workload()).scraped(self._clock.wall(), self.board.sight)
         records = text_of(self.board.records(self._clock.wall()))
         # OpenMetrics has a last line of its own. Before it, gauges look the same in both formats.

@@ -24,33 +24,47 @@ def group_samples(key: GroupKey, group: Group, owner: Owner, now: float) -> Iter
     if not owner.alerts:
         return
     owned, verdict = (*key, *owner.labels), group.verdict
-    if group.wanted and not group.is_system and verdict.state is not State.SERVING and verdict.since:
+    if group.asked and verdict.state is not State.SERVING and verdict.since:
         labels = (*key, verdict.state.value, cause_of(group), *owner.labels)
         yield Sampled(series.STATE_SECONDS, max(0.0, now - verdict.since), labels)
     if missing := group.missing(now):
         labels = (*key, group.kind, "client" if group.lost_client else "", *owner.labels)
         yield Sampled(series.MISSING, float(missing), labels)
-    if group.queued and group.unplaced:
-        yield Sampled(series.UNPLACED, float(group.queued), (*key, group.unplaced[:LETTERS_MAX], *owner.labels))
+    if blocked := group.blocked:
+        yield Sampled(series.UNPLACED, float(blocked[0]), (*key, blocked[1][:LETTERS_MAX], *owner.labels))
     if unknown := group.unknown:
         yield Sampled(series.UNKNOWN, float(unknown), owned)
+    if group.at_maximum_since is not None:
+        yield Sampled(series.AT_MAXIMUM_SECONDS, max(0.0, now - group.at_maximum_since), owned)
+    if waiting := group.pending_seconds(now):
+        yield Sampled(series.PENDING_SECONDS, waiting, owned)
+    yield from _task_samples(key, group, owner)
+
+
+def _task_samples(key: GroupKey, group: Group, owner: Owner) -> Iterator[Sampled]:
+    if unusable := group.unusable:
+        yield Sampled(series.UNUSABLE, float(len(unusable)), (*key, min(unusable.values()), *owner.labels))
+    if loop := group.loop:
+        labels = (*key, loop.task, templates_of(group, loop.task), *owner.labels)
+        yield Sampled(series.TEMPLATE_LOOP_SECONDS, loop.last_at - loop.first_at, labels)
     sidecars = Counter(task for each in group.members.values() if each.serves for task in each.dead_sidecars)
     for task, count in sorted(sidecars.items())[:NAMES_MAX]:
         yield Sampled(series.SIDECARS_DOWN, float(count), (*key, task, *owner.labels))
     for service, count in sorted(group.checks.failing(group.members).items())[:NAMES_MAX]:
-        # A system job has no page, so this is all that tells of its checks.
-        if service not in group.checks.passed or group.is_system:
-            yield Sampled(series.SERVICE_FAILING, float(count), (*key, service, *owner.labels))
+        if service not in group.checks.passed:
+            yield Sampled(series.SERVICE_FAILING, float(count), (*key, service[:LETTERS_MAX], *owner.labels))
     if streak := group.worst_streak():
         yield Sampled(
             series.FAILURES, float(streak.failed), (*key, streak.last.task, streak.last.reason, *owner.labels)
         )
     if group.ooms:
-        yield Sampled(series.OOM_KILLS, float(len(group.ooms)), owned)
-    if group.at_maximum_since is not None:
-        yield Sampled(series.AT_MAXIMUM_SECONDS, max(0.0, now - group.at_maximum_since), owned)
-    if waiting := group.pending_seconds(now):
-        yield Sampled(series.PENDING_SECONDS, waiting, owned)
+        yield Sampled(series.OOM_KILLS, float(len(group.ooms)), (*key, *owner.labels))
+
+
+def templates_of(group: Group, task: str) -> str:
+    """Return the templates that can restart *task*. Nomad does not say which one did."""
+    templates = (one for each in group.spec.Tasks or () if each.Name == task for one in each.Templates or ())
+    return " or ".join(each.DestPath for each in templates if each.ChangeMode == "restart")[:LETTERS_MAX]
 
 
 def lacks_secrets(group: Group) -> bool:
@@ -69,8 +83,8 @@ def cause_of(group: Group) -> str:
         sentences.append("The job is stopped, because Nomad reverted it to a stopped version.")
     elif failing:
         sentences.append(f"The checks of service {', '.join(failing[:NAMES_MAX])} fail on every allocation.")
-    elif group.queued and group.unplaced:
-        sentences.append(f"Nomad cannot place the group: {group.unplaced}.")
+    elif blocked := group.blocked:
+        sentences.append(f"Nomad cannot place the group: {blocked[1]}.")
     elif group.unknown:
         sentences.append("Its client is disconnected.")
     elif waiting and not group.running:

@@ -1,15 +1,15 @@
 """One task group of a service or system job: its allocations, whether it serves, what fails, what is under way. Pure.
 
-Times are Unix seconds. Most come from the clocks of Nomad's agents, which must agree with the exporter's within seconds.
+Times are Unix seconds. Most come from the clocks of Nomad's agents, which must agree within seconds.
 """
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass, field, replace
 
 import msgspec
 
-from telemetry.exporting.members import RECOVERED_SECONDS, Member, Standing
+from telemetry.exporting.members import LOOP_SECONDS, RECOVERED_SECONDS, Loop, Member, Standing
 from telemetry.exporting.outages import REPLACED_SECONDS, History, State, Verdict, advance
 from telemetry.exporting.owner import DOWN_AFTER_SECONDS
 from telemetry.exporting.service_checks import Checks, Passes
@@ -21,6 +21,7 @@ from telemetry.nomad.job_bodies import (
     DeploymentGroup,
     Evaluation,
     Job,
+    Registration,
     Role,
     Strategy,
     TaskGroup,
@@ -35,6 +36,9 @@ SIDECAR_SECONDS = 45.0
 OOM_SECONDS = 3_600.0
 REMEMBERED_MAX = 200
 """Allocations that Nomad has collected and that a group in trouble still remembers."""
+
+UNREGISTERED = "A service is missing from Nomad's catalog."
+_NO_CLIENT = "no ready and eligible client matches its datacenters, node pool and constraints"
 
 GroupKey = tuple[str, str, str]
 """Namespace, job and group."""
@@ -66,6 +70,7 @@ class StoredGroup(msgspec.Struct, frozen=True, omit_defaults=True):
     passed: tuple[str, ...] = ()
     failing: tuple[tuple[str, str, float], ...] = ()
     """An allocation, a service that fails there, and from when."""
+    unusable: tuple[tuple[str, str, str], ...] = ()
 
 
 @dataclass(slots=True)
@@ -97,7 +102,12 @@ class Group:
     verdict: Verdict = field(default_factory=lambda: Verdict(State.STARTING))
     streaks: dict[str, Streak] = field(default_factory=dict)
     ooms: list[float] = field(default_factory=list)
+    loop: Loop | None = None
     is_stopped_by_revert: bool = False
+    is_elastic: bool = False
+    """Whether its node pool may be empty. A system job may then run nowhere."""
+    _unusable: dict[tuple[str, str], str] = field(default_factory=dict)
+    """Why an allocation that runs gets no requests, by allocation and by the source that says so."""
     _rechecked_at: float = 0.0
     """Allocations that were healthy by then say nothing about the checks that the group has now."""
     _index: int = 0
@@ -112,8 +122,26 @@ class Group:
     @property
     def asked(self) -> int:
         """How many allocations there should be: those of a system job are where Nomad placed or wants to place one."""
+        paused = sum(each.is_paused for each in self.members.values())
         if not self.is_system:
-            return self.wanted
+            return max(0, self.wanted - paused)
+        return max(self._system_slots(), bool(self.wanted) and not self.is_elastic) - paused
+
+    @property
+    def blocked(self) -> tuple[int, str] | None:
+        """How many allocations find no client, and why. Nomad queues none for a system job that matches no client."""
+        if self.is_system and self.asked and not self._system_slots():
+            return 1, self.unplaced or _NO_CLIENT
+        return (self.queued, self.unplaced) if self.queued and self.unplaced else None
+
+    @property
+    def unusable(self) -> dict[str, str]:
+        """The allocations that run and get no requests, each with a sentence."""
+        return {
+            name: why for (name, _), why in self._unusable.items() if name in self.members and self.members[name].serves
+        }
+
+    def _system_slots(self) -> int:
         # Nomad replaces no failed allocation of a system job: it stays wanted until it is collected.
         placed = (each for each in self.members.values() if each.desired == "run" and not each.is_collected)
         slots = {each.standing.slot for each in placed if each.is_wanted or each.client_status == "failed"}
@@ -137,13 +165,24 @@ class Group:
     @property
     def is_calm(self) -> bool:
         """Whether there is nothing to say but the counts, until something changes."""
-        if self.streaks or self.ooms or self.deployment or self.at_maximum_since is not None:
+        if (
+            self.streaks
+            or self.ooms
+            or self.loop
+            or self.unusable
+            or self.deployment
+            or self.at_maximum_since is not None
+        ):
             return False
         return (
-            (self.verdict.state is State.SERVING or self.is_system or not self.wanted)
-            and not (self.queued and self.unplaced)
+            (self.verdict.state is State.SERVING or not self.asked)
+            and not self.verdict.state.is_paged
+            and not self.blocked
             and self.running >= self.asked
-            and not any(each.is_wanted and (each.dead_sidecars or not each.serves) for each in self.members.values())
+            and not any(
+                each.is_wanted and (each.dead_sidecars or not (each.serves or each.is_paused))
+                for each in self.members.values()
+            )
             and not self.checks.is_in_trouble(self.members)
         )
 
@@ -171,6 +210,8 @@ class Group:
         if _health_tests(spec) - _health_tests(self.spec):
             healthy = (each.healthy_at for each in self.members.values() if each.was_healthy)
             self._rechecked_at = max(healthy, default=0.0)
+        if (spec.checked_services, spec.registrations) != (self.spec.checked_services, self.spec.registrations):
+            self._unusable = {}
         self.spec, self.wanted, self._index = spec, spec.Count, index
         self.roles = {name: role for name, role in self.roles.items() if name not in spec.main_tasks} | spec.roles
         self.checks.specify(spec.checked_services)
@@ -184,13 +225,15 @@ class Group:
     def stored(self, key: GroupKey) -> StoredGroup:
         """Return what the next process needs to go on."""
         spans = sorted((*place, since) for place, since in self.checks.failing_since(self.members).items())
-        return StoredGroup(key, self._judged_index, self.verdict, tuple(sorted(self.checks.passed)), tuple(spans))
+        passed, unusable = sorted(self.checks.passed), ((*place, why) for place, why in self._unusable.items())
+        return StoredGroup(key, self._judged_index, self.verdict, (*passed,), (*spans,), (*unusable,))
 
     def restore(self, stored: StoredGroup) -> None:
         """Go on where an earlier process was, unless the job has been created again."""
         if stored.index >= self.floor:
             self.verdict, self._judged_index, self.checks.passed = stored.verdict, stored.index, set(stored.passed)
             self.checks.failing_before = {each[:2]: each[2] for each in stored.failing}
+            self._unusable = {each[:2]: each[2] for each in stored.unusable}
 
     def versions(self, versions: Sequence[Job]) -> None:
         """Take in the versions that Nomad keeps of the job, the oldest first."""
@@ -224,10 +267,10 @@ class Group:
     def evaluation(self, evaluation: Evaluation) -> None:
         """Take in what the scheduler came to."""
         name = self.spec.Name
-        if evaluation.QueuedAllocations is None or name not in evaluation.QueuedAllocations:
+        queued, failure = evaluation.QueuedAllocations or {}, (evaluation.FailedTGAllocs or {}).get(name)
+        if name not in queued and not (self.is_system and failure):
             return
-        self.queued = evaluation.QueuedAllocations[name]
-        failure = (evaluation.FailedTGAllocs or {}).get(name)
+        self.queued = queued.get(name, 0)
         self.unplaced = "" if failure is None else failure.reason or "no client fits"
         if failure is not None and not self.members and evaluation.CreateTime:
             self.unplaced_at = min(self.unplaced_at, evaluation.CreateTime / NANOSECONDS)
@@ -252,7 +295,31 @@ class Group:
                 if self._rechecked_at < each.healthy_at < OPEN and each.created_index >= self.floor
             ]
             is_news |= checks.vouch(healthy, self.members, now)
+        for name, passes in results.items():
+            if name in self.members and passes and None not in passes.values():
+                failed = (each for each in checks.passed if passes.get(each) is False and self.must_pass(name, each))
+                service = min(failed, default="")
+                is_news |= self._note((name, provider), service and f"The checks of service {service:.200} fail.")
         return is_news
+
+    def must_pass(self, allocation: str, service: str) -> bool:
+        """Say whether Nomad expects *service* to pass there. A replica that fails by design could not be deployed so."""
+        is_judged = self.spec.is_judged_by_checks and self.checks.decides_health(service)
+        return is_judged and (self.spec.is_deployed or self.members[allocation].was_healthy)
+
+    def registered(self, catalog: Sequence[Registration], now: float) -> bool:
+        """Take in the job's entries in Nomad's catalog; return whether they are news."""
+        counts, wanted, is_news = Counter(each.AllocID for each in catalog), self.spec.registrations, False
+        for name, each in self.members.items():
+            is_due = each.serves and now - each.standing.started_at >= RECOVERED_SECONDS
+            is_news |= self._note((name, "catalog"), UNREGISTERED * (is_due and counts[name] < wanted))
+        return is_news
+
+    def _note(self, place: tuple[str, str], why: str) -> bool:
+        before = self._unusable.pop(place, "")
+        if why:
+            self._unusable[place] = why
+        return why != before
 
     def look(self, now: float) -> None:
         """Judge the group as it is at *now*."""
@@ -261,8 +328,18 @@ class Group:
             member.is_stopped_by_revert |= self.is_stopped_by_revert and member.desired == "stop"
             if member.replacement in self.members:
                 member.replaced_at(self.members[member.replacement].standing.created_at)
-        if self.wanted and not self.is_system:
+        if any(each.is_paused for each in members):
+            self.checks.keep_only({name: each for name, each in self.members.items() if not each.is_paused})
+        if self._is_emptied_on_purpose(members):
+            self.begin(max(each.created_index for each in members) + 1)
+        elif self.wanted:
             self._judge(members, now)
+        loops = (each.loop for each in members if each.is_wanted and each.loop)
+        self.loop = min(
+            (each for each in loops if each.first_at < each.last_at and now - each.last_at <= LOOP_SECONDS),
+            key=lambda each: each.first_at,
+            default=None,
+        )
         self._judged_index = self._index
         self.streaks = _streaks(members, self.verdict.recovered_at, now) if self.wanted else {}
         self.ooms = [
@@ -295,8 +372,8 @@ class Group:
         return now - self.verdict.since if state.is_paged or state is State.INTERRUPTED else None
 
     def missing(self, now: float) -> int:
-        """Return how many allocations are known to be missing, while nothing is under way."""
-        return max(0, self.asked - self.running - self.unknown) if self.change(now) is None else 0
+        """Return how many allocations are known to be missing or unusable, while nothing is under way."""
+        return max(0, self.asked - self.running - self.unknown + len(self.unusable)) if self.change(now) is None else 0
 
     def pending_seconds(self, now: float) -> float:
         """Return how long ago the oldest was placed whose main tasks never started; 0 for none."""
@@ -309,6 +386,13 @@ class Group:
 
     def _pending(self) -> list[Member]:
         return [each for each in self.members.values() if each.is_wanted and each.standing.status == "pending"]
+
+    def _is_emptied_on_purpose(self, members: list[Member]) -> bool:
+        """Say whether a drain, `alloc stop` or an autoscaler took the last allocation of a system job."""
+        if not self.is_system or not members or self.verdict.state.is_paged or self._system_slots():
+            return False
+        last = max(members, key=lambda each: each.spans[-1].end if each.spans else 0.0)
+        return self.is_elastic or last.is_migrated
 
     def _judge(self, members: list[Member], now: float) -> None:
         served = union(span for each in members for span in each.spans)
@@ -339,13 +423,14 @@ class Group:
             (name for name, each in self.members.items() if each.is_collected),
             key=lambda name: self.members[name].standing.created_at,
         )
-        is_well = self.verdict.state is State.SERVING or self.is_system or not self.wanted
+        is_well = self.verdict.state is State.SERVING or not self.wanted
         if not is_well or self.streaks or self.ooms:
             half = REMEMBERED_MAX // 2
             collected = collected[half:-half]
         for name in collected:
             del self.members[name]
         self.checks.keep_only(self.members)
+        self._unusable = {place: why for place, why in self._unusable.items() if place[0] in self.members}
 
 
 def _health_tests(spec: TaskGroup) -> set[str]:

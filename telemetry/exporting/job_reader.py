@@ -6,12 +6,13 @@ to time it compares the lists again. Where Nomad gives no stream, it reads the l
 """
 
 import logging
-from collections.abc import Iterable
 from dataclasses import dataclass, field
+from functools import partial
 
 from telemetry.apis.nomad_api import ApiError, ApiUnreachable, NomadApi
 from telemetry.exporting.event_stream import LINES_MAX, SILENCE_SECONDS, TOPICS, Stream
 from telemetry.exporting.job_lists import ANY_NAMESPACE, PAGE_ITEMS, JobLists, NoLeader, T
+from telemetry.exporting.job_table import subjects_of
 from telemetry.exporting.jobs import JobKey
 from telemetry.exporting.journal import DENIED, Trouble
 from telemetry.exporting.readers import AVOIDED_SECONDS, Reading
@@ -19,7 +20,7 @@ from telemetry.exporting.settings import LEADERLESS_POLL_SECONDS, LIST_TIMEOUT_S
 from telemetry.exporting.sight import STALE_SECONDS, Blindness
 from telemetry.exporting.source import Source
 from telemetry.exporting.workload import Workload
-from telemetry.nomad.job_bodies import Event, decode_events
+from telemetry.nomad.job_bodies import decode_events
 from telemetry.nomad.refusals import is_refusal
 
 __all__ = ["LINES_MAX", "PAGE_ITEMS", "SILENCE_SECONDS", "TOPICS", "JobsReader", "T"]
@@ -64,10 +65,9 @@ class JobsReader:
         self._settings = settings
         self._reading = reading
         self._sight = reading.board.sight
-        self._workload = reading.board.workload or Workload(
-            stored=reading.board.memory().groups, ledger=reading.board.ledger
-        )
-        self._workload.configure(settings.job_defaults, has_consul=settings.consul is not None)
+        memory = reading.board.memory()
+        self._workload = reading.board.workload or Workload((), memory.groups, reading.board.ledger, memory.vanished)
+        self._workload.configure(settings.job_defaults, settings.elastic_pools, has_consul=settings.consul is not None)
         self._connection: _Connection | None = None
         self._server = ""
         self._failed_at: dict[str, float] = {}
@@ -204,16 +204,25 @@ class JobsReader:
         if connection.stream is None:
             connection.probes.catch_up()  # Only a stream that breaks tells that the server has restarted.
             connection.indexes = connection.probes.indexes()
-        return connection.lists.read_into(self._workload, connection.allowed, self._reading.clock.wall())
+        # The lists of a large region take longer than a view stays current.
+        meanwhile = partial(self._keep_current, connection) if connection.stream and connection.probe_due else None
+        return connection.lists.read_into(self._workload, connection.allowed, self._reading.clock.wall(), meanwhile)
+
+    def _keep_current(self, connection: _Connection) -> None:
+        if self._reading.clock.monotonic() >= connection.probe_due:
+            connection.probes.namespaces()
+            self._confirm(connection)
 
     def _take_events(self, connection: _Connection) -> None:
         for line in connection.stream.take() if connection.stream is not None else ():
             events = decode_events(line)
             self._workload.apply(events, self._reading.clock.wall())
+            if self._workload.needs_lists:
+                connection.renew_due = 0.0
             for event in events:
                 if self._settings.observer and (item := event.Payload.allocation or event.Payload.evaluation):
                     self._settings.observer(item)
-            connection.news.difference_update(_subjects(events) if connection.news else ())
+            connection.news.difference_update(subjects_of(events) if connection.news else ())
 
     def _confirm(self, connection: _Connection) -> None:
         """Confirm that the view is current."""
@@ -244,12 +253,3 @@ def _blindness(trouble: Trouble) -> Blindness:
     if isinstance(trouble, ApiUnreachable):
         return Blindness.UNREACHABLE
     return Blindness.DENIED if is_refusal(trouble) else Blindness.UNREADABLE
-
-
-def _subjects(events: Iterable[Event]) -> Iterable[str | JobKey]:
-    for event in events:
-        payload = event.Payload
-        if payload.job is not None:
-            yield payload.job.Namespace, payload.job.ID
-        elif (subject := payload.allocation or payload.deployment) is not None:
-            yield subject.ID

@@ -1,6 +1,6 @@
 """What is known of one job, and its series. Pure."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Container, Iterable, Iterator
 from dataclasses import dataclass, field
 from functools import lru_cache
 
@@ -9,8 +9,9 @@ from telemetry.catalogue.metric import Metric
 from telemetry.exporting.deployments import ENDED, ROLLED_BACK_SECONDS, UNFINISHED, Progress, progressed_at, steps_of
 from telemetry.exporting.group_series import group_samples, lacks_secrets
 from telemetry.exporting.groups import Group
-from telemetry.exporting.owner import Default, Owner, owner_of, problems
+from telemetry.exporting.owner import PREFIX, Default, Owner, owner_of, problems
 from telemetry.exporting.runs import Runs
+from telemetry.exporting.skipped import is_long, size_of
 from telemetry.judging.causes import JobKey as JobKey  # noqa: PLC0414
 from telemetry.metrics import exposition
 from telemetry.metrics.registry import Sampled
@@ -40,18 +41,21 @@ class Known:
     name: str = ""
     """Empty unless it differs from the ID."""
     submitted: int = 0
+    pool: str = ""
+    size: int = 0
+    """How much of its namespace's limit it takes."""
 
     @property
-    def size(self) -> int:
-        """How much of `GROUPS_MAX` it takes."""
-        return 1 if self.runs is not None else len(self.groups)
+    def is_deployed(self) -> bool:
+        """Whether no deployment has left allocations of an earlier version running."""
+        return self.progress is None or self.progress.status in ENDED
 
     @property
     def is_calm(self) -> bool:
         """Whether there is nothing to say but the counts of its groups."""
-        is_deployed = self.rolled_back is None and (self.progress is None or self.progress.status in ENDED)
         return (
-            is_deployed
+            self.is_deployed
+            and self.rolled_back is None
             and not self.problems
             and self.runs is None
             and all(group.is_calm for group in self.groups.values())
@@ -59,9 +63,10 @@ class Known:
 
     def register(self, job: Job, now: float, *, is_followed: bool) -> None:
         """Take in a version of the job. *is_followed* says that no version before it was missed."""
-        self.modified, self.created, self.meta = job.JobModifyIndex, job.CreateIndex, job.Meta or {}
-        self.submitted = job.SubmitTime
-        self.name = "" if job.Name == job.ID else job.Name
+        self.modified, self.created, self.submitted = job.JobModifyIndex, job.CreateIndex, job.SubmitTime
+        self.meta = {name: value for name, value in (job.Meta or {}).items() if name.startswith(PREFIX)}
+        self.pool, self.size = job.NodePool or "default", size_of(job)
+        self.name = "" if job.Name == job.ID or is_long(job.Name) else job.Name
         self.problems = "; ".join(problems(self.meta))[:PROBLEM_LETTERS_MAX]
         if self.runs is not None:
             self.runs.register(job, now)
@@ -78,11 +83,12 @@ class Known:
             since = group.at_maximum_since or job.SubmitTime / NANOSECONDS
             group.at_maximum_since = since if spec.is_at_maximum else None
 
-    def choose(self, key: JobKey, defaults: tuple[Default, ...]) -> None:
+    def choose(self, key: JobKey, defaults: tuple[Default, ...], elastic_pools: Container[str] = ()) -> None:
         """Take in what its owner chose, over *defaults*."""
         self.owner = owner_of(*key, self.meta, defaults)
         for group in self.groups.values():
             group.down_after_seconds = self.owner.down_after_seconds
+            group.is_elastic = self.pool in elastic_pools
 
     def deployed(self, deployment: Deployment, now: float) -> bool:
         """Take in a state of a deployment; return whether it was newer than what is known."""

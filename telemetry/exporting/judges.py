@@ -22,7 +22,10 @@ class ClusterJudge:
 
     def step(self) -> float:
         """Judge once."""
-        self._reading.board.judge(self._reading.clock.monotonic(), self._reading.clock.wall())
+        reading = self._reading
+        reading.board.sight.repeats_the_past = reading.region_clock.repeats_the_past
+        if reading.region_clock.is_set:
+            reading.board.judge(reading.clock.monotonic(), reading.clock.wall())
         return CLUSTER_SECONDS
 
 
@@ -32,7 +35,7 @@ class JobsJudge(ClusterJudge):
     def step(self) -> float:
         """Judge once."""
         board, clock = self._reading.board, self._reading.clock
-        if board.workload is None:
+        if board.workload is None or not self._reading.region_clock.is_set:
             return CLUSTER_SECONDS
         began = clock.monotonic()
         due_at = board.workload.judge(clock.wall(), board.sight, board.signs)

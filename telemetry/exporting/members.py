@@ -7,10 +7,12 @@ ten events of each task; what was seen of earlier ones is remembered.
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import reduce
+from sys import intern
+from typing import NamedTuple
 
-from telemetry.exporting.spans import OPEN, Span, overlap
+from telemetry.exporting.spans import OPEN, Span, overlap, union
 from telemetry.judging.causes import Cause, cause_in
-from telemetry.nomad.diagnosis import Failure, Kind, diagnose, waiting
+from telemetry.nomad.diagnosis import BY_TEMPLATE, Failure, Kind, diagnose, waiting
 from telemetry.nomad.job_bodies import (
     NANOSECONDS,
     Allocation,
@@ -27,6 +29,7 @@ does not mark it lost."""
 EVENTS_KEPT = 10
 RECOVERED_SECONDS = 30.0
 """How long a group has to serve to end an outage: a task that lives for seconds serves nobody."""
+LOOP_SECONDS = 120.0
 HISTORY_MAX = 30
 """Runs of a task, and failures of an allocation, that are remembered."""
 
@@ -36,7 +39,7 @@ _OVER = frozenset({"complete", "failed", "lost"})
 
 @dataclass(slots=True)
 class Standing:
-    """An allocation as it is now. *status* is Nomad's, but "running" only while all its main tasks run."""
+    """An allocation as it is now. *status* is Nomad's, but "running" only while all its main tasks run, or "paused"."""
 
     slot: str
     status: str
@@ -44,6 +47,14 @@ class Standing:
     started_at: float
     modified: int
     has_started: bool
+
+
+class Loop(NamedTuple):
+    """Restarts of a task by its templates, each within `LOOP_SECONDS` of the last."""
+
+    task: str
+    first_at: float
+    last_at: float
 
 
 @dataclass(slots=True, eq=False)
@@ -75,6 +86,7 @@ class Member:
     """What ended it as a whole, as a sentence."""
     restarts: tuple[tuple[float, str], ...] = ()
     """The restarts of main tasks that a person or a template asked for: when, and a sentence."""
+    loop: Loop | None = None
     waiting: str = ""
     """Which main task does not run, as a sentence."""
     dead_sidecars: tuple[str, ...] = ()
@@ -93,6 +105,11 @@ class Member:
     def serves(self) -> bool:
         """Whether it is wanted and all its main tasks run."""
         return self.desired == "run" and self.standing.status == "running"
+
+    @property
+    def is_paused(self) -> bool:
+        """Whether a main task is paused on purpose, and the others run. Its `spans` go on meanwhile."""
+        return self.is_wanted and self.standing.status == "paused"
 
     @property
     def was_healthy(self) -> bool:
@@ -131,9 +148,9 @@ class Member:
             # Nomad stops a failed or lost allocation when it replaces it, which does not end it a second time.
             if self.client_status not in _OVER or status not in _OVER:
                 self.since = allocation.ModifyTime / NANOSECONDS
-            self.client_status, self.desired = status, allocation.DesiredStatus
+            self.client_status, self.desired = intern(status), intern(allocation.DesiredStatus)
             self.stopped_at = OPEN if self.desired == "run" else min(self.stopped_at, self.since)
-        self.node, self.created_index = allocation.NodeID, allocation.CreateIndex or allocation.ModifyIndex
+        self.node, self.created_index = intern(allocation.NodeID), allocation.CreateIndex or allocation.ModifyIndex
         self.is_rescheduled = allocation.RescheduleTracker is not None
         self.is_migrated = allocation.DesiredTransition is not None and bool(allocation.DesiredTransition.Migrate)
         if (health := allocation.DeploymentStatus) is not None and health.Healthy is not None:
@@ -144,15 +161,20 @@ class Member:
         self._take_faults(allocation, roles)
         states = allocation.TaskStates or {}
         main = {name: state for name, state in states.items() if name not in roles}
-        self._take_runs(main, allocation.CreateTime / NANOSECONDS)
         is_running = self.client_status == "running" and all(state.State == "running" for state in main.values())
         standing = self.standing
         standing.status = "pending" if self.client_status == "running" and not is_running else self.client_status
+        stopped = [state.is_paused for state in main.values() if state.is_paused or state.State != "running"]
+        if stopped and all(stopped) and self.client_status in {"pending", "running"}:
+            standing.status = "paused"
+        self._take_runs(main, allocation)
         standing.started_at = self.spans[-1].start if is_running and self.spans else 0.0
         standing.has_started = bool(main) and all(seconds_of(state.StartedAt) for state in main.values())
         self.waiting = wait.reason if not is_running and (wait := waiting(allocation, roles)) else ""
         self.dead_sidecars = tuple(
-            name for name, state in states.items() if roles.get(name) is Role.SIDECAR and state.State != "running"
+            name
+            for name, state in states.items()
+            if roles.get(name) is Role.SIDECAR and state.State != "running" and not state.is_paused
         )
 
     def replaced_at(self, moment: float) -> None:
@@ -179,14 +201,21 @@ class Member:
         self.ended_by = next((each.reason for each in faults if not each.task), "")
         restarts = (each for each in faults if each.kind is Kind.RESTART and each.task not in roles)
         self.restarts = tuple((each.at, f"Task {each.task} was {each.reason}.") for each in restarts)
+        for each in faults:
+            last = self.loop or Loop("", 0.0, 0.0)
+            if each.reason == BY_TEMPLATE and each.at > last.last_at:
+                self.loop = Loop(
+                    each.task, last.first_at if each.at - last.last_at <= LOOP_SECONDS else each.at, each.at
+                )
 
-    def _take_runs(self, main: Mapping[str, TaskState], created_at: float) -> None:
+    def _take_runs(self, main: Mapping[str, TaskState], allocation: Allocation) -> None:
+        created_at, changed_at = allocation.CreateTime / NANOSECONDS, allocation.ModifyTime / NANOSECONDS
         for name, state in main.items():
             if name not in self._runs and state.Restarts and len(state.Events or ()) >= EVENTS_KEPT:
                 self.has_forgotten = True
             self._runs[name] = _runs(self._runs.get(name, []), state, self.since, created_at)
         if main:
-            spans = reduce(overlap, (self._runs[name] for name in main))
+            spans = reduce(overlap, (_with_pauses(self._runs[name], state, changed_at) for name, state in main.items()))
         else:
             spans = [Span(created_at, OPEN)] if self.client_status == "running" else self.spans
         if spans and spans[-1].end == OPEN:
@@ -198,9 +227,20 @@ class Member:
         """Return until when tasks count as running whose end the client has not reported."""
         if self.client_status == "lost":
             return self.since - LOST_SECONDS
-        if self.client_status != "running":
+        if self.client_status != "running" and not self.is_paused:
             return self.since
         return OPEN if self.desired == "run" else self.since + STOPPING_SECONDS
+
+
+def _with_pauses(runs: list[Span], state: TaskState, changed_at: float) -> list[Span]:
+    """Count a pause as a run, because it is no outage. Source: nomad/structs/task_sched.go; not tried on Enterprise."""
+    events, pauses = state.Events or (), []
+    for start in (each.Time for each in events if each.Type == "Pausing"):
+        ends = (each.Time / NANOSECONDS for each in events if each.Type in {"Running", "Started"} and each.Time > start)
+        pauses.append(Span(start / NANOSECONDS, min(ends, default=OPEN if state.is_paused else changed_at)))
+    if state.is_paused:
+        pauses.append(Span(min(changed_at, runs[-1].end if runs else OPEN), OPEN))
+    return union([*runs, *pauses]) if pauses else runs
 
 
 def _runs(known: list[Span], state: TaskState, changed_at: float, created_at: float) -> list[Span]:

@@ -7,6 +7,7 @@ import msgspec
 
 from telemetry.exporting.groups import GroupKey, StoredGroup
 from telemetry.exporting.outages import State, Verdict
+from telemetry.exporting.vanished import VanishedGroup
 from telemetry.judging.clients import KnownClient
 from telemetry.judging.records import Record
 from telemetry.judging.servers import KnownServer
@@ -24,6 +25,8 @@ class Memory(msgspec.Struct, frozen=True, tag_field="version", tag=2):
     client_addresses: dict[str, str] = {}
     started_at: float = 0.0
     """When the process started. Only its peers get this."""
+    vanished: list[VanishedGroup] = []
+    drivers: dict[str, tuple[str, ...]] = {}
 
 
 class _Version1(msgspec.Struct, frozen=True, tag_field="version", tag=1):

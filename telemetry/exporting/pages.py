@@ -29,6 +29,7 @@ def judge_jobs(
     *,
     is_complete: bool,
     signs: Signs,
+    vanished: Iterable[Finding] = (),
 ) -> None:
     """Judge every alert about jobs. *troubled* has each job that is not calm, with its series."""
     kept = {
@@ -69,7 +70,7 @@ def judge_jobs(
         for name, group in known.groups.items()
         if (*key, name) in paged and known.owner.alerts and group.streaks and group.verdict.state not in _WELL
     )
-    ledger.judge({JOB_DOWN: [*kept[JOB_DOWN], *pages]}, now, is_complete=is_complete, early=early)
+    ledger.judge({JOB_DOWN: [*kept[JOB_DOWN], *pages, *vanished]}, now, is_complete=is_complete, early=early)
     judge_warnings(jobs, {key[:2] for key in outages if ledger.thresholds.is_enabled(JOB_DOWN)}, kept, ledger, now)
 
 

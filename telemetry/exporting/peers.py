@@ -46,6 +46,8 @@ def with_peers(settings: ExporterSettings) -> Memory:
                 memory.servers | theirs.servers,
                 memory.clients | theirs.clients,
                 theirs.client_addresses or memory.client_addresses,
+                vanished=theirs.vanished or memory.vanished,
+                drivers=memory.drivers | theirs.drivers,
             )
     return memory
 

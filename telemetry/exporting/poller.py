@@ -9,8 +9,9 @@ from typing import Protocol
 
 from telemetry.exporting.board import Board
 from telemetry.exporting.cause_readers import FailureReader, LossReader
-from telemetry.exporting.check_readers import ConsulChecksReader, NomadChecksReader
+from telemetry.exporting.check_readers import CatalogReader, ConsulChecksReader, NomadChecksReader
 from telemetry.exporting.conditions import ConditionsReader
+from telemetry.exporting.credentials import CredentialsReader
 from telemetry.exporting.job_reader import JobsReader
 from telemetry.exporting.journal import Journal
 from telemetry.exporting.judges import ClusterJudge, JobsJudge
@@ -67,6 +68,8 @@ class Poller:
             ("lists", ListsReader(settings, reading, [each for each in LISTS if each is not Source.NODES])),
             ("jobs", JobsReader(settings, reading)),
             ("checks", NomadChecksReader(settings, reading)),
+            ("catalog", CatalogReader(settings, reading)),
+            ("credentials", CredentialsReader(settings, reading)),
             ("conditions", ConditionsReader(settings, reading)),
             ("causes of losses", LossReader(settings, reading)),
             ("causes of failures", FailureReader(settings, reading)),

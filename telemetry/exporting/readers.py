@@ -5,7 +5,6 @@ All reads but those of autopilot and the nodes are stale: a server without a lea
 other read would hang for 5 s. Source: measured on Nomad 2.0.5.
 """
 
-import json
 import threading
 from collections.abc import Callable, Iterable
 from dataclasses import replace
@@ -15,9 +14,10 @@ from telemetry.apis.certificate import CertificateError, authority_of, shown_by
 from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiUnreachable, NomadApi
 from telemetry.exporting.board import Board
 from telemetry.exporting.journal import Journal, Trouble, is_denied, is_final
+from telemetry.exporting.region_clock import RegionClock
 from telemetry.exporting.series import Expiry, Found, ServerView
 from telemetry.exporting.settings import LEADERLESS_POLL_SECONDS, LIST_TIMEOUT_SECONDS, ExporterSettings
-from telemetry.exporting.source import LISTS, Source
+from telemetry.exporting.source import LISTS, Source, index_only
 from telemetry.nomad import bodies
 from telemetry.nomad.bodies import BodyError, NotAServer
 from telemetry.scrape.description import Target
@@ -27,6 +27,8 @@ T = TypeVar("T")
 
 PAGE_ITEMS = 200
 """A page of 200 nodes is 0.3 MB of JSON and a few MB once decoded: the exporter stays small beside a large cluster."""
+
+NODES_PER_SECOND = 500
 
 TRIES = 2
 """Servers that are asked for one thing before it is left for the next time."""
@@ -54,6 +56,7 @@ class Reading:
         self.board = board
         self.journal = journal
         self.clock = clock
+        self.region_clock = clock if isinstance(clock, RegionClock) else RegionClock(clock)
         self._stop = stop or threading.Event()
 
     @property
@@ -149,10 +152,17 @@ class ServerReader:
             return None
         authority = authority_of(certificate, api)
         ahead = clock.monotonic() - clock.wall()
-        return Expiry(certificate.expires_at + ahead, None if authority is None else authority.expires_at + ahead)
+        signed_until = None if authority is None else authority.expires_at + ahead
+        return Expiry(certificate.expires_at + ahead, signed_until, certificate.lifetime)
 
     def _read(self, source: Source, understand: Callable[[Any], T], *, stale: bool = False) -> T | Trouble:
-        return self._reading.read(self._name, source, lambda: understand(self._api.get(source.path, stale=stale).value))
+        def ask() -> T:
+            clock = self._reading.region_clock
+            began, answer = clock.monotonic(), self._api.get(source.path, stale=stale)
+            clock.heard(self._name, answer.served_at, clock.monotonic() - began)
+            return understand(answer.value)
+
+        return self._reading.read(self._name, source, ask)
 
 
 class _ClusterReader:
@@ -209,7 +219,7 @@ class AutopilotReader(_ClusterReader):
 class ListsReader(_ClusterReader):
     """Reads nodes, jobs, deployments, evaluations, CSI plugins and volumes, each once in `list_seconds`.
 
-    A page waits for the nodes, so they are read every second, or every five seconds for 1,000 clients.
+    A page waits for the nodes, so they are read every second, or every ten seconds for 5,000 clients.
 
     A list is read whole only when its index has changed, which one item of it tells. Those of CSI are always read: the
     index of the volumes stays when their plugin fails.
@@ -234,7 +244,7 @@ class ListsReader(_ClusterReader):
             done = self.read(source, lambda name, api, source=source: self._ask(source, name, api))  # type: ignore[misc]
             self._due[source] = now + (self._settings.list_seconds if done else self._settings.poll_seconds)
             if source in self._known and isinstance(nodes := self._known[source][2], bodies.NodeCounts):
-                self._due[source] = min(self._due[source], now + max(1.0, len(nodes.clients) / PAGE_ITEMS))
+                self._due[source] = min(self._due[source], now + max(1.0, len(nodes.clients) / NODES_PER_SECOND))
         return max(0.0, min(self._due.values()) - clock.monotonic())
 
     def _ask(self, source: Source, name: str, api: NomadApi) -> Found:
@@ -248,11 +258,11 @@ class ListsReader(_ClusterReader):
         # A restarted server knows its leader at once, but lists the clients of the past while it replays its log.
         is_current = source is Source.NODES and self._reading.board.knows_leader()
         params = params if is_current else {**params, "stale": ""}
-        index = api.get(source.path, {**params, "per_page": 1}).index
+        index = api.get(source.path, {**params, **index_only(source.path)}).index
         known = self._known.get(source)
         if known is not None and index and known[:2] == (name, (index, is_current)):
             return known[2]
-        decode = json.loads if source is Source.NODES else bodies.decode_statuses
+        decode = bodies.decode_nodes if source is Source.NODES else bodies.decode_statuses
         found = _understand(source, api.pages(source.path, params, per_page=PAGE_ITEMS, decode=decode))
         found = replace(found, is_current=is_current) if isinstance(found, bodies.NodeCounts) else found
         self._known[source] = (name, (index, is_current), found)

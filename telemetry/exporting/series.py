@@ -1,5 +1,6 @@
 """Values read of an API to series; pure. The names are those our own agent has, wherever it has them."""
 
+import math
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
@@ -31,6 +32,7 @@ class Expiry:
 
     certificate: float
     authority: float | None = None
+    lifetime: float = math.inf
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,6 +85,7 @@ def server_series(server: str, view: ServerView, pilot: Autopilot | None) -> Ite
 def certificate_series(server: str, expiry: Expiry, now: float) -> Iterator[Sampled]:
     """Yield how long the certificates of *server* are still valid."""
     yield Sampled(exporter.CERT_EXPIRATION_SECONDS, expiry.certificate - now, (server,))
+    yield Sampled(exporter.CERT_LIFETIME_SECONDS, expiry.lifetime, (server,))
     if expiry.authority is not None:
         yield Sampled(exporter.CA_EXPIRATION_SECONDS, expiry.authority - now, (server,))
 

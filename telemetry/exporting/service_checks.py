@@ -130,7 +130,7 @@ class Checks:
         That proves that a failing service has passed, although no read saw it. Its outage counts from *now*.
         """
         unseen = self.failing(members).keys() - self.passed if healthy else set()
-        proven = set(filter(self._decides_health, unseen))
+        proven = set(filter(self.decides_health, unseen))
         self.passed |= proven
         for results in (each for name in healthy for each in self._of(name)):
             for service in proven:
@@ -174,7 +174,8 @@ class Checks:
     def next_read(self, members: Mapping[str, Member], now: float) -> str | None:
         """Return an allocation whose Nomad checks should be read now.
 
-        One passing allocation for each service proves that it serves. The others are asked only when one is missing.
+        One passing allocation for each service proves that it serves. While all pass, they take turns at that.
+        Otherwise the passing ones are read each time, and the others take turns beside them.
         """
         serving = {name: self._results.get((name, "nomad")) for name, each in members.items() if each.serves}
         known = {name: results for name, results in serving.items() if results is not None}
@@ -185,12 +186,16 @@ class Checks:
             if proven and results.unreadable_since == OPEN:
                 witnesses.append(name)
                 unproven -= proven
-        asked_at = {
-            name: known[name].asked_at if name in known else -math.inf
-            for name in (witnesses if witnesses and not unproven else serving)
-        }
-        oldest = min(asked_at, key=asked_at.__getitem__, default=None)
-        return oldest if oldest is not None and now - asked_at[oldest] >= READ_SECONDS else None
+        asked_at = {name: known[name].asked_at if name in known else -math.inf for name in serving}
+        if not witnesses or unproven:
+            witnesses = list(serving)
+        elif all(each.unreadable_since == OPEN and all(each.passes.values()) for each in known.values()):
+            witnesses = []
+        others = serving.keys() - witnesses
+        due = [name for name in witnesses if now - asked_at[name] >= READ_SECONDS]
+        if not due and all(now - asked_at[name] >= READ_SECONDS for name in others):
+            due = sorted(others)
+        return min(due, key=asked_at.__getitem__, default=None)
 
     def is_in_trouble(self, members: Mapping[str, Member]) -> bool:
         """Say whether a service fails everywhere, or its checks cannot be read."""
@@ -222,7 +227,7 @@ class Checks:
             for results in self._results.values():
                 results.failing[service] = without(results.failing.get(service, ()), [Span(-OPEN, now)])
 
-    def _decides_health(self, service: str) -> bool:
+    def decides_health(self, service: str) -> bool:
         """Say whether Nomad calls an allocation healthy only if *service* passes. Its name may be made from variables."""
         named = [each for each in self.services if each.Name == service] or self.services
         return all(each.decides_health for each in named)

@@ -16,8 +16,8 @@ from telemetry.scrape.description import Target
 LIST_TIMEOUT_SECONDS = 10.0
 """For one page of a list: a large cluster's takes a second or two on a busy server."""
 
-CHECKS_PER_SECOND = 15.0
-"""Reads of one allocation's Nomad checks. Each passes through a server to the client, and costs the exporter about 1.5 ms."""
+CHECKS_PER_SECOND = 500.0
+"""The limit on reads of one allocation's Nomad checks. Each passes through a server to the client."""
 
 LEADERLESS_POLL_SECONDS = 1.0
 """While a server has no leader: rules page after 9 s without one, and must not be told of a fail-over that is over."""

@@ -1,6 +1,7 @@
 """Whether the exporter's view of the jobs is current, and if not, why and since when. Pure."""
 
-from dataclasses import dataclass
+from collections.abc import Mapping
+from dataclasses import dataclass, field
 from enum import Enum
 
 STALE_SECONDS = 10.0
@@ -17,7 +18,7 @@ class Blindness(Enum):
     UNREACHABLE = "unreachable"
     NO_LEADER = "no leader"
     UNREADABLE = "unreadable"
-    TOO_MANY_JOBS = "too many jobs"
+    CLOCK = "clock"
     CHECKS = "checks"
     CONSUL = "consul"
 
@@ -29,8 +30,8 @@ class Blindness(Enum):
                 return "wait until the exporter has read the jobs"
             case Blindness.DENIED:
                 return "give the exporter a valid token with the policy of policy.hcl"
-            case Blindness.TOO_MANY_JOBS:
-                return "the series outrider_jobs_left_out counts the jobs beyond the limit"
+            case Blindness.CLOCK:
+                return "the servers' time was set back; wait until it has passed its former value"
             case _:
                 return "the exporter's log has the error"
 
@@ -53,6 +54,9 @@ class Sight:
     is_partial: bool = False
     is_consul_lost: bool = False
     checks_round_seconds: float | None = None
+    behind: Mapping[str, int] = field(default_factory=dict)
+    """For each namespace, the number of jobs whose checks are overdue."""
+    repeats_the_past: bool = False
     _was_cut_off: bool = False
     """Whether this blindness had a time without a leader. A server that comes back may first deny the token."""
 

@@ -45,6 +45,12 @@ class Source(Enum):
 LIST_SECONDS = 30.0
 """How often a list is read, where nobody chose."""
 
+
+def index_only(path: str) -> dict[str, str | int]:
+    """Return the query for the index of a list. It matches no job, because a header with a job's ID can be too long."""
+    return {"per_page": 1, "prefix": "no such job"} if path == Source.JOBS.path else {"per_page": 1}
+
+
 OF_EACH_SERVER = (Source.LEADER, Source.SELF)
 LISTS = (Source.NODES, Source.JOBS, Source.DEPLOYMENTS, Source.EVALUATIONS, Source.PLUGINS, Source.VOLUMES)
 OF_THE_CLUSTER = (Source.AUTOPILOT, *LISTS, Source.WORKLOAD)

@@ -30,6 +30,7 @@ class CauseKind(Enum):
     VAULT = "Tasks get no secrets from Vault"
     PREEMPTION = "Allocations were preempted"
     VARIABLE = "Variable {} was changed"
+    DATA = "Nomad has lost its data"
 
 
 class Cause(NamedTuple):

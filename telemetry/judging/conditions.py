@@ -22,8 +22,8 @@ def of_servers(read: Collection[Sampled], servers: Collection[str], ledger: Ledg
     return {alerts.KEYRING_BROKEN: broken if keyrings else None, alerts.BROKER_PAUSED: paused if brokers else None}
 
 
-def of_clients(nodes: NodeCounts | None, read: Iterable[Sampled]) -> Findings:
-    """Return the findings about drivers and drains."""
+def of_clients(nodes: NodeCounts | None, read: Iterable[Sampled], ledger: Ledger) -> Findings:
+    """Return the findings about drivers and drains. A client that restarts says nothing about its drivers."""
     if nodes is None:
         return dict.fromkeys((alerts.DRIVER_UNHEALTHY, alerts.DRAIN_STUCK))
     left = {
@@ -31,8 +31,11 @@ def of_clients(nodes: NodeCounts | None, read: Iterable[Sampled]) -> Findings:
         for metric, _, labels in read
         if metric is conditions.DRAIN_ALLOCATIONS
     }
+    kept = ledger.kept(alerts.DRIVER_UNHEALTHY)
+    away = {each.node_id for each in nodes.clients if each.status != "ready"} if kept else set()
     return {
-        alerts.DRIVER_UNHEALTHY: [
+        alerts.DRIVER_UNHEALTHY: [each for each in kept if each.subject[1] in away]
+        + [
             Finding(each[:3], f"The driver reports: {each[3].rstrip('.')}.", origin=Cause(CauseKind.DRIVER, each[2]))
             for each in nodes.unhealthy_drivers
         ],

@@ -7,6 +7,7 @@ incident only if that incident has already paged for the same cause, or has name
 import zlib
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable
+from itertools import groupby, zip_longest
 from typing import NamedTuple
 
 from telemetry.judging.alerts import JOB_DOWN, Alert
@@ -30,6 +31,17 @@ class Trouble(NamedTuple):
     start: float
     job: Subject
     origin: Cause | None = None
+
+
+def _names(jobs: set[Subject]) -> str:
+    """Namespaces take turns, the shortest names first, so that no team crowds another out of a list that is cut off."""
+    teams = ([f"{job[0]}/{job[1]:.200}" for job in own] for _, own in groupby(sorted(jobs), lambda job: job[0]))
+    names = ", ".join(name for turn in zip_longest(*teams) for name in sorted(filter(None, turn), key=len)).encode()
+    return (
+        names[:JOBS_BYTES_MAX].rpartition(b", ")[0].decode() + AND_MORE
+        if len(names) > JOBS_BYTES_MAX
+        else names.decode()
+    )
 
 
 class Grouping:
@@ -66,12 +78,9 @@ class Grouping:
         jobs = {job for _, job in others[first:last]} if is_of_job else {*finding.jobs}
         if len(jobs) < (WAVE_JOBS if origin is None else 1 if origin.has_own_alert else 2):
             return None
-        names = ", ".join(sorted("/".join(job) for job in jobs)).encode()
-        if len(names) > JOBS_BYTES_MAX:
-            names = names[:JOBS_BYTES_MAX].rpartition(b", ")[0] + AND_MORE.encode()
         number = f"{zlib.crc32(f'{key} {since:.0f} {is_page}'.encode()):08x}"
         title = self._title(origin, len(jobs))
-        self._recent.append(Shared(number, title, key, since, self._now, is_page, names.decode()))
+        self._recent.append(Shared(number, title, key, since, self._now, is_page, _names(jobs)))
         return self._recent[-1]
 
     def _place(self, origin: Cause | None, start: float) -> tuple[str, float]:

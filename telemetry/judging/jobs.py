@@ -37,6 +37,8 @@ _OTHERS = (
 )
 WARNINGS = (*_PRECISE, *GENERAL, *_OTHERS)
 
+TEMPLATE_LOOP_SECONDS = 300.0
+"""How long templates may keep restarting a task. The deployment of a service that they read causes a few restarts."""
 _STUCK = {"paused": "It is paused.", "promotion": "The canaries are healthy and are waiting to be promoted."}
 
 
@@ -138,6 +140,9 @@ def _tasks(job: JobSeries, limits: Thresholds) -> _Found:
         yield job.found(alerts.SERVICE_FAILING, row, text)
     for row in job.rows(series.UNKNOWN):
         yield job.found(alerts.ALLOCATIONS_UNKNOWN, row, f"Allocations on disconnected clients: {row.value:g}.")
+    for row in job.rows(series.TEMPLATE_LOOP_SECONDS):
+        text = "Template {template} keeps restarting task {task}.".format_map(row.labels)
+        yield job.found(alerts.CRASH_LOOPING, row, text, may_open=row.value >= TEMPLATE_LOOP_SECONDS)
     for row in job.rows(series.FAILURES):
         if row.value >= limits.number(alerts.CRASH_LOOPING, "failures"):
             text = f"An allocation failed at least {row.value:g} times in a row."
@@ -169,9 +174,11 @@ def _missing(job: JobSeries, *, has_lost_clients: bool, schedules: bool) -> _Fou
     """During a deployment, only a failed placement counts. An alert about the clients or the scheduler explains the rest."""
     unplaced = job.rows(series.UNPLACED) if job.rows(series.DEPLOYMENT_SECONDS) else []
     for row in (*unplaced, *job.rows(series.MISSING)):
-        sentences = f"Missing allocations: {row.value:g}.", job.unplaced(row), job.failure(row)
+        unusable = job.say(series.UNUSABLE, "{reason}", row.labels["task_group"])
+        count = f"Missing {'or unusable ' * bool(unusable)}allocations: {row.value:g}."
+        sentences = count, unusable, job.unplaced(row), job.failure(row)
         if row.labels.get("type") == "system":
-            yield job.found(alerts.SYSTEM_MISSING, row, *sentences)
+            yield job.found(alerts.SYSTEM_MISSING, row, *sentences, may_open=schedules)
         else:
             is_explained = not schedules or (has_lost_clients and row.labels.get("cause") == "client")
             yield job.found(alerts.ALLOCATIONS_MISSING, row, *sentences, may_open=not is_explained)

@@ -10,6 +10,7 @@ import re
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
+from sys import intern
 from typing import Annotated, Any, NamedTuple, TypeVar
 
 import msgspec
@@ -106,6 +107,9 @@ class ListedClient(NamedTuple):
     pool: str
     status: str
     takes_work: bool
+    detected: tuple[str, ...] = ()
+    undetected: tuple[tuple[str, str], ...] = ()
+    """The names of its drivers; for undetected ones also the message, unless they are disabled."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -231,12 +235,21 @@ def _unhealthy_drivers(nodes: "list[Node]") -> tuple[tuple[str, str, str, str], 
     return tuple(sorted(found)[:TROUBLES_MAX])
 
 
+def decode_nodes(body: bytes) -> Any:
+    """Return a page of /v1/nodes with only the fields that `node_counts` needs."""
+    return _page(body, list[_JudgedNode])
+
+
+def _page(body: bytes, kind: type) -> Any:
+    try:
+        return msgspec.json.decode(body, type=kind)
+    except msgspec.ValidationError:
+        return msgspec.json.decode(body)  # `typed` then names the wrong field
+
+
 def decode_statuses(body: bytes) -> Any:
     """Return a page of a list with only the fields that `statuses` and paging need, which is several times faster."""
-    try:
-        return msgspec.json.decode(body, type=list[_WithStatus])
-    except msgspec.ValidationError:
-        return msgspec.json.decode(body)  # `statuses` then names the wrong field
+    return _page(body, list[_WithStatus])
 
 
 def statuses(items: Iterable[Any], known: tuple[str, ...]) -> dict[str, int]:
@@ -362,9 +375,19 @@ class Member(msgspec.Struct, frozen=True):
         return self.Name.removesuffix(f".{self.tag('region')}")
 
     @property
+    def vote(self) -> str:
+        """Whose vote it has or shares. In Nomad Enterprise, a redundancy zone has one vote, and a read replica has none."""
+        return "" if self.tag("nonvoter") else self.tag("ap_zone") or self.Name
+
+    @property
     def expect(self) -> int:
         """Its `bootstrap_expect`; 0 if it has none."""
         return int(self.tag("expect")) if self.tag("expect").isdecimal() else 0
+
+
+def votes(servers: Iterable[Member]) -> int:
+    """Return how many of *servers* are meant to vote."""
+    return len({each.vote for each in servers} - {""})
 
 
 class Gossip(msgspec.Struct, frozen=True):
@@ -463,7 +486,16 @@ class Node(msgspec.Struct, frozen=True):
     def listed(self) -> ListedClient:
         """What the judge of clients needs."""
         zone = self.Datacenter[:NAME_LETTERS_MAX]
-        return ListedClient(*self.client, self.Address, zone, self.NodePool, self.Status, self.takes_work)
+        drivers = {intern(name[:NAME_LETTERS_MAX]): each for name, each in (self.Drivers or {}).items() if each}
+        undetected = tuple(
+            (name, intern(each.HealthDescription[:NAME_LETTERS_MAX] or "undetected"))
+            for name, each in drivers.items()
+            if not each.Detected and each.HealthDescription != "disabled"
+        )
+        detected = tuple(name for name, each in drivers.items() if each.Detected)
+        return ListedClient(
+            *self.client, self.Address, zone, self.NodePool, self.Status, self.takes_work, detected, undetected
+        )
 
     @property
     def client(self) -> Client:

@@ -30,6 +30,7 @@ _FROM_VAULT = re.compile(r"Vault: failed|(?:Missing|Template failed): .*\bvault\
 
 NO_SECRET = "no secret from Vault"  # noqa: S105
 """Why a task failed whose login to Vault, or whose template with a secret, failed."""
+BY_TEMPLATE = "restarted by a template"
 WAITS_FOR_SECRET = "waits for a secret from Vault"  # noqa: S105
 
 
@@ -49,6 +50,7 @@ class Kind(Enum):
     PULL = "failed pull"
     ARTIFACT = "failed download"
     CHECK = "failing check"
+    UNREGISTERED = "missing registration"
     EXIT = "task failure"
     START = "failed start"
     PRESTART = "unfinished prestart task"
@@ -128,7 +130,9 @@ def failures(allocation: Allocation) -> Iterator[Failure]:
 def waiting(allocation: Allocation, roles: Mapping[str, Role]) -> Fault | None:
     """Return what a task waits for before it can start. *roles* has the tasks with a `lifecycle`."""
     states = allocation.TaskStates or {}
-    pending = {name: state for name, state in sorted(states.items()) if state.State == "pending"}
+    pending = {
+        name: state for name, state in sorted(states.items()) if state.State == "pending" and not state.is_paused
+    }
     last = {name: state.Events[-1].DisplayMessage for name, state in pending.items() if state.Events}
     unstarted = [name for name, state in pending.items() if name not in roles and not seconds_of(state.StartedAt)]
     first = [name for name, state in states.items() if roles.get(name) is Role.PRESTART and state.State != "dead"]
@@ -229,7 +233,7 @@ def _exit(event: TaskEvent, before: Sequence[TaskEvent], after: Sequence[TaskEve
         return Kind.EXIT, f"exit code {event.ExitCode}", f"exited with code {event.ExitCode}."
     if request is None:
         return None
-    reason = "restarted by a template" if request.startswith("Template") else "restarted on request"
+    reason = BY_TEMPLATE if request.startswith("Template") else "restarted on request"
     return Kind.RESTART, reason, f"was {reason}: {request}"
 
 

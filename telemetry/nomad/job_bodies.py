@@ -42,6 +42,12 @@ class TaskState(msgspec.Struct, frozen=True):
     FinishedAt: datetime | None = None
     Events: list[TaskEvent] | None = None
     Restarts: int = 0
+    Paused: str = ""
+
+    @property
+    def is_paused(self) -> bool:
+        """Whether Nomad Enterprise keeps it stopped, for its `schedule` or on request."""
+        return self.Paused in {"scheduled_pause", "force_pause"}
 
 
 class Transition(msgspec.Struct, frozen=True):
@@ -184,6 +190,13 @@ class Strategy(msgspec.Struct, frozen=True):
     ProgressDeadline: int = 0
 
 
+class Template(msgspec.Struct, frozen=True):
+    """A template of a task."""
+
+    DestPath: str = ""
+    ChangeMode: str = "restart"
+
+
 class Task(msgspec.Struct, frozen=True):
     """A task of a group."""
 
@@ -191,6 +204,7 @@ class Task(msgspec.Struct, frozen=True):
     Lifecycle: TaskLifecycle | None = None
     Services: list[Service] | None = None
     Driver: str = ""
+    Templates: list[Template] | None = None
 
 
 class TaskGroup(msgspec.Struct, frozen=True):
@@ -218,6 +232,12 @@ class TaskGroup(msgspec.Struct, frozen=True):
         """The services of the group and its tasks that have checks."""
         of_tasks = (service for task in self.Tasks or () for service in task.Services or ())
         return tuple(service for service in (*(self.Services or ()), *of_tasks) if service.Checks)
+
+    @property
+    def registrations(self) -> int:
+        """How many entries an allocation has in Nomad's catalog at least, while its main tasks run."""
+        of_tasks = (each for task in self.Tasks or () if task.Lifecycle is None for each in task.Services or ())
+        return len({each.Name for each in (*(self.Services or ()), *of_tasks) if each.provider == "nomad"})
 
     @property
     def is_deployed(self) -> bool:
@@ -301,6 +321,12 @@ class CheckResult(msgspec.Struct, frozen=True):
     Check: str = ""
     Output: str = ""
     StatusCode: int = 0
+
+
+class Registration(msgspec.Struct, frozen=True):
+    """An entry in Nomad's catalog of services."""
+
+    AllocID: str
 
 
 class GroupSummary(msgspec.Struct, frozen=True):
@@ -449,12 +475,31 @@ class Event(msgspec.Struct, frozen=True):
     Type: str
     Index: int
     Payload: Payload
+    unreadable_job: tuple[str, str] | None = None
+    """Not from Nomad: namespace and ID, in place of a payload that cannot be decoded."""
+
+
+class _Envelope(msgspec.Struct, frozen=True):
+    Type: str
+    Index: int
+    Payload: msgspec.Raw
+    Topic: str = ""
+    Namespace: str = ""
+    Key: str = ""
+
+    def opened(self) -> Event:
+        try:
+            return Event(self.Type, self.Index, _decoded(_PAYLOAD, self.Payload))
+        except BodyError:
+            if self.Topic != "Job" or not self.Key:
+                raise
+            return Event(self.Type, self.Index, Payload(), (self.Namespace, self.Key))
 
 
 class _Line(msgspec.Struct, frozen=True):
     """A line of the stream; one without events is a heartbeat."""
 
-    Events: list[Event] | None = None
+    Events: list[_Envelope] | None = None
 
 
 def parent_of(job: str) -> str:
@@ -474,12 +519,14 @@ _LISTS: dict[type, msgspec.json.Decoder[Any]] = {
     Deployment: msgspec.json.Decoder(list[Deployment]),
     Evaluation: msgspec.json.Decoder(list[Evaluation] | None),
     JobStub: msgspec.json.Decoder(list[JobStub]),
+    Registration: msgspec.json.Decoder(list[Registration] | None),
     Namespace: msgspec.json.Decoder(list[Namespace]),
 }
 _VERSIONS = msgspec.json.Decoder(JobVersions)
 _CHECKS = msgspec.json.Decoder(dict[str, CheckResult] | None)
 msgspec.json.Decoder(Plan)  # Studied before any thread uses it: see the end of bodies.py.
 _LINE = msgspec.json.Decoder(_Line)
+_PAYLOAD = msgspec.json.Decoder(Payload)
 
 
 def decode_job(body: bytes) -> Job:
@@ -513,11 +560,11 @@ def decode_list(kind: type[T], body: bytes) -> list[T]:
 
 def decode_events(line: bytes) -> list[Event]:
     """Return the events of a line of the stream; raise BodyError when it is none."""
-    return _decoded(_LINE, line).Events or []
+    return [each.opened() for each in _decoded(_LINE, line).Events or ()]
 
 
-def _decoded(decoder: msgspec.json.Decoder[Any], body: bytes) -> Any:
+def _decoded(decoder: msgspec.json.Decoder[Any], body: bytes | msgspec.Raw) -> Any:
     try:
         return decoder.decode(body)
-    except (msgspec.MsgspecError, UnicodeDecodeError) as error:
+    except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
         raise BodyError(f"the response is not in Nomad's format: {error}") from error

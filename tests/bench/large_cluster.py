@@ -1,7 +1,9 @@
-"""A faked Nomad with 5,000 jobs and 20,000 allocations whose services have checks, and a faked Consul beside it.
+"""A faked Nomad with four allocations for each job and a client for four jobs, and a faked Consul beside it.
+
+Every tenth job has a Nomad check, or every job has one in Consul.
 
 Bodies have the size of recorded ones. Each allocation has a main task and a sidecar. Every second, one allocation sends
-an event and Consul's index changes, so that no reader can skip its work because nothing happens. Another allocation
+an event and every index changes, so that no reader can skip its work because nothing happens. Another allocation
 fails, which the history saves.
 """
 
@@ -16,8 +18,9 @@ import msgspec
 
 from tests.telemetry.exporting.fake_nomad import GOLDEN, FakeNomad
 
-JOBS, ALLOCATIONS_EACH, NODES = 5_000, 4, 500
-NAMES = sorted(f"job-{number}" for number in range(JOBS))
+ALLOCATIONS_EACH, JOBS_OF_A_NODE, JOBS_OF_A_CHECK = 4, 4, 10
+CHECKS, LISTS, FAILS = range(3)
+"""Places in the shared numbers: reads of checks, reads of whole lists, and whether the first job's check fails."""
 FIRST_INDEX = 1_000_000
 GROUP = "app"
 _CHECK = {"Name": "alive", "Type": "http", "Path": "/health", "Interval": 10**10, "OnUpdate": "require_healthy"}
@@ -28,6 +31,10 @@ def _recorded(name, key=None):
     return next(item for item in body if item[key] == "web") if key else body
 
 
+def _name(number):
+    return f"job-{number:05}"
+
+
 def _id(number):
     return str(uuid.UUID(int=number))
 
@@ -35,37 +42,42 @@ def _id(number):
 class LargeNomad(FakeNomad):
     """The server. *provider* runs the checks: "nomad" or "consul"."""
 
-    def __init__(self, provider):
+    def __init__(self, provider, jobs):
         super().__init__("s1", leads=True)
         self.events = []
-        self.index = FIRST_INDEX + JOBS * ALLOCATIONS_EACH
+        self.index = FIRST_INDEX + jobs * ALLOCATIONS_EACH
         self.checks_read = self.lists_read = 0
+        self.fails = False
+        names = list(map(_name, range(jobs)))
+        node = self.lists["/v1/nodes"][0]
+        self.lists["/v1/nodes"] = [node | {"ID": _id(at), "Name": f"c{at}"} for at in range(jobs // JOBS_OF_A_NODE)]
         job, stub, allocation = _recorded("job-web"), _recorded("jobs", "ID"), _recorded("allocations", "JobID")
         [group] = job["TaskGroups"]
         [main], [state] = group["Tasks"], allocation["TaskStates"].values()
         tasks = [main, main | {"Name": "logs", "Lifecycle": {"Hook": "prestart", "Sidecar": True}}]
         self.jobs = {}
-        for name in NAMES:
+        for at, name in enumerate(names):
             services = [{"Name": name, "Provider": provider, "PortLabel": "http", "Checks": [_CHECK]}]
+            services *= provider == "consul" or not at % JOBS_OF_A_CHECK
             groups = [group | {"Count": ALLOCATIONS_EACH, "Tasks": tasks, "Services": services}]
             self.jobs[name] = job | {"ID": name, "Name": name, "TaskGroups": groups}
         summary = {GROUP: stub["JobSummary"]["Summary"][GROUP] | {"Running": ALLOCATIONS_EACH}}
         stub |= {"JobModifyIndex": job["JobModifyIndex"], "JobSummary": stub["JobSummary"] | {"Summary": summary}}
-        self.lists["/v1/jobs"] = [stub | {"ID": name, "Name": name} for name in NAMES]
+        self.lists["/v1/jobs"] = [stub | {"ID": name, "Name": name} for name in names]
         self.lists["/v1/namespaces"] = _recorded("namespaces")
         deployment = _recorded("deployments", "JobID")
-        self.lists["/v1/deployments"] = [deployment | {"ID": _id(at), "JobID": name} for at, name in enumerate(NAMES)]
+        self.lists["/v1/deployments"] = [deployment | {"ID": _id(at), "JobID": name} for at, name in enumerate(names)]
         self.lists["/v1/allocations"] = [
             allocation
             | {
                 "ID": _id(number),
-                "JobID": NAMES[number // ALLOCATIONS_EACH],
-                "Name": f"{NAMES[number // ALLOCATIONS_EACH]}.{GROUP}[{number % ALLOCATIONS_EACH}]",
-                "NodeID": _id(number % NODES),
+                "JobID": _name(number // ALLOCATIONS_EACH),
+                "Name": f"{_name(number // ALLOCATIONS_EACH)}.{GROUP}[{number % ALLOCATIONS_EACH}]",
+                "NodeID": _id(number % (jobs // JOBS_OF_A_NODE)),
                 "ModifyIndex": FIRST_INDEX + number,
                 "TaskStates": {task["Name"]: state for task in tasks},
             }
-            for number in range(JOBS * ALLOCATIONS_EACH)
+            for number in range(jobs * ALLOCATIONS_EACH)
         ]
 
     def tick(self):
@@ -77,7 +89,7 @@ class LargeNomad(FakeNomad):
         event = {"Topic": "Allocation", "Type": "AllocationUpdated", "Key": allocation["ID"], "Namespace": "default"}
         event |= {"Index": self.index, "Payload": {"Allocation": allocation}}
         # Of a job that was purged, so that only the history has work to do.
-        failed = {"ID": _id(self.index), "JobID": f"purged-{self.index % JOBS}", "ClientStatus": "failed"}
+        failed = {"ID": _id(self.index), "JobID": f"purged-{self.index % len(self.jobs)}", "ClientStatus": "failed"}
         failed = allocation | failed | {"ModifyTime": time.time_ns()}
         self.events.append({"Index": self.index, "Events": [event, event | {"Payload": {"Allocation": failed}}]})
 
@@ -90,17 +102,20 @@ class LargeNomad(FakeNomad):
         match path.split("/")[2:]:
             case ["client", "allocation", allocation, "checks"]:
                 self.checks_read += 1
-                job = NAMES[uuid.UUID(allocation).int // ALLOCATIONS_EACH]
+                job = _name(uuid.UUID(allocation).int // ALLOCATIONS_EACH)
                 result = {"Check": "alive", "Group": f"{job}.{GROUP}[0]", "ID": "a" * 32, "Mode": "healthiness"}
                 result |= {
                     "Output": "nomad: http ok",
                     "Service": job,
-                    "Status": "success",
+                    "Status": "failure" if self.fails and job == _name(0) else "success",
                     "Timestamp": int(time.time()),
                 }
                 return 200, {}, json.dumps({result["ID"]: result}).encode()
-            case ["allocations"]:
-                return self._allocations(query)
+            case ["allocations" | "jobs" | "deployments" | "nodes"]:
+                return self._list(path, query)
+            case ["job", job, "services"]:
+                first = int(job[4:]) * ALLOCATIONS_EACH
+                return 200, {}, json.dumps([{"AllocID": _id(first + at)} for at in range(ALLOCATIONS_EACH)]).encode()
             case ["job", job, "versions"]:
                 return 200, {}, json.dumps({"Versions": [self.jobs[unquote(job)]]}).encode()
             case ["job", _, "evaluations"]:
@@ -108,11 +123,11 @@ class LargeNomad(FakeNomad):
             case _:
                 return super().answer(path, query)
 
-    def _allocations(self, query):
-        items = self.lists["/v1/allocations"]
+    def _list(self, path, query):
+        items = self.lists[path]
         start = bisect_left(items, query.get("next_token", [""])[0], key=lambda item: item["ID"])
         end = start + int(query.get("per_page", [len(items)])[0])
-        self.lists_read += end >= len(items)
+        self.lists_read += end >= len(items) and path == "/v1/allocations"
         more = {"X-Nomad-Nexttoken": items[end]["ID"]} if end < len(items) else {}
         return 200, {"X-Nomad-Index": str(self.index), **more}, msgspec.json.encode(items[start:end])
 
@@ -120,7 +135,7 @@ class LargeNomad(FakeNomad):
 class LargeConsul(FakeNomad):
     """A Consul with one passing check for each allocation and each node. It compresses its answers, as a real one does."""
 
-    def __init__(self):
+    def __init__(self, jobs):
         super().__init__("consul")
         self.checks_read = 0
         common = {
@@ -133,20 +148,20 @@ class LargeConsul(FakeNomad):
         }
         nodes = [
             common | {"Node": f"node-{number}", "CheckID": "serfHealth", "ServiceID": "", "ServiceName": ""}
-            for number in range(NODES)
+            for number in range(jobs // JOBS_OF_A_NODE)
         ]
         services = [
             common
             | {
-                "Node": f"node-{number % NODES}",
-                "CheckID": f"_nomad-check-{uuid.uuid5(uuid.NAMESPACE_OID, str(number)).hex}",
+                "Node": f"node-{number % (jobs // JOBS_OF_A_NODE)}",
+                "CheckID": f"_nomad-check-{uuid.uuid5(uuid.namesPACE_OID, str(number)).hex}",
                 "Name": "alive",
                 "Type": "http",
                 "Output": f"HTTP GET http://10.0.0.1:{20_000 + number}/health: 200 OK Output: " + "healthy " * 10,
-                "ServiceID": f"_nomad-task-{_id(number)}-group-{GROUP}-{NAMES[number // ALLOCATIONS_EACH]}-http",
-                "ServiceName": NAMES[number // ALLOCATIONS_EACH],
+                "ServiceID": f"_nomad-task-{_id(number)}-group-{GROUP}-{_name(number // ALLOCATIONS_EACH)}-http",
+                "ServiceName": _name(number // ALLOCATIONS_EACH),
             }
-            for number in range(JOBS * ALLOCATIONS_EACH)
+            for number in range(jobs * ALLOCATIONS_EACH)
         ]
         self._checks = gzip.compress(msgspec.json.encode(nodes + services))
 
@@ -155,18 +170,19 @@ class LargeConsul(FakeNomad):
         headers = {"X-Consul-Index": str(int(time.time()))}
         if path != "/v1/health/state/any":
             return 200, headers, b"[]"
-        self.checks_read += JOBS * ALLOCATIONS_EACH
+        self.checks_read += 1
         return 200, headers | {"Content-Encoding": "gzip"}, self._checks
 
 
-def serve(provider, addresses, counts):
+def serve(provider, jobs, addresses, counts):
     """Be both servers until the process is stopped. *counts* gets how many checks and whole lists were read."""
-    nomad, consul = LargeNomad(provider), LargeConsul()
+    nomad, consul = LargeNomad(provider, jobs), LargeConsul(jobs * (provider == "consul"))
     addresses.put((nomad.target.address, consul.target.address))
     while True:
         time.sleep(1.0)
         nomad.tick()
-        counts[:] = [nomad.checks_read + consul.checks_read, nomad.lists_read]
+        nomad.fails = counts[FAILS]
+        counts[:FAILS] = [nomad.checks_read + consul.checks_read, nomad.lists_read]
         for server in (nomad, consul):
             server.seen.clear()
             server.requests.clear()

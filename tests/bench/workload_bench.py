@@ -1,8 +1,7 @@
-"""What following jobs costs `outrider serve`: 5,000 jobs and 20,000 allocations, with checks in Nomad and then in Consul.
+"""What `outrider serve` costs with 5,000 clients, 20,000 jobs, 80,000 allocations and 2,000 groups with Nomad checks.
 
-CPU is measured from the end of one comparison with the lists to the end of the next, which takes some minutes. Baselines
-are what is promised: 5 % of a core with a scrape every 5 s, and 200 ms for a scrape.
-Run: `python -m tests.bench.workload_bench [nomad|consul]`.
+The baseline is a tenth of that size. CPU is measured from the end of one comparison with the lists to the end of the next,
+with a scrape every 5 s. Run: `python -m tests.bench.workload_bench [nomad|consul]`.
 """
 
 import contextlib
@@ -21,46 +20,50 @@ import requests
 from compose.local.settings import default_agent_command
 from telemetry.history.store import Store
 from tests.bench.figures import figure
-from tests.bench.large_cluster import ALLOCATIONS_EACH, JOBS, serve
+from tests.bench.large_cluster import ALLOCATIONS_EACH, CHECKS, FAILS, LISTS, serve
 from tests.harness.ports import free_ports
 
-AIM_PERCENT, AIM_SCRAPE_MS = 5.0, 200.0
+JOBS = 20_000
 SCRAPE_SECONDS = 5.0
 WAIT_SECONDS_MAX = 900.0
-CHECKS, LISTS = 0, 1
-"""Places in the counts of the faked servers."""
 
 
-def measure(name: str, process: subprocess.Popen, port: int, counts) -> None:
-    """Let the exporter read everything, and look at its process for two cycles: the first has the work of a start."""
+def measure(jobs: int, process: subprocess.Popen, port: int, counts) -> dict[tuple[str, str], float]:
+    """Let the exporter read everything; return the figures of one cycle by name and unit."""
     began = time.monotonic()
     while "outrider_job_running{" not in _scraped(port)[0]:
         assert time.monotonic() - began < WAIT_SECONDS_MAX, "the exporter does not read the jobs"
         time.sleep(1.0)
-    print(figure(f"{name}.start", time.monotonic() - began, "s"))
+    start = time.monotonic() - began
     # The pause after a comparison grows with its duration, and the first one also reads every job. Start with a second.
     process.send_signal(signal.SIGHUP)
     _until_compared(port, counts)
     watched = psutil.Process(process.pid)
-    for cycle in ("cpu_after_start", "cpu"):
-        used, since, checks = sum(watched.cpu_times()[:2]), time.monotonic(), counts[CHECKS]
-        body, scrapes = _until_compared(port, counts)
-        seconds = time.monotonic() - since
-        print(figure(f"{name}.{cycle}", 100 * (sum(watched.cpu_times()[:2]) - used) / seconds, "%", AIM_PERCENT))
-    print(figure(f"{name}.cycle", seconds, "s"))
-    print(figure(f"{name}.checks_read", (counts[CHECKS] - checks) / seconds, "/s"))
-    for found in _values(body, "outrider_checks_round_seconds"):
-        print(figure(f"{name}.checks_round", found, "s"))
-    print(figure(f"{name}.scrape_median", sorted(scrapes)[len(scrapes) // 2] * 1e3, "ms"))
-    print(figure(f"{name}.scrape_worst", max(scrapes) * 1e3, "ms", AIM_SCRAPE_MS))
-    print(figure(f"{name}.resident", watched.memory_info().rss / 1e6, "MB"))
+    used, since, checks = sum(watched.cpu_times()[:2]), time.monotonic(), counts[CHECKS]
+    body, scrapes = _until_compared(port, counts)
+    seconds = time.monotonic() - since
     peak = re.search(r"VmHWM:\s+(\d+) kB", Path(f"/proc/{process.pid}/status").read_text())
-    print(figure(f"{name}.resident_peak", int(peak[1]) * 1024 / 1e6, "MB"))
-    print(figure(f"{name}.series", sum(line.startswith("outrider_job") for line in body.splitlines()), "series"))
-    assert [ALLOCATIONS_EACH] * JOBS == _values(body, "outrider_job_running")
+    assert [ALLOCATIONS_EACH] * jobs == _values(body, "outrider_job_running")
     assert counts[CHECKS] > checks, "no check was read"
-    for trouble in ("outrider_jobs_blind", "outrider_jobs_partial", "outrider_services_unwatched", "outrider_job_down"):
-        assert [] == _values(body, trouble), trouble
+    for trouble in ("jobs_blind", "jobs_partial", "jobs_skipped", "services_unwatched", "job_down", "job_missing"):
+        assert [] == _values(body, f"outrider_{trouble}"), trouble
+    return {
+        ("start", "s"): start,
+        ("cpu", "%"): 100 * (sum(watched.cpu_times()[:2]) - used) / seconds,
+        ("checks_read", "/s"): (counts[CHECKS] - checks) / seconds,
+        ("scrape_median", "ms"): sorted(scrapes)[len(scrapes) // 2] * 1e3,
+        ("scrape_worst", "ms"): max(scrapes) * 1e3,
+        ("resident_peak", "MB"): int(peak[1]) * 1024 / 1e6,
+    }
+
+
+def _seconds_to_alert(port: int, counts) -> float:
+    """Let a check fail on all allocations of a job. Scrape, evaluation and `group_wait` come on top."""
+    began, counts[FAILS] = time.monotonic(), 1
+    while 'outrider_alert{alert="NomadJobDown"' not in _scraped(port)[0]:
+        assert time.monotonic() - began < WAIT_SECONDS_MAX, "the failing check raises no alert"
+        time.sleep(1.0)
+    return time.monotonic() - began
 
 
 def _until_compared(port: int, counts) -> tuple[str, list[float]]:
@@ -86,12 +89,12 @@ def _scraped(port: int) -> tuple[str, float]:
     return body, time.perf_counter() - began
 
 
-def run(provider: str, folder: Path) -> None:
-    """Print the figures of a cluster whose checks *provider* runs."""
+def run(provider: str, jobs: int, folder: Path) -> dict[tuple[str, str], float]:
+    """Return the figures of a cluster whose checks *provider* runs."""
     context = multiprocessing.get_context("spawn")
-    addresses, counts = context.Queue(), context.Array("q", 2)
+    addresses, counts = context.Queue(), context.Array("q", 3)
     with contextlib.ExitStack() as stack:
-        cluster = context.Process(target=serve, args=(provider, addresses, counts), daemon=True)
+        cluster = context.Process(target=serve, args=(provider, jobs, addresses, counts), daemon=True)
         cluster.start()
         stack.callback(cluster.terminate)
         nomad, consul = addresses.get(timeout=60)
@@ -102,15 +105,18 @@ def run(provider: str, folder: Path) -> None:
         options += ["-state-dir", str(folder)]
         process = stack.enter_context(subprocess.Popen([*default_agent_command(), "serve", *options]))
         stack.callback(process.terminate)
-        measure("workload" if provider == "nomad" else "workload.consul", process, port, counts)
+        found = measure(jobs, process, port, counts)
         assert Store(folder / "history@bench@global.sqlite").read("default", "purged-1", time.time()).allocations
+        return found | ({("check_to_alert", "s"): _seconds_to_alert(port, counts)} if provider == "nomad" else {})
 
 
 def main() -> None:
     """Print the figures."""
     for provider in sys.argv[1:] or ("nomad", "consul"):
-        with tempfile.TemporaryDirectory() as folder:
-            run(provider, Path(folder))
+        with tempfile.TemporaryDirectory() as first, tempfile.TemporaryDirectory() as second:
+            tenth = run(provider, JOBS // 10, Path(first))
+            for (name, unit), value in run(provider, JOBS, Path(second)).items():
+                print(figure(f"workload.{provider}.{name}", value, unit, tenth[name, unit]))
 
 
 if __name__ == "__main__":

@@ -1856,9 +1856,13 @@ groups:
       )
       or 0 * (outrider:server_down_by_metrics{cluster="demo"} == 1)
 
-  # The alerts about the quorum compute the majority from `expected_servers`, so that setting must be right.
+  # The alerts about the quorum compute the majority from `expected_servers`, so that setting must be right. Servers
+  # without a vote do not count, but only the exporter knows them.
   - alert: NomadExpectedServersOutdated
-    expr: outrider:servers_up{cluster="demo"} > outrider:servers_expected{cluster="demo"}
+    expr: |-
+      outrider:servers_up{cluster="demo"} > outrider:servers_expected{cluster="demo"}
+      unless max by (cluster, region) (outrider_raft_voters{cluster="demo"})
+        <= outrider:servers_expected{cluster="demo"}
     for: 10m
     labels:
       severity: warning
@@ -3090,6 +3094,38 @@ groups:
   interval: 5s
   rules:
 
+  # The longest lifetime among the servers' certificates; absent without an exporter.
+  - record: outrider:server_certificate_lifetime_seconds
+    expr: max by (cluster, region) (outrider_tls_cert_lifetime_seconds{cluster="demo"})
+
+  # The lifetime of an agent's certificate, as far as it is known. The exporter reads it from the servers. For a client,
+  # it is what was left after the last renewal. Before that, it is the servers' lifetime, or counts as long if more than
+  # that is left.
+  - record: outrider:certificate_lifetime_seconds
+    expr: |-
+      max by (cluster, region, instance) (
+        label_replace(
+          max by (cluster, region, server) (outrider_tls_cert_lifetime_seconds{cluster="demo"}),
+          "instance", "$1", "server", "(.+)"
+        )
+      )
+      or max by (cluster, region, instance) (
+        nomad_agent_tls_cert_expiration_seconds{cluster="demo"}
+        > nomad_agent_tls_cert_expiration_seconds{cluster="demo"} offset 5m
+      )
+      or (
+        last_over_time(outrider:certificate_lifetime_seconds{cluster="demo"}[15m])
+        and on (cluster, region, instance) up{cluster="demo"}
+      )
+      or max by (cluster, region, instance) (
+        (
+          nomad_agent_tls_cert_expiration_seconds{cluster="demo"}
+          > on (cluster, region) group_left () outrider:server_certificate_lifetime_seconds{cluster="demo"}
+        ) + 3024000
+        or 0 * nomad_agent_tls_cert_expiration_seconds{cluster="demo"}
+          + on (cluster, region) group_left () outrider:server_certificate_lifetime_seconds{cluster="demo"}
+      )
+
   # A scrape that times out looks like a dead agent, so this alert warns earlier. Failed scrapes are left out.
   - alert: NomadScrapeSlow
     expr: |-
@@ -3178,9 +3214,28 @@ groups:
         )
       )
 
+  # Time until the authority of an agent's certificate expires.
+  - record: outrider:authority_seconds
+    expr: |-
+      min by (cluster, region, instance) (
+        label_replace(nomad_agent_tls_ca_expiration_seconds{cluster="demo"}, "of", "agent", "", "")
+        or max by (cluster, region, instance) (
+          label_replace(
+            max by (cluster, region, server) (outrider_tls_ca_expiration_seconds{cluster="demo"}),
+            "instance", "$1", "server", "(.+)"
+          )
+        )
+      )
+
   # The same condition as NomadCertificateExpiring, with a shorter limit.
   - alert: NomadCertificateAlmostExpired
-    expr: outrider:certificate_seconds{cluster="demo"} < 86400
+    expr: |-
+      outrider:certificate_seconds{cluster="demo"} < 86400
+      unless (
+        outrider:certificate_seconds{cluster="demo"}
+          > 0.02 * (outrider:certificate_lifetime_seconds{cluster="demo"} < 3024000)
+        unless outrider:authority_seconds{cluster="demo"} < 86400
+      )
     for: 20s
     keep_firing_for: 20s
     labels:
@@ -3202,7 +3257,13 @@ groups:
 
   # An agent with an expired certificate cannot connect to the other agents.
   - alert: NomadCertificateExpiring
-    expr: outrider:certificate_seconds{cluster="demo"} < 1209600
+    expr: |-
+      outrider:certificate_seconds{cluster="demo"} < 1209600
+      unless (
+        outrider:certificate_seconds{cluster="demo"}
+          > 0.04 * (outrider:certificate_lifetime_seconds{cluster="demo"} < 3024000)
+        unless outrider:authority_seconds{cluster="demo"} < 1209600
+      )
     for: 4m
     keep_firing_for: 10s
     labels:
@@ -3421,8 +3482,8 @@ groups:
         The current token expired, was revoked or lacks permissions. {{ end }}{{ if eq . "unreachable" }}Check the exporter''s
         server addresses, its TLS settings and the firewall. The exporter cannot reach any Nomad server. {{ end }}{{ if eq
         . "no leader" }}Check the Nomad servers. They report that the cluster has no leader. {{ end }}{{ if eq . "unreadable"
-        }}Read the exporter''s log. The exporter cannot parse a response from Nomad. {{ end }}{{ if eq . "too many jobs" }}Purge
-        dead jobs with `nomad system gc`. The cluster has more jobs than the exporter can monitor. {{ end }}{{ if eq . "checks"
+        }}Read the exporter''s log. The exporter cannot parse a response from Nomad. {{ end }}{{ if eq . "clock" }}Check the
+        clocks of the Nomad servers. Their time was set back, so alerts can come and end late. {{ end }}{{ if eq . "checks"
         }}Check the exporter''s token. Also check that the Nomad servers can reach the clients. The exporter cannot read the
         results of Nomad''s health checks. {{ end }}{{ if eq . "consul" }}Check Consul''s address and token in outrider.yaml.
         The exporter cannot read Consul''s health checks. {{ end }}{{ if eq . "older release" }}Upgrade and restart `outrider
@@ -3516,6 +3577,60 @@ groups:
         | urlquery }}&viewPanel=994930
       __dashboardUid__: outrider-telemetry
       __panelId__: '994930'
+
+  # One alert for each namespace, so that a silence for one team's job hides no blindness to other jobs.
+  - alert: OutriderJobsSkipped
+    expr: |-
+      topk without (__name__) (
+        1,
+        max by (cluster, region, namespace, reason, __name__) (
+          label_join(outrider_jobs_skipped{cluster="demo"}, "__name__", " / ", "cause")
+        )
+      )
+    for: 1m
+    keep_firing_for: 1m
+    labels:
+      severity: warning
+    annotations:
+      summary: Some jobs in namespace {{ $labels.namespace }} are not fully monitored (Nomad cluster {{ $labels.cluster }},
+        region {{ $labels.region }}).
+      description: 'Run `outrider check`. {{ index $labels "__name__" }} Affected jobs: {{ $value }}. If one of them goes
+        down, you are paged late or not at all. `outrider why` shows an overview of the cluster''s problems.'
+      incident_url: http://127.0.0.1:4650/incident?alert=OutriderJobsSkipped&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}
+      runbook_url: http://127.0.0.1:4650/runbooks/OutriderJobsSkipped.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}
+      dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&viewPanel=994930
+      __dashboardUid__: outrider-telemetry
+      __panelId__: '994930'
+
+  # Without its certificate or token, the exporter is blind. Prometheus usually has the same certificate.
+  - alert: OutriderCredentialExpiring
+    expr: |-
+      min by (cluster, region, instance, credential) (
+        outrider_credential_expiration_seconds{cluster="demo"} < 1209600
+        unless outrider_credential_expiration_seconds{cluster="demo"}
+          > 0.04 * (outrider_credential_lifetime_seconds{cluster="demo"} < 3024000)
+      )
+    for: 1m30s
+    keep_firing_for: 1m
+    labels:
+      severity: warning
+    annotations:
+      summary: The exporter {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} has a {{ $labels.credential }} that
+        expires soon.
+      description: Renew the {{ if match "[^ -_a-~]" $labels.credential }}{{ $labels.credential | reReplaceAll "[`\\pC]" "?"
+        }}{{ else }}{{ $labels.credential }}{{ end }} with which the exporter reads Nomad. It expires in {{ $value | humanizeDuration
+        }}. After that, you are not paged when a job in region {{ $labels.region }} goes down. `outrider why` shows an overview
+        of the cluster's problems.
+      incident_url: http://127.0.0.1:4650/incident?alert=OutriderCredentialExpiring&cluster={{ $labels.cluster | urlquery
+        }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
+      runbook_url: http://127.0.0.1:4650/runbooks/OutriderCredentialExpiring.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
+      dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
+        | urlquery }}&viewPanel=307734
+      __dashboardUid__: outrider-telemetry
+      __panelId__: '307734'
 
   # The alerts about the exporter report a dead `outrider serve` and a denied token. An outage of the servers has its
   # own page.
@@ -4601,7 +4716,7 @@ groups:
             < 8 * nomad_client_host_disk_available{cluster="demo"} offset 30m
         )
         or (
-          nomad_client_host_disk_used_percent{cluster="demo", disk!~"/dev/sr.*"} >= 99
+          nomad_client_host_disk_used_percent{cluster="demo", disk!~"/dev/sr.*"} >= 95
           unless nomad_client_host_disk_inodes_percent{cluster="demo"} == 100
         )
       )
@@ -4610,8 +4725,8 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: Disk {{ $labels.disk }} on Nomad client {{ $labels.instance }} is full or will be within four hours (cluster
-        {{ $labels.cluster }}, region {{ $labels.region }}).
+      summary: Disk {{ $labels.disk }} on Nomad client {{ $labels.instance }} is almost full, or will be full within four
+        hours (cluster {{ $labels.cluster }}, region {{ $labels.region }}).
       description: Free up space on this disk. Look for large logs, old allocations and unused images. The disk is {{ $value
         | printf "%.0f" }} % full. The forecast assumes that the disk keeps filling as fast as in the last 30 minutes. Allocations
         fail when the disk is full. `outrider why` shows an overview of the cluster's problems.

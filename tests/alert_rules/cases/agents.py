@@ -243,6 +243,39 @@ CASES = (
         },
         silent=(50.0, 400.0),
     ),
+    *(
+        Case(
+            alert=alert,
+            name="certificates last a day, and only overdue ones and the authority count",
+            severity=severity,
+            series={
+                shown("cert", "s1"): flat(4_000, 900),
+                shown("cert", "s1").replace("expiration", "lifetime"): flat(_DAY, 900),
+                'nomad_agent_tls_cert_expiration_seconds{role="client",instance="punctual"}': flat(4_000, 900),
+                'nomad_agent_tls_cert_expiration_seconds{role="client",instance="overdue"}': flat(overdue, 900),
+                'nomad_agent_tls_cert_expiration_seconds{role="client",instance="long"}': f"{2 * _DAY:g}x20 5000x160",
+                'up{role="client",instance="long"}': flat(1, 900),
+                'nomad_agent_tls_cert_expiration_seconds{role="client",instance="authority"}': flat(6_000, 900),
+                'nomad_agent_tls_ca_expiration_seconds{role="client",instance="authority"}': flat(80_000, 900),
+            },
+            fires=tuple(fires(600.0, instance=name) for name in ("overdue", "long", "authority")),
+        )
+        for alert, severity, overdue in (
+            ("NomadCertificateExpiring", "warning", 3_400),
+            ("NomadCertificateAlmostExpired", "critical", 1_700),
+        )
+    ),
+    Case(
+        alert="NomadCertificateAlmostExpired",
+        name="without an exporter, the first renewal shows the lifetime",
+        severity="critical",
+        series={
+            'nomad_agent_tls_cert_expiration_seconds{role="client",instance="c1"}': "9000x70 86000x70 5000x40",
+            'up{role="client",instance="c1"}': flat(1, 900),
+        },
+        fires=(fires(300.0, instance="c1"),),
+        silent=(420.0, 880.0),
+    ),
     Case(
         alert="NomadFileDescriptorsLow",
         name="a server and a client use more than four fifths",
@@ -334,8 +367,8 @@ CASES = (
 NUMBERS = {
     "NomadScrapeSlow": {"share": 0.5},
     "NomadMetricsFrozen": {"memory": 3600.0},
-    "NomadCertificateAlmostExpired": {"left": 86400.0},
-    "NomadCertificateExpiring": {"left": 1209600.0},
+    "NomadCertificateAlmostExpired": {"left": 86400.0, "share": 0.02},
+    "NomadCertificateExpiring": {"left": 1209600.0, "share": 0.04},
     "NomadFileDescriptorsLow": {"share": 0.8},
 }
 """The numbers of the alerts for which these cases are written, so that they hold at any default."""

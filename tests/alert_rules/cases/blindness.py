@@ -215,6 +215,38 @@ CASES = (
         silent=(235.0, 675.0),
     ),
     Case(
+        alert="OutriderJobsSkipped",
+        name="a second job is skipped, and two exporters agree",
+        series={
+            'outrider_jobs_skipped{instance="e1", namespace="a", reason="skipped", cause="Job x."}': "_x12 1x20 stale",
+            'outrider_jobs_skipped{instance="e2", namespace="a", reason="skipped", cause="Job x."}': "_x12 1x24 stale",
+            'outrider_jobs_skipped{instance="e1", namespace="a", reason="skipped", cause="Job y."}': "_x33 2x20 stale",
+        },
+        fires=(fires(140.0, namespace="a", value=1), fires(200.0, namespace="a", value=2)),
+        silent=(115.0, 360.0),
+    ),
+    Case(
+        alert="OutriderJobsSkipped",
+        name="behind for a moment",
+        series={
+            'outrider_jobs_skipped{instance="e1", namespace="a", reason="behind", cause="Late."}': "_x12 9x8 stale"
+        },
+        silent=(95.0, 140.0),
+    ),
+    *(
+        Case(
+            alert="OutriderCredentialExpiring",
+            name=f"{left} of {lifetime} hours are left",
+            series={
+                f'outrider_credential_{what}_seconds{{instance="e1", credential="token"}}': f"{hours * 3600:.0f}x40"
+                for what, hours in (("expiration", left), ("lifetime", lifetime))
+            },
+            fires=(fires(110.0, credential="token", value=left * 3600),) * is_due,
+            silent=(80.0,) if is_due else (110.0,),
+        )
+        for left, lifetime, is_due in ((335, 840, True), (336, 840, False), (1, 24, False), (0.5, 24, True))
+    ),
+    Case(
         alert="OutriderHistoryFailing",
         name="one write fails",
         series={'outrider_history_failing{instance="e1", reason="unwritable"}': "_x12 1x24 stale"},
@@ -289,6 +321,7 @@ CASES = (
 )
 
 NUMBERS = {
+    "OutriderCredentialExpiring": {"left": 1_209_600.0, "share": 0.04},
     "OutriderExporterDown": {"memory": 3_600.0},
     "OutriderJobsUnwatched": {"gap": 60.0},
     "OutriderDiscoveryStale": {"age": 60.0},

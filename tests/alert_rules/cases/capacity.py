@@ -193,7 +193,7 @@ CASES = (
         alert="NomadClientDiskFilling",
         name="it stays full, beside a snap and a CD",
         interval=60.0,
-        series=_disk("50x31 100x50", "5000x31 0x50")
+        series=_disk("50x31 95x50", "5000x31 500x50")
         | _inodes(100, device="/dev/loop0")
         | _disk("100x90", "0x90", "/dev/loop0")
         | _disk("100x90", "0x90", "/dev/sr0"),
@@ -354,7 +354,7 @@ CASES = (
 )
 
 NUMBERS = {
-    "NomadClientDiskFilling": {"used": 60.0},
+    "NomadClientDiskFilling": {"used": 60.0, "full": 95.0},
     "NomadClientExhausted": {"used": 95.0},
     "NomadTaskMemoryFilling": {"used": 90.0},
     "NomadTaskThrottled": {"share": 50.0},

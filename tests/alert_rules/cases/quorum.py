@@ -153,6 +153,15 @@ CASES = (
     ),
     Case(
         alert="NomadExpectedServersOutdated",
+        name="a fourth server has no vote",
+        series={
+            **up(_LONG, "s1", "s2", "s3", "s4"),
+            'outrider_raft_voters{role="exporter",server="s1"}': then((3, 181)),
+        },
+        silent=(660.0, 890.0),
+    ),
+    Case(
+        alert="NomadExpectedServersOutdated",
         name="a replacement beside what it replaces",
         series={**up(_LONG), 'up{role="server",instance="s4"}': then((1, 100), (0, 81))},
         silent=(300.0, 610.0, 890.0),

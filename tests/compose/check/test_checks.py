@@ -9,6 +9,7 @@ from compose.check.check import Check, looked_at
 from compose.check.checks import CHECKS
 from compose.check.facts import JobFacts, LoadedRule
 from compose.check.region import SIZES, typical
+from telemetry.apis.certificate import Validity
 from telemetry.catalogue import raft
 from telemetry.nomad.bodies import go_seconds
 from telemetry.shared.finding import Weight
@@ -61,7 +62,7 @@ def facts():
 
 def test_a_healthy_cluster_brings_nothing(facts):
     """Every check looks at something, and none has anything to say."""
-    facts = replace(facts, job=JobFacts(copies=2), certificates={"cli.pem": 1e7})
+    facts = replace(facts, job=JobFacts(copies=2), certificates={"cli.pem": Validity(7_200, 86_400)})
     findings, things = looked_at(CHECKS, facts)
 
     assert [] == findings

@@ -14,9 +14,11 @@ from compose.check.checks import CHECKS
 from compose.check.facts import AgentFacts, AlertmanagerFacts, Facts, JobFacts, PrometheusFacts, ScrapeTarget
 from compose.check.gather import ask_prometheus, last_requests
 from compose.check.remedies import in_a_job
+from telemetry.apis.certificate import Validity
 from telemetry.apis.prometheus_api import Result
 from telemetry.catalogue.workload import BLIND
 from telemetry.nomad.bodies import Node, typed
+from telemetry.shared.finding import Finding, Weight
 from tests.compose.check.fakes import Answer, serving
 from tests.compose.deploy.world import node
 from tests.harness.monitoring import run_alertmanager, run_prometheus
@@ -49,7 +51,7 @@ def test_what_would_cost_pages_unnoticed_is_reported():
         alertmanagers=(AlertmanagerFacts(url="a", routing=Routing("", {"receiver": "nobody"}, ())),),
         pages=({},),
         job=JobFacts(),
-        certificates={"cli.pem": 3600},
+        certificates={"cli.pem": Validity(3600, 1e7)},
         version="0.2",
     )
 
@@ -111,3 +113,13 @@ def test_a_revoked_webhook_is_reported_until_it_works_again(program, tmp_path):
         wait_until(lambda: ["slack"] == [*ask_prometheus(watcher).undelivered], 90, "the failure is reported")
         slack.status = 200
         wait_until(lambda: not ask_prometheus(watcher).undelivered, 90, "the repair is noticed")
+
+
+def test_a_finding_that_many_agents_share_is_printed_once():
+    common = {"check": "clock", "weight": Weight.WARNING, "why": "Why.", "remedy": "Do."}
+    findings = [Finding(place=f"c{number}", seen=f"the clock is {number}.5 s ahead", **common) for number in range(100)]
+
+    lines = list(report.lines([*findings, Finding(place="s", seen="the clock is 9 s behind", **common)], 101, 101))
+
+    assert 4 + 3 + 1 == len(lines)
+    assert "also: c1, c2, c3 and 96 more" in lines[1]

@@ -148,6 +148,8 @@ class FakeNomad:
         return self.allowed is None or path == "/v1/nodes" or namespace in self.allowed
 
     def _page(self, items, query):
+        if "prefix" in query:
+            items = [each for each in items if each["ID"].startswith(query["prefix"][0])]
         token = query.get("next_token", [""])[0]
         start = next((at for at, item in enumerate(items) if item["ID"] == token), len(items)) if token else 0
         end = start + int(query.get("per_page", ["1000000"])[0])

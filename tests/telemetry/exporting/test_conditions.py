@@ -7,10 +7,13 @@ import pytest
 
 from telemetry.catalogue import conditions, exporter, workload
 from telemetry.exporting.conditions import DRAINS_MAX, KEPT_SECONDS, ConditionsReader
+from telemetry.exporting.credentials import CredentialsReader
+from telemetry.exporting.memory import decoded, encoded
 from telemetry.exporting.source import Source
 from telemetry.nomad.job_bodies import Allocation, Event, Payload, Task, TaskEvent, TaskGroup, TaskState
 from tests.telemetry.exporting.fake_nomad import FakeNomad
 from tests.telemetry.exporting.workload_life import START, Life, moment
+from tests.telemetry.exporting.world import World
 
 NO_KEY = (500, b'no such key "50aa64cb-91bd-82a5-a58e-53e1e6e4e772" in keyring')
 KEYS = (200, b'{"keys": []}')
@@ -172,3 +175,32 @@ def test_a_job_is_without_secrets_until_its_task_runs(kind, status, event, messa
     if kind == "service":
         [(_, cause)] = before["state_seconds"]
         assert is_vault == ("secret from Vault" in cause)
+
+
+@pytest.mark.parametrize(("message", "is_lost"), [("Cannot connect to any Podman socket.", True), ("disabled", False)])
+def test_a_driver_that_a_client_had_is_unhealthy_while_it_is_undetected(message, is_lost):
+    """The client and the exporter both restart in between. No client ever had Java."""
+    server = FakeNomad("s1", leads=True)
+    node, memory = {"ID": "n", "Name": "c", "SchedulingEligibility": "eligible"}, None
+    dead = {"podman": {"HealthDescription": message}, "java": {}}
+    for status, drivers in (("ready", {"podman": {"Detected": True, "Healthy": True}}), ("down", {}), ("ready", dead)):
+        server.lists["/v1/nodes"] = [node | {"Status": status, "Drivers": drivers}]
+        world = World(server, memory=memory).read_all()
+        memory = decoded(encoded(world.board.memory()))
+        world.close()
+    server.close()
+
+    assert [("c", "n", "podman", message)] * is_lost == list(world.of(conditions.DRIVER_UNHEALTHY))
+
+
+def test_the_end_of_the_own_token_stays_known_after_nomad_refuses_it():
+    server = FakeNomad("s1", leads=True)
+    world = World(server, token="secret", timeout_seconds=30)
+    token = b'{"CreateTime": "1970-01-01T00:00:00Z", "ExpirationTime": "1970-01-01T01:00:00Z"}'
+    for answer in ((200, token), (403, b"ACL token expired")):
+        server.answers["/v1/acl/token/self"] = answer
+        CredentialsReader(world.settings, world.reading).step()
+    server.close()
+
+    assert {"token": 3_600 - world.clock.wall()} == world.of(exporter.CREDENTIAL_EXPIRATION_SECONDS)
+    assert {"token": 3_600} == world.of(exporter.CREDENTIAL_LIFETIME_SECONDS)

@@ -89,7 +89,7 @@ def test_every_series_is_in_the_catalogue_and_every_entry_is_a_series(run, serve
         metric.name for metric in (outrider.NODES, outrider.NODES_DRAINING, outrider.RAFT_VOTERS_HEALTHY)
     }
     # These servers speak no TLS; test_readers has one that does.
-    missing -= {exporter.CERT_EXPIRATION_SECONDS.name, exporter.CA_EXPIRATION_SECONDS.name}
+    missing -= {name for name in missing if name.startswith(("outrider_tls_", "outrider_credential_"))}
 
     def all_there():
         missing.difference_update(sample.name for family in running.families() for sample in family.samples)

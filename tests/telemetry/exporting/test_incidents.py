@@ -73,10 +73,10 @@ def test_a_job_that_runs_again_at_the_first_message_and_then_fails_is_named(stat
         life.allocation(1.0, "running", name=name, job=name)
     for name in "abcd":
         life.allocation(100.0, status, name=name, job=name)
-    life.allocation(112.0, "running", name="again", job="d")
+    life.allocation(112.0, "running", name="again", job="d", created=112.0)
     for now in range(112, 180):
         if now == 135:
-            life.allocation(now, "failed", name="again", job="d")
+            life.allocation(now, "failed", name="again", job="d", created=112.0)
         life.workload.judge(START + now)
 
     pages = {subject[1]: record for subject, record in life.workload.ledger.open(JOB_DOWN).items()}
@@ -152,6 +152,14 @@ def test_200_warnings_are_a_few_notifications_also_across_a_restart(spread):
 
     assert 200 == len(ledger.records())
     assert len({each.incident or each.subject for each in ledger.records()}) <= 6
+
+
+def test_one_team_does_not_crowd_another_out_of_the_first_message():
+    ledger, jobs = Ledger(), [*(("aaa", f"{number}{'x' * 400}") for number in range(50)), ("shop", "web")]
+
+    ledger.judge({JOB_DOWN: [Finding((*job, "g")) for job in jobs]}, START)
+
+    assert {"shop/web"} == {each.shared.jobs.partition(",")[0] for each in ledger.records()}
 
 
 def test_the_younger_process_takes_the_incident_of_the_older_one():

@@ -305,23 +305,6 @@ def with_checks(nomad, count):
             nomad.answers[f"/v1/client/allocation/{allocation}/checks"] = (200, result)
 
 
-def test_checks_are_read_at_the_stated_rate_and_once_for_a_healthy_group(nomad, world, reader):
-    """One passing allocation proves a service."""
-    with_checks(nomad, 40)
-    reader.step()
-    checks, reads = NomadChecksReader(world.settings, world.reading), []
-
-    for _ in range(3):
-        checks.step()
-        reads.append(sum(path.endswith("/checks") for path in nomad.paths()))
-        later(world, reader, 1.0)
-    checks.close()
-
-    assert [15, 30, 40] == reads
-    # Forty groups take under 3 s, and a round takes 5 s at least.
-    assert {(): 5.0} == said(world, workload.CHECKS_ROUND_SECONDS)
-
-
 def test_checks_are_read_while_the_view_settles(nomad, world, reader):
     """Their results come from the clients, so they are current before the servers have all news."""
     with_checks(nomad, 1)

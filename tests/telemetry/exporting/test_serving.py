@@ -522,11 +522,13 @@ def test_a_system_job_is_not_missing_after_its_failed_allocation_was_collected()
     life = Life()
     life.job(kind="system")
     life.allocation(2.0, "failed", NodeID="n1")
+    life.allocation(2.0, "running", name="a2", NodeID="n2")
     assert "missing" in life.said(3.0)
 
-    life.workload.load([], [bodies.JobStub("web")], [], [], START + 30.0)
+    other = bodies.Allocation("a2", "default", "web", "g", "", "running", "run")
+    life.workload.load([], [bodies.JobStub("web")], [other], [], START + 30.0)
 
-    assert {"outrider_jobs_left_out": 0.0, "wanted": 0, "running": 0, "pending": 0} == life.said(31.0)
+    assert {"outrider_jobs_left_out": 0.0, "wanted": 1, "running": 1, "pending": 0} == life.said(31.0)
 
 
 def test_a_job_that_cannot_be_placed_has_nomads_reason():

@@ -130,7 +130,7 @@ def test_the_page_about_a_keyring_ends_when_its_server_says_so_or_is_removed(key
 def test_the_other_conditions_name_their_subjects():
     """What was not read is not judged."""
     nodes = NodeCounts({}, 1, drains=(Client("c", "id"),), unhealthy_drivers=(("c", "id", "docker", "no socket"),))
-    found = of_clients(nodes, [Sampled(conditions.DRAIN_ALLOCATIONS, 1, ("c", "id", "web[0]"))])
+    found = of_clients(nodes, [Sampled(conditions.DRAIN_ALLOCATIONS, 1, ("c", "id", "web[0]"))], Ledger())
     [plugin] = of_storage(Troubles({}), Troubles({("ebs", "shop", "data"): 2}), Ledger())[alerts.CSI_UNHEALTHY]
     paused = [of_servers([Sampled(conditions.BROKER_PAUSED, each)], [], Ledger()) for each in (0, 1)]
 
@@ -140,4 +140,4 @@ def test_the_other_conditions_name_their_subjects():
     assert [Finding(("c",), "Allocations left on the client: web[0].", "id")] == found[alerts.DRAIN_STUCK]
     assert (("ebs",), True) == (plugin.subject, "data" in plugin.cause)
     assert [0, 1] == [len(each[alerts.BROKER_PAUSED]) for each in paused]
-    assert {None} == {*of_clients(None, []).values(), *of_storage(None, None, Ledger()).values()}
+    assert {None} == {*of_clients(None, [], Ledger()).values(), *of_storage(None, None, Ledger()).values()}
