@@ -133,6 +133,14 @@ class Comparison:
         if status == 200 and "no canaries to promote" in our_text:
             self.met[listed.PROMOTES] += 1
             return False
+        if (
+            our_status == 200
+            and step.kind == "signal"
+            and not step.arguments.get("task")
+            and "Task not running" in text
+        ):
+            self.met[listed.SIGNALS] += 1
+            return True
         if (status == 200) != (our_status == 200):
             raise Differs(f"Nomad: {status} {text[:300]!r}\n    ours: {our_status} {our_text[:300]!r}")
         self.met["accepted" if status == 200 else "refused"] += 1

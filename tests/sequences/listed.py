@@ -132,7 +132,8 @@ PURGED = "The allocations of a purged job stay until garbage collection"
 PROMOTES = "A deployment without canaries cannot be promoted"
 LENIENT = "Some jobs that Nomad refuses are accepted"
 SCALES = "A group can be scaled during a deployment"
-TEXTS = (*STEPS, *KEYS, *ENDS, ONE_DEPLOYMENT, PURGED, PROMOTES, LENIENT, SCALES)
+SIGNALS = "A signal to all tasks skips those that do not run"
+TEXTS = (*STEPS, *KEYS, *ENDS, ONE_DEPLOYMENT, PURGED, PROMOTES, LENIENT, SCALES, SIGNALS)
 
 
 def _counts(state):

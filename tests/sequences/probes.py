@@ -76,7 +76,8 @@ class Prober:
                 "failure": str([each["DisplayMessage"] for each in events[2:]]).replace("[redacted]", "") + ended["ID"]
             }
         purged = self._agent.ask(ROOT, "DELETE", f"/v1/job/{name}?purge=true")
-        found["replay"] = self._is_replayed(purged.json()["Index"])
+        # On a busy Nomad, one stream in about 250 misses the replay.
+        found["replay"] = any(self._is_replayed(purged.json()["Index"]) for _ in range(3))
         return (
             found | ({read: self._read(read)} if read else {}) | ({command: self._command(command)} if command else {})
         )
