@@ -142,6 +142,8 @@ OUTPUTS = {
     "Rejections by client": _LISTS,
     # Jobs.
     "Most likely cause": Output(r" has been healthy since ", r"^Cause .* exited with code 1\."),
+    "Skipped jobs": _LISTS,
+    "Credentials that expire soon": _LISTS,
     "History problems": _LISTS,
     "Groups that are down": _LISTS,
     "Failing tasks": _LISTS,

@@ -129,6 +129,6 @@ def test_the_page_of_alerts_names_every_number():
 def test_a_number_is_shown_in_its_unit():
     """A share reads as percent, seconds as a duration."""
     [share] = [number for number in BY_NAME["NomadRaftSaturated"].numbers if number.unit is Unit.RATIO]
-    [left] = BY_NAME["NomadCertificateExpiring"].numbers
+    left = BY_NAME["NomadCertificateExpiring"].number("left")
 
     assert ("80 %", "14d") == (share.shown(0.8), left.shown(left.default))

@@ -173,13 +173,13 @@ def test_the_time_between_a_version_and_its_failure_is_never_0s(ago, gap):
 
 @pytest.mark.parametrize(("second", "kind"), [("failure", "failing check"), ("success", "")])
 def test_a_check_is_the_cause_only_if_it_fails_on_every_allocation(second, kind):
-    """A replica fails the primary's check by design, which is only noted."""
+    """A replica fails the primary's check by design, which is only noted. No deployment waits for such a check."""
     pair = [allocation(900, [event("Started", 899)], "running", slot=slot) for slot in (0, 1)]
     checks = {
         each.ID: (CheckResult("db", status, "primary"),) for each, status in zip(pair, ("failure", second), strict=True)
     }
 
-    answer = why([version(0, 1_000, stable=True, count=2)], *pair, checks=checks)
+    answer = why([version(0, 1_000, stable=True, count=2, deploys=False)], *pair, checks=checks)
 
     assert (kind, bool(kind)) == (answer.kind, not answer.notes)
 

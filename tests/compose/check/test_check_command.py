@@ -196,7 +196,7 @@ def test_an_agent_that_speaks_tls_is_no_agent_that_is_down(world, tmp_path):
     done = world(authority=Authority(tmp_path / "tls")).check()
 
     assert 2 == done.exit_code
-    assert 5 == done.output.count("`scheme`, `ca_file`")
+    assert (1, 1) == (done.output.count("`scheme`, `ca_file`"), done.output.count("and 1 more; `--json`"))
 
 
 def test_an_exporter_in_the_settings_is_no_agent(world):

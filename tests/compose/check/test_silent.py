@@ -9,6 +9,8 @@ from tests.compose.check.world import healthy, target, with_body, with_prometheu
 OF_JOBS = {spec.alert for spec in SPECS if spec.is_owned} - {"NomadJobOutOfMemory"}
 OF_THE_EXPORTER = {
     "OutriderHistoryFailing",
+    "OutriderJobsSkipped",
+    "OutriderCredentialExpiring",
     "NomadKeyringBroken",
     "NomadEvalBrokerPaused",
     "NomadDriverUnhealthy",
