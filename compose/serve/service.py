@@ -7,7 +7,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from compose.serve.certificate import Certificate
-from compose.serve.chronicle import Chronicle
+from compose.serve.chronicle import BEFORE_SECONDS, Chronicle
 from compose.serve.plan import Key, Plan, RegionPlan, discovery_of, token_from
 from compose.serve.state import RegionState
 from compose.settings.serve import HistorySettings
@@ -107,10 +107,11 @@ class Watched:
     def keep_incidents(self) -> None:
         """Save the alerts that have ended. The ledger remembers only the last one of each subject, for a day."""
         board, was_unsaved, self._is_unsaved = self.exporter.board, self._is_unsaved, False
+        now = self._clock.wall()
+        # The chronicle has the older submissions that it needs.
+        submitted = board.workload.submitted(now - 2 * BEFORE_SECONDS) if board.workload else {}
         try:
-            self.chronicle.take(
-                board.ledger.records(), board.workload.submitted() if board.workload else {}, self._clock.wall()
-            )
+            self.chronicle.take(board.ledger.records(), submitted, now)
         except NotWritten as error:
             if not was_unsaved:
                 log.warning("the past incidents cannot be saved error=%r", str(error))

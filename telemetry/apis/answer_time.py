@@ -29,7 +29,7 @@ class AnswerTooLarge(Exception):
     """A body is too large; the message has the limit."""
 
 
-class _Answer(http.client.HTTPResponse):
+class TimedAnswer(http.client.HTTPResponse):
     """An answer that comes within the time limit of its socket, whole."""
 
     def __init__(self, sock: socket.socket, *args: Any, **options: Any) -> None:
@@ -45,13 +45,13 @@ class _Answer(http.client.HTTPResponse):
 
 
 class _Connection(HTTPConnection):
-    response_class = _Answer
+    response_class = TimedAnswer
 
 
 class _SecuredConnection(HTTPSConnection):
     """Reads the TLS files each time that it connects, so that renewed certificates need no restart."""
 
-    response_class = _Answer
+    response_class = TimedAnswer
 
     def __init__(self, *args: Any, **options: Any) -> None:
         file, folder, *pair = (
@@ -121,7 +121,7 @@ def cause_of(error: BaseException) -> str:
 
 def take_slowly(answer: requests.Response) -> None:
     """Remove the limit for the whole body of *answer*: from now on, the time limit starts again with every byte."""
-    cast("_Answer", answer.raw._original_response).reader.wait_as_usual()  # noqa: SLF001 - the only way there
+    cast("TimedAnswer", answer.raw._original_response).reader.wait_as_usual()  # noqa: SLF001 - the only way there
 
 
 def body_of(answer: requests.Response, bytes_max: int) -> bytes:

@@ -11,7 +11,8 @@ from functools import partial
 from itertools import islice
 from urllib.parse import quote
 
-from telemetry.apis.nomad_api import ApiFailure, ApiUnreachable, NomadApi
+from telemetry.apis.nomad_api import ApiFailure, ApiUnreachable
+from telemetry.apis.quick_reads import QuickReads
 from telemetry.exporting.consul import ConsulChecks
 from telemetry.exporting.groups import GroupKey
 from telemetry.exporting.readers import Reading, Sessions
@@ -54,7 +55,10 @@ class NomadChecksReader:
     def __init__(self, settings: ExporterSettings, reading: Reading) -> None:
         self._settings = settings
         self._reading = reading
-        self._lanes = [Sessions(settings, settings.timeout_seconds, reading.clock) for _ in range(LANES)]
+        self._lanes = [
+            {name: QuickReads(api) for name, api in Sessions(settings, settings.timeout_seconds, reading.clock).items()}
+            for _ in range(LANES)
+        ]
         self._threads = ThreadPoolExecutor(LANES, thread_name_prefix="checks")
         self._lock = threading.Lock()
         self._rota: Rota[GroupKey] = Rota()
@@ -67,7 +71,8 @@ class NomadChecksReader:
         """Close the connections."""
         self._threads.shutdown()
         for lane in self._lanes:
-            lane.close()
+            for each in lane.values():
+                each.close()
 
     def step(self) -> float:
         """Make the reads of one second."""
@@ -97,7 +102,7 @@ class NomadChecksReader:
         return max(0.0, began + (TICK_SECONDS if keys else READ_SECONDS) - clock.monotonic())
 
     def _read_groups(
-        self, workload: Workload, due: deque[GroupKey], servers: list[str], began: float, apis: Sessions
+        self, workload: Workload, due: deque[GroupKey], servers: list[str], began: float, apis: dict[str, QuickReads]
     ) -> None:
         reads = 0
         while True:
@@ -109,7 +114,7 @@ class NomadChecksReader:
                 self._rota.read_at[key] = began
             reads = self._read_group(workload, key, apis.get(server))
 
-    def _read_group(self, workload: Workload, key: GroupKey, api: NomadApi | None) -> int:
+    def _read_group(self, workload: Workload, key: GroupKey, api: QuickReads | None) -> int:
         """Read what is due of a group; return the number of requests."""
         clock, reads = self._reading.clock, 0
         for _ in range(READS_IN_A_TURN):
@@ -124,11 +129,11 @@ class NomadChecksReader:
             workload.checked(key, allocation, passes, clock.wall())
         return reads
 
-    def _read(self, api: NomadApi, namespace: str, allocation: str, client: str) -> Passes | None:
+    def _read(self, api: QuickReads, namespace: str, allocation: str, client: str) -> Passes | None:
         try:
             path = f"/v1/client/allocation/{allocation}/checks"
-            passes: Passes = api.get(path, {"namespace": namespace}, stale=True, decode=decode_checks).value
-        except ApiFailure as error:
+            passes = decode_checks(api.get(path, {"namespace": namespace, "stale": ""}))
+        except (ApiFailure, BodyError) as error:
             if isinstance(error, ApiUnreachable):
                 self._silent[client] = self._reading.clock.monotonic() + CLIENT_PAUSE_SECONDS
             if client not in self._failing:

@@ -84,8 +84,10 @@ class JobLists:
         """Return the index of each list."""
         return tuple(map(self._index, _LISTS))
 
-    def _index(self, path: str) -> int:
-        return self._api.get(path, _ALL | index_only(path), stale=True).index
+    def _index(self, path: str, *, stale: bool = True) -> int:
+        """Return 0 only if the header is missing. Nomad sends 0 for a list that has never had an item."""
+        answer = self._api.get(path, _ALL | index_only(path), stale=stale)
+        return answer.index or int("X-Nomad-Index" in answer.headers)
 
     def catch_up(self) -> None:
         """Return once the server has what its leader had; raises NoLeader if that takes long.
@@ -107,7 +109,9 @@ class JobLists:
         *meanwhile* is called between the pages of the longest lists, and may apply events.
         """
         listed = list(self._pages("/v1/jobs", JobStub))
-        workload.indexed(self._index("/v1/jobs"), listed, now)
+        if (index := self._index("/v1/jobs")) < workload.index <= self._index("/v1/jobs", stale=False):
+            raise NoLeader("the server has not caught up with its leader")
+        workload.indexed(index, listed, now)
         stubs = [stub for stub in listed if stub.Namespace in namespaces]
         jobs = self._jobs(workload, workload.changed(stubs, now), now)
         allocations = self._pages("/v1/allocations", Allocation, meanwhile)

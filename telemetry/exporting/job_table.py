@@ -97,8 +97,12 @@ class JobTable:
     def stored(self) -> list[StoredGroup]:
         """Return what the next process needs to go on."""
         with self._lock:
-            groups = (each.stored((*key, name)) for key, job in self._jobs.items() for name, each in job.groups.items())
-            return [*self._stored.values(), *groups]
+            found = list(self._stored.values())
+            for key, job in self._jobs.items():
+                if job.saved is None or key in self._restless:
+                    job.saved = [each.stored((*key, name)) for name, each in job.groups.items()]
+                found += job.saved
+            return found
 
     # What Nomad says.
 

@@ -8,7 +8,7 @@ from telemetry.catalogue import workload as series
 from telemetry.catalogue.metric import Metric
 from telemetry.exporting.deployments import ENDED, ROLLED_BACK_SECONDS, UNFINISHED, Progress, progressed_at, steps_of
 from telemetry.exporting.group_series import group_samples, lacks_secrets
-from telemetry.exporting.groups import Group
+from telemetry.exporting.groups import Group, StoredGroup
 from telemetry.exporting.owner import PREFIX, Default, Owner, owner_of, problems
 from telemetry.exporting.runs import Runs
 from telemetry.exporting.skipped import is_long, size_of
@@ -36,6 +36,8 @@ class Known:
     problems: str = ""
     """What is wrong with the settings in its `meta`."""
     lines: list[str] | None = None
+    saved: list[StoredGroup] | None = None
+    """Both are kept until the job changes."""
     created: int = 0
     meta: dict[str, str] = field(default_factory=dict)
     name: str = ""
@@ -114,6 +116,7 @@ class Known:
 
     def look(self, now: float) -> None:
         """Judge it as it is at *now*."""
+        self.saved = None
         for group in self.groups.values():
             group.look(now)
         if self.rolled_back is not None and now - self.rolled_back.at > ROLLED_BACK_SECONDS:

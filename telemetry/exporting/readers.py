@@ -6,7 +6,7 @@ other read would hang for 5 s. Source: measured on Nomad 2.0.5.
 """
 
 import threading
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from typing import Any, TypeVar
 
@@ -29,6 +29,8 @@ PAGE_ITEMS = 200
 """A page of 200 nodes is 0.3 MB of JSON and a few MB once decoded: the exporter stays small beside a large cluster."""
 
 NODES_PER_SECOND = 500
+LONG_ITEMS = 5_000
+"""A longer list is counted half as often."""
 
 TRIES = 2
 """Servers that are asked for one thing before it is left for the next time."""
@@ -243,6 +245,8 @@ class ListsReader(_ClusterReader):
                 continue
             done = self.read(source, lambda name, api, source=source: self._ask(source, name, api))  # type: ignore[misc]
             self._due[source] = now + (self._settings.list_seconds if done else self._settings.poll_seconds)
+            if done and source in self._known and isinstance(counts := self._known[source][2], Mapping):
+                self._due[source] += self._settings.list_seconds * (sum(counts.values()) > LONG_ITEMS)
             if source in self._known and isinstance(nodes := self._known[source][2], bodies.NodeCounts):
                 self._due[source] = min(self._due[source], now + max(1.0, len(nodes.clients) / NODES_PER_SECOND))
         return max(0.0, min(self._due.values()) - clock.monotonic())

@@ -147,10 +147,14 @@ class Workload(JobTable):
             groups = self._jobs[key].groups.values() if key in self._jobs else ()
             return sum(each.running for each in groups), sum(each.asked for each in groups)
 
-    def submitted(self) -> dict[JobKey, float]:
-        """Return when each job was last submitted, in Unix seconds."""
+    def submitted(self, since: float = 0.0) -> dict[JobKey, float]:
+        """Return when each job was last submitted, in Unix seconds, if that was after *since*."""
         with self._lock:
-            return {key: known.submitted / NANOSECONDS for key, known in self._jobs.items()}
+            return {
+                key: known.submitted / NANOSECONDS
+                for key, known in self._jobs.items()
+                if known.submitted >= since * NANOSECONDS
+            }
 
     def judge(self, now: float, sight: Sight | None = None, signs: Signs | None = None) -> float:
         """Judge the jobs that can be seen; return when the next page is due. Without *sight*, the view counts as current."""

@@ -254,8 +254,8 @@ def decode_statuses(body: bytes) -> Any:
 
 def statuses(items: Iterable[Any], known: tuple[str, ...]) -> dict[str, int]:
     """Return how many *items* of a list have each of the *known* statuses, or another."""
-    counts = Counter(_known(typed(item, _WithStatus).Status, known) for item in items)
-    return {status: counts.get(status, 0) for status in (*known, OTHER)}
+    counts = Counter((item if isinstance(item, _WithStatus) else typed(item, _WithStatus)).Status for item in items)
+    return {status: counts.pop(status, 0) for status in known} | {OTHER: counts.total()}
 
 
 def plugins_missing(items: Iterable[Any]) -> Troubles:

@@ -292,6 +292,20 @@ def test_a_reload_keeps_what_is_known(nomad, world, reader):
     assert (known, 1) == (world.board.workload, nomad.paths().count("/v1/job/a%2Fb/versions"))
 
 
+@pytest.mark.parametrize(
+    ("index", "behind", "lost"), [(0, 0, 1), (83, 83, 0), (84, 0, 0)], ids=["empty", "replays", "purged"]
+)
+def test_only_the_leaders_index_proves_that_data_is_lost(nomad, world, reader, index, behind, lost):
+    reader.step()
+    world.clock.advance(5)
+    running(world)
+    nomad.index, nomad.behind, nomad.lists["/v1/jobs"] = index, behind, []
+
+    later(world, reader, 30.0)
+
+    assert lost == len(world.board.memory().vanished)
+
+
 def with_checks(nomad, count):
     """Give the server *count* jobs of two allocations, each with a check that passes."""
     service = {"Name": "web", "Provider": "nomad", "Checks": [{}]}
