@@ -11,10 +11,11 @@ from enum import Enum
 
 from compose.drill.actions import RollingRestart
 from compose.drill.fault import LEADER
-from compose.drill.jobs import batch_job, canary_job, job, periodic_job
+from compose.drill.jobs import batch_job, canary_job, checked_job, job, periodic_job, proxy_job
 from compose.drill.local_stage import LocalStage
 from compose.drill.pause import Stopped
 from compose.local.cluster import LocalError
+from telemetry.apis.nomad_api import ApiError
 from telemetry.shared.clock import Clock
 
 ELECTIONS_MAX = 3
@@ -50,6 +51,7 @@ class Deed(Enum):
     RUN_BATCH = "run a batch job"
     CANARY = "deploy a canary, which is promoted once it is healthy"
     PERIODIC = "register a job that starts every minute"
+    PROXIED = "deploy a service with a check, behind a system job"
 
     @property
     def elections(self) -> int:
@@ -175,8 +177,18 @@ class Churn:
                 stage.jobs.register(canary_job("shop", cpu_mhz=20 + self._version % 7))
             case Deed.PERIODIC:
                 stage.jobs.register(periodic_job("report"))
+            case Deed.PROXIED:
+                self._deploy_proxied()
             case Deed.DEPLOY | Deed.SCALE | Deed.NEW_JOB | Deed.STOP_JOB:
                 self._change_jobs(deed)
+
+    def _deploy_proxied(self) -> None:
+        self._version += 1
+        try:
+            self._stage.jobs.register(checked_job("api", 20 + self._version % 7))
+            self._stage.jobs.register(proxy_job("proxy", "api"))
+        except ApiError as error:  # Nomad 1.3 has no checks.
+            self._log(f"refused: {error}")
 
     def _return_after(self, seconds: float) -> None:
         self._stage.wait(seconds)

@@ -1,5 +1,6 @@
 """The work of a cluster under drill: jobs registered, changed and stopped through any server's HTTP API."""
 
+import sys
 from collections.abc import Callable, Sequence
 from typing import Any, TypeVar
 
@@ -81,6 +82,32 @@ def canary_job(name: str, *, cpu_mhz: int, promotes: bool = True) -> Body:
         "MinHealthyTime": 5 * SECOND, "HealthyDeadline": 60 * SECOND, "ProgressDeadline": 120 * SECOND,
     }  # fmt: skip
     return with_job(job(name, count=2, cpu_mhz=cpu_mhz), Update=update)
+
+
+def checked_job(name: str, cpu_mhz: int) -> Body:
+    """Return the body of a web server in Nomad's catalog, with a check."""
+    serves = (
+        sys.executable,
+        "-m",
+        "http.server",
+        "--bind",
+        "${NOMAD_IP_http}",
+        "--directory",
+        "local",
+        "${NOMAD_PORT_http}",
+    )
+    check = {"Type": "tcp", "Interval": 5 * SECOND, "Timeout": 2 * SECOND}
+    return with_group(
+        job(name, count=2, cpu_mhz=cpu_mhz, memory_mb=64, command=serves),
+        Networks=[{"DynamicPorts": [{"Label": "http"}]}],
+        Services=[{"Name": name, "Provider": "nomad", "PortLabel": "http", "Checks": [check]}],
+    )
+
+
+def proxy_job(name: str, service: str) -> Body:
+    """Return the body of a system job that a template restarts whenever *service* moves."""
+    text = '{{ range nomadService "' + service + '" }}{{ .Port }} {{ end }}'
+    return with_task(with_job(job(name), Type="system"), Templates=[{"DestPath": "local/ports", "EmbeddedTmpl": text}])
 
 
 class Jobs:

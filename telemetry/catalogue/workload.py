@@ -186,7 +186,7 @@ UNUSABLE = _trouble(
 TEMPLATE_LOOP_SECONDS = _trouble(
     "outrider_job_template_loop_seconds",
     Unit.SECONDS,
-    "How long templates have been restarting `task` at least every two minutes. `template` lists those that can.",
+    "How long templates have been restarting `task` at least every 90 s. `template` lists those that can.",
     *_GROUP,
     "task",
     "template",

@@ -29,7 +29,7 @@ does not mark it lost."""
 EVENTS_KEPT = 10
 RECOVERED_SECONDS = 30.0
 """How long a group has to serve to end an outage: a task that lives for seconds serves nobody."""
-LOOP_SECONDS = 120.0
+LOOP_SECONDS = 90.0
 HISTORY_MAX = 30
 """Runs of a task, and failures of an allocation, that are remembered."""
 
