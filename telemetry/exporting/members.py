@@ -175,6 +175,8 @@ class Member:
             name
             for name, state in states.items()
             if roles.get(name) is Role.SIDECAR and state.State != "running" and not state.is_paused
+            # A task that has finished well was no sidecar in this allocation's version of the job.
+            if state.State != "dead" or any(each.task == name for each in self.failures)
         )
 
     def replaced_at(self, moment: float) -> None:

@@ -107,7 +107,10 @@ NO_GATEWAY = {"kind": "system", "ConstraintFiltered": {"${meta.gateway} = true":
 DRAINED = ended(DesiredTransition=bodies.Transition(Migrate=True), DesiredDescription="alloc is being migrated")
 PRESTART = bodies.Task("migrate", bodies.TaskLifecycle("prestart"))
 HELD_UP = {"app": task([event("Received", OLD)]), "migrate": task(RAN)}
+SIDECAR = bodies.Task("migrate", bodies.TaskLifecycle("prestart", Sidecar=True))
+FINISHED = {"app": task(RAN), "migrate": replace(task([*RAN, event("Terminated", OLD)]), State="dead")}
 SCENES = {
+    "a new version makes a sidecar of a finished task": (scene(job(tasks=[SIDECAR]), allocation(OLD, [], "running", TaskStates=FINISHED)), ""),
     "healthy": (scene(job(3, on_update=""), *THREE), ""),
     "two fail their check": (scene(job(3, on_update=""), *THREE, failing={0, 1}), "Missing: Missing or unusable allocations: 2. The checks of service api"),
     "two are replicas": (scene(job(3, on_update="ignore"), *THREE, failing={0, 1}), ""),
