@@ -8,7 +8,7 @@ TESTS := .venv/tests
 VERSION := 1.11.3
 # The modules that write a reference page. They run in one process, because their imports take longer than their work.
 PAGES := telemetry.render agent.config.telemetry_page alert_rules.output.alerts_page alert_rules.output.rules_page \
-	alert_rules.output.receivers_page compose.check.checks tests.compatibility.pages
+	alert_rules.output.receivers_page compose.check.checks tests.house.commands_page tests.compatibility.pages
 FAST_WORKERS := -n 3 --dist loadfile --no-loadscope-reorder
 # Three in the foreground and two in the background: see tests/workers.py.
 WORKERS := -n 5 --dist loadfile --no-loadscope-reorder
@@ -57,6 +57,10 @@ rule-check: $(TESTS) tools ## Test one alert or recording rule, and say what it 
 
 generated: $(RUNS) build ## Write every generated file.
 	@$(BIN)/python -W ignore::RuntimeWarning -c 'import runpy, sys; [runpy.run_module(page, run_name="__main__") for page in sys.argv[1:]]' $(PAGES)
+
+docs: $(TESTS) ## Build the manual as a site with search, in .outrider/site.
+	@$(BIN)/mkdocs build --strict -f compose/mkdocs.yml
+	@echo "To read and search it: $(BIN)/mkdocs serve -f compose/mkdocs.yml"
 
 nomad: ## Fetch a real Nomad and print where it is: VERSION=1.11.3
 	@compose/fetch-nomad $(VERSION)

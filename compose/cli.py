@@ -54,8 +54,8 @@ SECTIONS: tuple[tuple[str, dict[str, tuple[str, str]]], ...] = (
 )
 
 _NOT_ALL_OF_NOMAD = (
-    "Outrider lacks some of Nomad's commands and flags; agent/cli/FLAGS.md lists them. The program `nomad` also works with"
-    " this agent."
+    "Outrider lacks some of Nomad's commands and flags; docs/agent/flags.md lists them. The program `nomad` also"
+    " works with this agent."
 )
 
 _AGENT_PACKAGES = frozenset(

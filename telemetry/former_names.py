@@ -36,7 +36,7 @@ class _Entry(NamedTuple):
         """Warn the code that is *stacklevel* calls above."""
         old = f"{self.module}.{self.name}".rstrip(".")
         new = f"{_FINDER.present(self.new_module)}.{self.new_name}".rstrip(".")
-        advice = "see compose/PYTHON.md for the supported API" if ".former." in new else f"use {new}"
+        advice = "see docs/operate/python.md for the supported API" if ".former." in new else f"use {new}"
         warnings.warn(f"{old} is deprecated; {advice}", DeprecationWarning, stacklevel=stacklevel + 1)
 
     def value(self) -> Any:

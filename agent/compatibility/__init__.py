@@ -1,1 +1,1 @@
-"""The status of each route, query parameter and field of Nomad's API on this agent. JOBS.md is generated from it."""
+"""The status of each route, query parameter and field of Nomad's API on this agent, for docs/agent/differences.md."""

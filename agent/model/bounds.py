@@ -1,4 +1,4 @@
-"""How large a job may be, and how much work it may order. AGENT.md lists the limits.
+"""How large a job may be, and how much work it may order. docs/agent/limits.md lists the limits.
 
 The `require_` functions protect messages and the log, and always apply. `excess` has the limits on what multiplies
 work; `job_max_count = 0` lifts them.

@@ -29,8 +29,9 @@ All times apply to a region of three servers with the default intervals: scrapes
 ## All alerts
 
 - *for* is how long the alert is pending before it fires. `outrider serve` applies it to the alerts that it decides.
-- *promise* is the longest time from the fault to the notification. If the alert's text states a duration, add it.
-  `outrider alert list` prints the sum. For an alert with a [fall-back](RULES.md#the-fall-back), the table gives the time
+- *promise* is the time from the fault to the notification, computed from the intervals. For a page, rely on the
+  [promises](#promises) above, which can allow more. If the alert's text states a duration, add it.
+  `outrider alert list` prints the sum. For an alert with a [fall-back](rules.md#the-fall-back), the table gives the time
   without `serve`.
 - *opens* is the dashboard that the notification links to.
 - *inhibited by* lists the alerts that suppress this alert's notifications while they fire in the same region.
@@ -174,10 +175,10 @@ def _comment(text: str) -> Iterator[str]:
 
 
 def main() -> None:
-    """Write `alert_rules/ALERTS.md`."""
+    """Write `docs/reference/alerts.md`."""
     from pathlib import Path  # noqa: PLC0415, only the program writes
 
-    Path(__file__).parents[1].joinpath("ALERTS.md").write_text(document(SHIPPED), encoding="utf-8")
+    Path(__file__).parents[2].joinpath("docs/reference/alerts.md").write_text(document(SHIPPED), encoding="utf-8")
 
 
 if __name__ == "__main__":

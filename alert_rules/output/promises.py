@@ -1,4 +1,4 @@
-"""The promises about pages and their limits, as ALERTS.md states them. The random drill has its own copy of the numbers."""
+"""The promises about pages and their limits, for the manual. The random drill has its own copy of the numbers."""
 
 from alert_rules.alertmanager.routes import START_DELAY
 from alert_rules.rule_set import rule_set
@@ -7,7 +7,7 @@ from alert_rules.settings import RuleSettings
 _TEXT = f"""\
 ## Promises
 
-With `outrider serve`, the default settings, and a Prometheus that scrapes every 5 s. [Other stacks](../compose/BACKENDS.md) are slower.
+With `outrider serve`, the default settings, and a Prometheus that scrapes every 5 s. [Other stacks](../operate/back-ends.md) are slower.
 
 | page | you are paged when | within | it ends when |
 |---|---|---|---|
@@ -26,7 +26,7 @@ Checks that never passed are ignored. When a deployment or drain replaces a heal
 `healthy_deadline`.
 
 Each page names what broke, and keeps its team and severity. It stays open while Outrider restarts or cannot see, for up
-to a day. "Resolved" arrives within 100 s. A shared [incident](../compose/serve/INCIDENTS.md) pages once; its updates and its end can
+to a day. "Resolved" arrives within 100 s. A shared [incident](../on-call/incidents.md) pages once; its updates and its end can
 take five minutes longer.
 
 ### Limits
@@ -40,13 +40,13 @@ take five minutes longer.
    after 5 minutes if a leader is elected meanwhile. `serve` then checks up to 500 clients itself within 30 s, or 100 s
    behind a firewall; the pages about their jobs wait for Nomad. Allocations on a disconnected client neither open nor end a page.
 4. **Nomad keeps no history of checks.** A check that changes during blindness counts from the next read. OutriderJobsSkipped
-   warns if checks are read too late, or if a job is past a [limit](../compose/exporter/EXPORTER.md#limits).
+   warns if checks are read too late, or if a job is past a [limit](../operate/size.md#limits).
 5. **Nomad's own actions can end a page:** garbage collection of lost clients or of a job that `auto_revert` stopped, and
    a revert that removes the group, scales it to zero or turns its alerts off. A loss of Nomad's data ends the page about
    clients, and a day later the pages about the lost jobs.
 6. **A scale-out can hide a loss.** Each client that joins a node pool replaces one older, lost client, which then raises
    no alert. That includes clients that joined up to 5 minutes before the loss, whatever their size.
-7. **Without its state, `serve` [starts from what Nomad shows](../compose/exporter/EXPORTER.md#state).** An open page
+7. **Without its state, `serve` [starts from what Nomad shows](../operate/serve.md#state).** An open page
    can then become a warning, or be resolved and sent again.
 8. **Two `serve` processes must reach each other,** or one outage can page twice, or be resolved early. The clocks of Nomad's agents must
    agree within a few seconds.

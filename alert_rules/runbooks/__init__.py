@@ -1,4 +1,4 @@
-"""One runbook for each alert, in a Markdown file with the alert's name. CONTRIBUTING.md describes the format.
+"""One runbook for each alert, in a Markdown file with the alert's name. docs/contributing/adding.md describes the format.
 
 `pages` renders the files, `subject` fills in an alert's labels, and this module parses a rendered page, so that the
 tests run the commands that people see.

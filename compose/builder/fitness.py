@@ -59,7 +59,7 @@ def form_notes(rules: RuleSettings) -> Iterator[str]:
         if rule.alert in _PAGES
     ]
     promise = f" Time until you are paged: {', '.join(times)}." if times else ""
-    yield f"Outrider built the rules for {rules.backend.kind.title}.{promise} For the limits, see compose/BACKENDS.md."
+    yield f"Outrider built the rules for {rules.backend.kind.title}.{promise} For the limits, see docs/operate/back-ends.md."
     if rules.backend.kind is Kind.VICTORIAMETRICS:
         yield RESEND_ADVICE
 

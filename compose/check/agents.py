@@ -279,7 +279,7 @@ AGENT_CHECKS = (
         what="The agent should export series for every job.",
         why="An agent keeps at most 100,000 series. An agent that reaches its series limit drops job metrics first.",
         remedy="Enable `disable_dispatched_job_summary_metrics` on the servers, or get the job metrics from Outrider's"
-        " exporter. The exporter can monitor up to 10,000 task groups.",
+        " exporter. See docs/operate/size.md for its limits.",
         subjects=_scraped,
         look=_room,
     ),

@@ -261,7 +261,7 @@ def _progress(merged: Merged, *, is_loaded: bool) -> str:
 def _next_step(file: Path, out: Path, merges: Sequence[Merged], kind: Kind, *, applies: bool) -> str:
     check = shlex.join(["outrider", "check", *([] if file == DEFAULT_FILE else ["-f", str(file)])])
     if kind is not Kind.PROMETHEUS:
-        return f"load {out / NOMAD_FILE} into {kind.title}, as described in compose/BACKENDS.md. Then run {check}"
+        return f"load {out / NOMAD_FILE} into {kind.title}, as described in docs/operate/back-ends.md. Then run {check}"
     if applies:
         return check
     if merges:

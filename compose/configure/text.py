@@ -169,7 +169,7 @@ def _discovery(scraping: Scraping | None) -> Block:
         "http",
         "Clients are not listed here, because they change often. Prometheus gets the list of clients from `outrider"
         " serve`. HTTP discovery does not need Consul. For other discovery methods, see"
-        " telemetry/scrape/SCRAPING.md.",
+        " docs/operate/scraping.md.",
     )
 
 
@@ -247,7 +247,7 @@ def _minor(version: str) -> str:
 def _receivers(alertmanager: FoundAlertmanager | None) -> Block:
     if alertmanager is None or not alertmanager.receivers:
         example = {"name": "operators", "webhook": {"url": "http://127.0.0.1:9095/"}}
-        about = "Nobody is notified yet. Replace the [] with a receiver, as in the example below. See alert_rules/RECEIVERS.md."
+        about = "Nobody is notified yet. Replace the [] with a receiver, as in the example below. See docs/reference/receivers.md."
         return Block("receivers", [], about, (example,))
     chosen = [_existing(name, severities) for name, severities in alertmanager.notified.items()]
     others = tuple(_existing(name) for name in alertmanager.receivers if name not in alertmanager.notified)

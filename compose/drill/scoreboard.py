@@ -1,4 +1,6 @@
-"""The scoreboard as a value: what was run, how, and how it came out. Pure; `DRILL.md` beside it describes each field.
+"""The scoreboard as a value: what was run, how, and how it came out. Pure.
+
+docs/contributing/drill.md describes each field.
 
 All of it is written as JSON, and every other form is rendered from it.
 """

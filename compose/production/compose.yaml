@@ -1,5 +1,5 @@
 # A production cluster to copy: docker compose -f compose/production/compose.yaml up --detach --wait
-# Each of the zones a, b and c has a server, a client and a Consul server. PRODUCTION.md says what to change for a real site.
+# Each of the zones a, b and c has a server, a client and a Consul server. docs/agent/production.md says what to change for a real site.
 name: outrider-production
 
 x-hardened: &hardened

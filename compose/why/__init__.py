@@ -1,1 +1,1 @@
-"""`outrider why`: explains a job or the cluster. WHY.md is its manual."""
+"""`outrider why`: explains a job or the cluster. docs/on-call/why.md is its manual."""

@@ -9,7 +9,7 @@ _own = partial(
     labels=("cluster", "region", "role"),
     exporter=Role.DISCOVERY,
     present=Presence.ALWAYS,
-    source="telemetry/scrape/SCRAPING.md",
+    source="docs/operate/scraping.md",
 )
 
 TARGETS = _own(

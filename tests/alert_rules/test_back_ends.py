@@ -203,4 +203,6 @@ def test_the_manual_gives_the_promised_times(stack, text):
     alerts = ("NomadQuorumLost", "NomadJobDown", "NomadClientDown")
     times = " | ".join(f"{rules(text).alert(alert).promised_seconds(settings(text).times):.0f}" for alert in alerts)
 
-    assert f"| {stack} | {times} |" in (Path(__file__).parents[2] / "compose/BACKENDS.md").read_text(encoding="utf-8")
+    assert f"| {stack} | {times} |" in (Path(__file__).parents[2] / "docs/operate/back-ends.md").read_text(
+        encoding="utf-8"
+    )

@@ -17,7 +17,7 @@ from agent.http.deployments import ChangeBody
 from agent.http.unread import WARNING_HEADER, entry_of
 from agent.model.base import nomad_name
 from agent.model.leniency import NOMAD_REFUSES
-from tests.compatibility.pages import AGENT, JOBS, NOMAD, command_of, lacking, lacking_flags, pages, places
+from tests.compatibility.pages import AGENT, DIFFERENCES, JOBS, NOMAD, command_of, lacking, lacking_flags, pages, places
 from tests.harness.agents import ROOT
 from tests.harness.ports import free_ports
 from tests.harness.waiting import wait_until
@@ -164,8 +164,8 @@ def test_a_flag_that_the_command_lacks_is_refused():
 
 
 def test_the_pages_are_current():
-    """`make generated` writes them. JOBS.md also has each difference that the comparison of sequences allows."""
-    text = " ".join(JOBS.read_text().split())
+    """`make generated` writes them. The manual also has each difference that the comparison of sequences allows."""
+    text = " ".join((DIFFERENCES.read_text() + JOBS.read_text()).split())
 
     assert [] == [page.name for page, wanted in pages().items() if wanted != page.read_text()]
     assert [] == [each for each in TEXTS if each not in text]

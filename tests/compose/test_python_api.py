@@ -1,4 +1,4 @@
-"""The API of compose/PYTHON.md, and its example."""
+"""The API of docs/operate/python.md, and its example."""
 
 import dataclasses
 import json
@@ -16,7 +16,7 @@ from dashboards.lint import lint
 from tests.tools import find
 
 ROOT = Path(__file__).parents[2]
-PAGE = (ROOT / "compose/PYTHON.md").read_text()
+PAGE = (ROOT / "docs/operate/python.md").read_text()
 SETTINGS = """
 cluster: shop
 servers: [{name: nomad-1, address: "10.0.0.11:4646"}]

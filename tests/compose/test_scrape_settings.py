@@ -12,7 +12,7 @@ from compose.settings.yaml_reader import SettingsError
 from telemetry.scrape.configuration import prometheus_config, scrape_configs
 from tests.tools import find_or_explain
 
-PAGE = (Path(__file__).parents[2] / "telemetry/scrape/SCRAPING.md").read_text(encoding="utf-8")
+PAGE = (Path(__file__).parents[2] / "docs/operate/scraping.md").read_text(encoding="utf-8")
 PROMTOOLS, PROMTOOL_ABSENT = find_or_explain("promtool")
 
 LISTED = """\
@@ -325,5 +325,5 @@ def test_without_a_list_the_expected_size_is_asked_for():
 
 @pytest.mark.parametrize("example", re.findall(r"```yaml\n(.*?)```", PAGE, re.DOTALL))
 def test_every_example_of_the_page_is_accepted(example):
-    """What SCRAPING.md shows can be pasted below a cluster and its servers."""
+    """What docs/operate/scraping.md shows can be pasted below a cluster and its servers."""
     assert parse_settings(example if "cluster:" in example else LISTED + example)

@@ -1,6 +1,6 @@
 """Breaks jobs, then a client and the quorum of a real Nomad with ACLs: `python -m tests.dashboards.scene NOMAD`.
 
-It takes six minutes, and writes the recording of `test_grafana.py` and the pictures in `dashboards/pictures`.
+It takes six minutes, and writes the recording of `test_grafana.py` and the pictures in `docs/pictures`.
 """
 
 import asyncio
@@ -23,7 +23,7 @@ from tests.dashboards.shots import FAILED, serving
 from tests.harness.cluster import local_settings, watched
 from tests.integration.notification_fakes import fakes
 
-PICTURES = ROOT / "dashboards/pictures"
+PICTURES = ROOT / "docs/pictures"
 PHASE_SECONDS = 100.0
 """Longer than Nomad exports a series that has ended, and than the slow rules take."""
 PAGES = (("outrider-jobs", "jobs broken", 760, False), ("outrider-review", "quorum lost", 800, True))

@@ -69,7 +69,7 @@ class Difference:
 
     @property
     def is_known(self) -> bool:
-        """Whether it is a deviation that METRICS.md names."""
+        """Whether it is a deviation that docs/reference/metrics.md names."""
         of_it = [each for each in DEVIATIONS if self.metric in {metric.name for metric in each.metrics}]
         return not self.on_nomad and self.first > 0 and any(self.seconds <= each.alone_seconds for each in of_it)
 

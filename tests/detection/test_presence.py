@@ -32,7 +32,7 @@ PARTS = {
 @pytest.mark.slow
 @pytest.mark.parametrize("fault", FAULTS)
 def test_what_is_there_under_a_fault_is_there_on_both(fault):
-    """Each signal of each server is there in the same seconds, but for what METRICS.md names as a deviation."""
+    """Each signal of each server is there in the same seconds, but for what docs/reference/metrics.md names as a deviation."""
     theirs = recorded(load(fault))
 
     found = list(differences(theirs, replayed(fault)))

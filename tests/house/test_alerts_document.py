@@ -6,16 +6,16 @@ from alert_rules.output import rules_page
 from alert_rules.output.alerts_page import document
 from alert_rules.settings import SHIPPED, ExpectedRegion, RuleSettings
 
-PAGE = Path(__file__).parents[2] / "alert_rules" / "ALERTS.md"
+PAGE = Path(__file__).parents[2] / "docs/reference/alerts.md"
 
 
 def test_the_page_of_alerts_is_current():
-    """alert_rules/ALERTS.md is what the rules say; `make generated` writes it anew."""
+    """docs/reference/alerts.md is what the rules say; `make generated` writes it anew."""
     shipped = RuleSettings(cluster="demo", regions=(ExpectedRegion(name="global", expected_servers=3),))
 
     assert PAGE.read_text(encoding="utf-8") == document(shipped)
 
 
 def test_the_page_of_the_rule_file_is_current():
-    """`make generated` writes alert_rules/RULES.md."""
+    """`make generated` writes docs/reference/rules.md."""
     assert rules_page.PAGE.read_text(encoding="utf-8") == rules_page.document(SHIPPED)

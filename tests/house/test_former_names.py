@@ -62,7 +62,7 @@ def shop(tmp_path, monkeypatch):
         ("from shop.cash import SUM as found", 3, "shop.cash.SUM is deprecated; use shop.hall.till.TOTAL"),
         ("from shop.gone import TOTAL as found", 3, "shop.gone.TOTAL is deprecated; use shop.hall.till.TOTAL"),
         ("from shop.stock import COUNT as found", 5, "shop.stock.COUNT is deprecated; use shop.stock.shelves.COUNT"),
-        ("from shop.stock.shelves import Shelf; found = Shelf().size", 7, "Shelf.size is deprecated; see compose/"),
+        ("from shop.stock.shelves import Shelf; found = Shelf().size", 7, "Shelf.size is deprecated; see docs/"),
         ("from shop.hall.till import Till; found = Till().add('tea')", ["tea"], "Till.add(name) is deprecated"),
         ("from shop.hall.till import Till; found = Till().add(name='tea')", ["tea"], "Till.add(name) is deprecated"),
         ("import shop.time; found = shop.time.__spec__.name", "telemetry.shared.clock", "use telemetry.shared.clock"),

@@ -13,7 +13,10 @@ ROOT = Path(__file__).parents[2]
 PACKAGES = ("agent", "alert_rules", "compose", "dashboards", "telemetry")
 PAGES = {
     str(page.relative_to(ROOT)): page.read_text("utf-8")
-    for page in (*ROOT.glob("*.md"), *(page for package in PACKAGES for page in (ROOT / package).rglob("*.md")))
+    for page in (
+        *ROOT.glob("*.md"),
+        *(page for folder in (*PACKAGES, "docs") for page in (ROOT / folder).rglob("*.md")),
+    )
     if "runbooks" not in page.relative_to(ROOT).parts
 }
 MAKEFILES = "".join((ROOT / name).read_text("utf-8") for name in ("Makefile", "tests/proofs.mk"))
@@ -88,5 +91,5 @@ def test_the_pages_name_only_what_exists(find):
     found = {page: find(text, page) for page, text in PAGES.items()}
 
     assert all(find(example, "README.md") for example in WRONG[find])
-    assert "agent/acl/ACL.md" in found
+    assert "docs/agent/acl.md" in found
     assert {} == {page: names for page, names in found.items() if names}

@@ -7,12 +7,12 @@ from compose.settings.file import load_settings, parse_settings
 
 ROOT = Path(__file__).parents[2]
 README = (ROOT / "README.md").read_text(encoding="utf-8")
-SETTINGS = (ROOT / "compose/SETTINGS.md").read_text(encoding="utf-8")
+SETTINGS = (ROOT / "docs/reference/settings.md").read_text(encoding="utf-8")
 
 
 def test_the_example_of_outrider_yaml_is_accepted(tmp_path):
     """What a newcomer copies builds."""
-    example = re.search(r"```yaml\n(.*?)```", README, re.DOTALL)[1]
+    example = re.search(r"```yaml\n(.*?)```", SETTINGS, re.DOTALL)[1]
     file = tmp_path / "outrider.yaml"
     file.write_text(example)
 
@@ -21,8 +21,9 @@ def test_the_example_of_outrider_yaml_is_accepted(tmp_path):
 
 def test_every_example_of_settings_is_accepted():
     """What the page of the settings shows can be added to the first example, or stands alone where it has clusters."""
-    first = re.search(r"```yaml\n(.*?)```", README, re.DOTALL)[1]
-    examples = re.findall(r"```yaml\n(.*?)```", SETTINGS, re.DOTALL)
+    first = re.search(r"```yaml\n(.*?)```", SETTINGS, re.DOTALL)[1]
+    guides = "".join((ROOT / f"docs/operate/{name}.md").read_text("utf-8") for name in ("change", "serve"))
+    examples = re.findall(r"```yaml\n(.*?)```", SETTINGS + guides, re.DOTALL)[1:]
 
     assert len(examples) >= 4
     for example in examples:
@@ -35,8 +36,8 @@ def test_every_example_of_settings_is_accepted():
 
 def test_the_pictures_are_small():
     """Each is shown on a page, and none takes more than 150 kB to load."""
-    pages = README + (ROOT / "compose/DASHBOARDS.md").read_text("utf-8")
-    pictures = list((ROOT / "dashboards/pictures").glob("*.png"))
+    pages = README + "".join(page.read_text("utf-8") for page in (ROOT / "docs").rglob("*.md"))
+    pictures = list((ROOT / "docs/pictures").glob("*.png"))
     assert {picture.name for picture in pictures} == set(re.findall(r"!\[[^\]]*\]\(\S*/([^/)]+)\)", pages))
     for picture in pictures:
         content = picture.read_bytes()

@@ -154,7 +154,7 @@ def test_every_other_build_still_has_its_paths_and_rules(release):
 
 def test_the_api_has_the_names_of_its_page():
     """`make release-surface` takes them from `__all__`, so a name that only one of the two has would be recorded wrongly."""
-    page = (Path(__file__).parents[2] / "compose/PYTHON.md").read_text("utf-8")
+    page = (Path(__file__).parents[2] / "docs/operate/python.md").read_text("utf-8")
     table = page.partition("| name | does |")[2].partition("\n\n")[0]
 
     listed = {name for cell in re.findall(r"^\| (.*?) \|", table, re.MULTILINE) for name in re.findall(r"`(\w+)", cell)}

@@ -129,7 +129,7 @@ def test_a_wrong_token_is_refused_and_signing_out_ends_the_session(scene):
 
 
 def test_a_phone_signs_in_and_nothing_is_wider_than_its_screen(scene, tmp_path):
-    """Set SHOTS to a folder to keep the pictures. The README has incident-screen.png."""
+    """Set SHOTS to a folder to keep the pictures. The manual has incident-screen.png."""
     folder, loaded = Path(os.environ.get("SHOTS", tmp_path)), 'document.readyState === "complete"'
 
     async def visit():

@@ -51,7 +51,7 @@ MORE_EXAMPLES = ("backend: {form: portable}",)
 """For the choices that the loader reads only if they are given."""
 API = "compose/entry/outrider/api.py"
 OPAQUE = {"Settings": ["cluster"], "SettingsError": []}
-"""The classes of `outrider.api` that no script constructs, with the attributes that compose/PYTHON.md lists."""
+"""The classes of `outrider.api` that no script constructs, with the attributes that docs/operate/python.md lists."""
 
 _FUNCTIONS = (ast.FunctionDef, ast.AsyncFunctionDef)
 
@@ -67,7 +67,7 @@ def python_names(root):
 
 
 def api_names():
-    """Return the names of compose/PYTHON.md, in the form of `python_names`."""
+    """Return the names of docs/operate/python.md, in the form of `python_names`."""
     from outrider import api
 
     called = [name + _parameters(getattr(api, name)) for name in api.__all__ if name not in OPAQUE]
@@ -167,7 +167,7 @@ def keys_read_from(text):
 
 def settings_files(root):
     """Return as few of the release's own examples of outrider.yaml as reach all the keys that its examples reach."""
-    pages = sorted(path for package in PACKAGES for path in (root / package).rglob("*.md"))
+    pages = sorted(path for folder in (*PACKAGES, "docs") for path in (root / folder).rglob("*.md"))
     blocks = [block for page in pages for block in re.findall(r"```yaml\n(.*?)```", page.read_text(), re.DOTALL)]
     blocks += [path.read_text() for path in sorted(root.glob("compose/**/outrider.yaml"))]
     loaded = _loaded(blocks)

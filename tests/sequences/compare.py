@@ -1,4 +1,4 @@
-"""Runs generated sequences on a real Nomad and on this agent, and prints the differences that JOBS.md does not list.
+"""Runs generated sequences on a real Nomad and on this agent, and prints the differences that the manual does not list.
 
 `python -m tests.sequences.compare NOMAD --seed 1 --count 500`. Needs root. Many sequences share one pair of agents.
 After each step it waits until both agents have nothing left to do and agree, so a slow machine only takes longer.

@@ -1,4 +1,4 @@
-"""The differences that JOBS.md lists, and how each shows in a sequence. Each text is part of that page."""
+"""The differences that docs/agent/ lists, and how each shows in a sequence. Each text is part of differences.md or jobs.md."""
 
 import json
 import re

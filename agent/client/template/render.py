@@ -21,7 +21,7 @@ def render(template: Parser, functions: Mapping[str, Callable[..., Any]], *, str
     run = _Run(template, functions, strict=strict)
     for name, line in template.functions.items():
         if name not in run.functions and name not in {"and", "or"}:
-            raise TemplateError(f'line {line}: function "{name}" not defined; JOBS.md lists the functions')
+            raise TemplateError(f'line {line}: function "{name}" not defined; docs/agent/jobs.md lists the functions')
     try:
         run.block(template.body, ChainMap({"": None, "$": None}))
     except RecursionError:

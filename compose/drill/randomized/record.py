@@ -298,5 +298,5 @@ class Record(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def ends_later(self) -> float:
-        """The further delay of a "resolved". BACKENDS.md states that vmalert can hold it back until its next resend."""
+        """The further delay of a "resolved". docs/operate/back-ends.md states that vmalert can hold it back until its next resend."""
         return 60.0 if self.stack == "victoriametrics-resend" else 0.0

@@ -1,4 +1,4 @@
-"""The supported Python API: load the settings, add your own alerts and panels, build the files. See compose/PYTHON.md.
+"""The supported Python API: load the settings, add your own alerts and panels, build the files. See docs/operate/python.md.
 
 Your alerts and panels get files of their own, so `outrider build` and `outrider check` work as they do without them.
 """

@@ -140,10 +140,10 @@ def test_the_same_seed_makes_the_same_choice():
 
 
 def test_the_page_of_the_drill_names_its_commands():
-    """What DRILL.md shows are options of the command."""
+    """What docs/contributing/drill.md shows are options of the command."""
     from compose.commands.drill import drill_command
 
-    page = Path("compose/drill/DRILL.md").read_text(encoding="utf-8")
+    page = Path("docs/contributing/drill.md").read_text(encoding="utf-8")
     options = {name for parameter in drill_command.params for name in parameter.opts + parameter.secondary_opts}
 
     assert set(re.findall(r"`?(--[a-z][a-z-]*)", page)) <= options

@@ -13,7 +13,7 @@ from compose.drill.scoreboard import Scoreboard, from_json, joined, overall, qua
 from tests.compose.drill import examples
 
 VOID = {"meta", "br", "wbr"}
-FIELDS = Path("compose/drill/DRILL.md")
+FIELDS = Path("docs/contributing/drill.md")
 
 
 class Balanced(HTMLParser):

@@ -37,7 +37,7 @@ def test_a_recorded_sample_has_a_third_of_the_labels_allowed_at_most(scrape):
     most = max(len(sample.labels) for sample in samples)
 
     assert MARGIN * (1 + most + len(TARGET_LABELS)) <= LABEL_LIMIT
-    assert f"may have {LABEL_LIMIT} labels" in (ROOT / "telemetry/scrape/SCRAPING.md").read_text()
+    assert f"may have {LABEL_LIMIT} labels" in (ROOT / "docs/operate/scraping.md").read_text()
 
 
 def test_each_client_is_several_series_of_the_leader():
