@@ -109,6 +109,8 @@ class Poller:
             try:
                 pause = reader.step()
             except Exception:
+                if stop.is_set():
+                    break  # While the process ends, Python refuses new work for thread pools.
                 # The root of the task: it goes on, and says so where it is looked for.
                 log.exception("task failed task=%s", reader.task)
                 self._board.task_failed(reader.task)
