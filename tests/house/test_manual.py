@@ -74,7 +74,11 @@ def test_every_meta_key_is_described_once() -> None:
 
 
 def test_the_page_of_commands_is_current() -> None:
-    assert commands_page.page() == commands_page.PAGE.read_text("utf-8"), "stale: run make generated"
+    """It needs a new process, because click keeps a command's help option from the first test that ran it."""
+    code = "from tests.house.commands_page import page; print(page(), end='')"
+    page = subprocess.check_output([sys.executable, "-X", "utf8", "-c", code], cwd=ROOT, encoding="utf-8")
+
+    assert page == commands_page.PAGE.read_text("utf-8"), "stale: run make generated"
 
 
 def test_the_first_page_links_to_every_page() -> None:
