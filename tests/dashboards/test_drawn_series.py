@@ -30,7 +30,12 @@ END = 1_800_000_000 // 7_200 * 7_200 + RANGE + 600
 BACK, GONE = "client-7", "client-30"
 """The first was silent for five minutes and answers again, the second is silent until the end."""
 EXPORTERS = 2
-OF_AN_EXPORTER = {"outrider_jobs_blind", "outrider_jobs_partial", "outrider_jobs_left_out"}
+OF_AN_EXPORTER = {
+    "outrider_credential_expiration_seconds",
+    "outrider_jobs_blind",
+    "outrider_jobs_partial",
+    "outrider_jobs_left_out",
+}
 """What an exporter says of its own view. No client has these series."""
 BOARDS = (CLIENTS_WORK, TELEMETRY_HEALTH)
 OTHERWISE_FEW = {
