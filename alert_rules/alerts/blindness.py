@@ -3,7 +3,6 @@
 from alert_rules import budget
 from alert_rules.budget import Onset
 from alert_rules.groups import Group
-from alert_rules.recording.evidence import current
 from alert_rules.records import carrying, judged
 from alert_rules.rule_types import Part
 from alert_rules.settings import Severity
@@ -110,7 +109,7 @@ _UNWATCHED = f"""
 (outrider_jobs_blind and on ({_EXPORTER}) present_over_time(outrider_jobs_blind{{reason!="no leader"}}[$restart]))
 or label_replace(outrider_exporter_source_denied{{source="workload"}} == 1, "reason", "denied", "", "")
 or label_replace(
-  0 * {current("outrider_jobs_left_out")} unless on ({_EXPORTER}) ({_JUDGES_JOBS} or outrider_jobs_blind),
+  0 * outrider_jobs_left_out unless on ({_EXPORTER}) ({_JUDGES_JOBS} or outrider_jobs_blind),
   "reason", "older release", "", ""
 )
 or up{{role="exporter"}} < max_over_time(up{{role="exporter"}}[$gap])

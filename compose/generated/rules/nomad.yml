@@ -3449,11 +3449,7 @@ groups:
               "reason", "denied", "", ""
             )
             or label_replace(
-              0
-                * (
-                  outrider_jobs_left_out{cluster="demo"}
-                  and present_over_time(outrider_jobs_left_out{cluster="demo"}[22s])
-                )
+              0 * outrider_jobs_left_out{cluster="demo"}
               unless on (cluster, region, instance) (
                 outrider_alert_judged_seconds{cluster="demo", alert=~"NomadJob.+"}
                 or outrider_jobs_blind{cluster="demo"}

@@ -311,7 +311,8 @@ def test_no_more_groups_are_followed_than_promised():
     life.job(2.0, name="job-1", stop=True)
     life.job(3.0, name=f"job-{GROUPS_MAX}")
 
-    assert 1.0 == life.said(4.0)["outrider_jobs_left_out"]
+    # Its allocations are unknown, so only the lists can bring it back.
+    assert (2.0, True) == (life.said(4.0)["outrider_jobs_left_out"], life.workload.needs_lists)
 
 
 @pytest.mark.parametrize("kind", ["service", "batch"])
