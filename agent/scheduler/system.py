@@ -56,7 +56,7 @@ def _group(
     unsettled = 0
     comparison = updates.Comparison(state, job, group)
     for alloc in sorted(allocs, key=lambda alloc: (alloc.terminal, alloc.create_index, alloc.id)):
-        # Nomad matches allocations by their name, so a renamed job starts anew.
+        # Nomad matches allocations by their name, so a renamed job gets new allocations.
         is_renamed = alloc.job is not None and (alloc.job.name or job.id) != (job.name or job.id)
         if alloc.terminal:
             if not is_renamed and _holds_its_node(alloc, evaluation, job, comparison):

@@ -110,7 +110,7 @@ def test_a_mail_server_that_begins_with_tls_is_not_asked_for_it(smarthost, expec
 
 
 def test_the_page_of_receivers_is_current():
-    """docs/reference/receivers.md is what the types say; `make generated` writes it anew."""
+    """docs/reference/receivers.md is what the types say; `make generated` writes it."""
     assert render() == DOCUMENT.read_text(encoding="utf-8"), "stale: run make generated"
 
 

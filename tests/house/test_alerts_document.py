@@ -10,7 +10,7 @@ PAGE = Path(__file__).parents[2] / "docs/reference/alerts.md"
 
 
 def test_the_page_of_alerts_is_current():
-    """docs/reference/alerts.md is what the rules say; `make generated` writes it anew."""
+    """docs/reference/alerts.md is what the rules say; `make generated` writes it."""
     shipped = RuleSettings(cluster="demo", regions=(ExpectedRegion(name="global", expected_servers=3),))
 
     assert PAGE.read_text(encoding="utf-8") == document(shipped)

@@ -4,7 +4,7 @@ from compose.check.checks import CHECKS, PAGE, page
 
 
 def test_the_page_of_checks_is_current():
-    """docs/reference/checks.md is what the checks say; `python -m compose.check.checks` writes it anew."""
+    """docs/reference/checks.md is what the checks say; `python -m compose.check.checks` writes it."""
     assert page() == PAGE.read_text(encoding="utf-8"), "stale: run python -m compose.check.checks"
 
 

@@ -5,7 +5,7 @@ from telemetry.render import DOCUMENT, printed_name, render
 
 
 def test_the_document_of_metrics_is_current():
-    """docs/reference/metrics.md is what the catalogue says; `python -m telemetry.render` writes it anew."""
+    """docs/reference/metrics.md is what the catalogue says; `python -m telemetry.render` writes it."""
     assert render() == DOCUMENT.read_text(encoding="utf-8"), "stale: run python -m telemetry.render"
 
 

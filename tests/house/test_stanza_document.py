@@ -5,7 +5,7 @@ from agent.config.telemetry_page import DOCUMENT, render
 
 
 def test_the_document_of_the_telemetry_block_is_current():
-    """docs/agent/telemetry.md is what schema and defaults say; `python -m agent.config.telemetry_page` writes it anew."""
+    """docs/agent/telemetry.md is what schema and defaults say; `python -m agent.config.telemetry_page` writes it."""
     assert render() == DOCUMENT.read_text(encoding="utf-8"), "stale: run python -m agent.config.telemetry_page"
 
 
