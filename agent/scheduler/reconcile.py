@@ -298,9 +298,11 @@ class _Group:
 
     def _is_replaced_at_once(self, alloc: Allocation) -> bool:
         """Return whether *alloc* failed with an older version. The new one may be the remedy, and waits for no delay."""
-        return (
-            self._advances and not self._canaries and alloc.client_status == ClientStatus.FAILED and self._older(alloc)
-        )
+        if alloc.client_status != ClientStatus.FAILED or not self._older(alloc):
+            return False
+        if self._deployment is None:
+            return updates.needed(alloc, self._job, self._group) is updates.Update.DESTRUCTIVE
+        return self._advances and not self._canaries
 
     def _keep(self, standing: list[Allocation]) -> list[Allocation]:
         """Return the allocations that stay, and stop the others: at most the count, lowest numbers first."""

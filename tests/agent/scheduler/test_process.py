@@ -9,6 +9,7 @@ import pytest
 from agent.leader.plan_apply import evaluate_plan
 from agent.model.alloc import AllocDeploymentStatus, TaskStateInfo
 from agent.model.base import EvalID, JobID, NodeID
+from agent.model.blocks import Update
 from agent.model.canonical import canonicalize
 from agent.model.command import (
     ApplyPlanResults,
@@ -257,6 +258,21 @@ def test_a_failed_service_is_replaced_after_its_delay():
     assert ("stop", replacement.id) == (
         world.state.alloc(failed.id).desired_status, world.state.alloc(failed.id).next_allocation
     )  # fmt: skip
+
+
+@pytest.mark.parametrize(("command", "live"), [("mended", 1), ("sleep", 0)])
+def test_a_changed_task_replaces_a_failed_allocation_without_a_deployment(command, live):
+    world = World()
+    fields = {
+        "reschedule_policy": ReschedulePolicy(attempts=0, unlimited=False),
+        "update": Update(max_parallel=0),
+    }
+    world.register(job(count=1, **fields))
+    world.report(world.live()[0].id, "failed", modify_time=world.now)
+
+    world.register(msgspec.structs.replace(job(count=1, command=command, **fields), priority=60))
+
+    assert live == len(world.live())
 
 
 def test_delays_grow_from_failure_to_failure():
