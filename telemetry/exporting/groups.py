@@ -71,6 +71,8 @@ class StoredGroup(msgspec.Struct, frozen=True, omit_defaults=True):
     failing: tuple[tuple[str, str, float], ...] = ()
     """An allocation, a service that fails there, and from when."""
     unusable: tuple[tuple[str, str, str], ...] = ()
+    floor: int = 0
+    """Nomad keeps six versions of a job, so it can forget a stop and keep a failed allocation from before."""
 
 
 @dataclass(slots=True)
@@ -226,7 +228,7 @@ class Group:
         """Return what the next process needs to go on."""
         spans = sorted((*place, since) for place, since in self.checks.failing_since(self.members).items())
         passed, unusable = sorted(self.checks.passed), ((*place, why) for place, why in self._unusable.items())
-        return StoredGroup(key, self._judged_index, self.verdict, (*passed,), (*spans,), (*unusable,))
+        return StoredGroup(key, self._judged_index, self.verdict, (*passed,), (*spans,), (*unusable,), self.floor)
 
     def restore(self, stored: StoredGroup) -> None:
         """Go on where an earlier process was, unless the job has been created again."""
@@ -234,6 +236,7 @@ class Group:
             self.verdict, self._judged_index, self.checks.passed = stored.verdict, stored.index, set(stored.passed)
             self.checks.failing_before = {each[:2]: each[2] for each in stored.failing}
             self._unusable = {each[:2]: each[2] for each in stored.unusable}
+            self.floor = max(self.floor, stored.floor)
 
     def versions(self, versions: Sequence[Job]) -> None:
         """Take in the versions that Nomad keeps of the job, the oldest first."""

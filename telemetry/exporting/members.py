@@ -23,9 +23,6 @@ from telemetry.nomad.job_bodies import (
 
 LOST_SECONDS = 15.0
 """An allocation stopped serving this long before Nomad marked it lost: a missed heartbeat takes 10 to 30 s to notice."""
-STOPPING_SECONDS = 10.0
-"""How long an allocation that Nomad has stopped still counts as serving. A dead client never reports its end, and Nomad
-does not mark it lost."""
 EVENTS_KEPT = 10
 RECOVERED_SECONDS = 30.0
 """How long a group has to serve to end an outage: a task that lives for seconds serves nobody."""
@@ -143,6 +140,8 @@ class Member:
             self.desired = allocation.DesiredStatus
             return
         status = "lost" if allocation.was_lost else allocation.ClientStatus
+        # The missed heartbeat of a disconnected client is long past, and its tasks may have run ever since.
+        unnoticed = LOST_SECONDS if status == "lost" and self.client_status != "unknown" else 0.0
         self._is_loss_undated = status != allocation.ClientStatus
         if (status, allocation.DesiredStatus) != (self.client_status, self.desired):
             # Nomad stops a failed or lost allocation when it replaces it, which does not end it a second time.
@@ -167,7 +166,7 @@ class Member:
         stopped = [state.is_paused for state in main.values() if state.is_paused or state.State != "running"]
         if stopped and all(stopped) and self.client_status in {"pending", "running"}:
             standing.status = "paused"
-        self._take_runs(main, allocation)
+        self._take_runs(main, allocation, self.since - unnoticed)
         standing.started_at = self.spans[-1].start if is_running and self.spans else 0.0
         standing.has_started = bool(main) and all(seconds_of(state.StartedAt) for state in main.values())
         self.waiting = wait.reason if not is_running and (wait := waiting(allocation, roles)) else ""
@@ -210,7 +209,11 @@ class Member:
                     each.task, last.first_at if each.at - last.last_at <= LOOP_SECONDS else each.at, each.at
                 )
 
-    def _take_runs(self, main: Mapping[str, TaskState], allocation: Allocation) -> None:
+    def _take_runs(self, main: Mapping[str, TaskState], allocation: Allocation, ended_at: float) -> None:
+        """Tasks whose end the client has not reported ran until *ended_at*, unless the allocation is wanted and runs.
+
+        That includes a stopped allocation: a dead client never reports its end, and Nomad does not mark it lost.
+        """
         created_at, changed_at = allocation.CreateTime / NANOSECONDS, allocation.ModifyTime / NANOSECONDS
         for name, state in main.items():
             if name not in self._runs and state.Restarts and len(state.Events or ()) >= EVENTS_KEPT:
@@ -220,18 +223,11 @@ class Member:
             spans = reduce(overlap, (_with_pauses(self._runs[name], state, changed_at) for name, state in main.items()))
         else:
             spans = [Span(created_at, OPEN)] if self.client_status == "running" else self.spans
-        if spans and spans[-1].end == OPEN:
+        goes_on = self.desired == "run" and (self.client_status == "running" or self.is_paused)
+        if spans and spans[-1].end == OPEN and not goes_on:
             start = spans[-1].start
-            spans = [*spans[:-1], Span(start, max(start, self._last_moment()))]
+            spans = [*spans[:-1], Span(start, max(start, ended_at))]
         self.spans = spans
-
-    def _last_moment(self) -> float:
-        """Return until when tasks count as running whose end the client has not reported."""
-        if self.client_status == "lost":
-            return self.since - LOST_SECONDS
-        if self.client_status != "running" and not self.is_paused:
-            return self.since
-        return OPEN if self.desired == "run" else self.since + STOPPING_SECONDS
 
 
 def _with_pauses(runs: list[Span], state: TaskState, changed_at: float) -> list[Span]:

@@ -217,17 +217,6 @@ def test_the_outage_of_a_replacement_that_served_begins_at_its_crash():
     assert ["interrupted", "down"] == [stage.state_after(seconds)[0] for seconds in (29, 2)]
 
 
-@pytest.mark.parametrize(("passes_seconds", "state"), [(0, "replacing"), (10, "down")])
-def test_the_grace_ends_when_a_check_fails_that_has_passed_on_the_replacement(passes_seconds, state):
-    """One that has not passed yet is a slow start."""
-    stage = Stage(has_check=True)
-    stage.nomad.replace(is_drain=False)
-    stage.after(passes_seconds)
-    stage.nomad.check_passes = False
-
-    assert state == stage.state_after(40)[0]
-
-
 def test_a_drain_without_another_client_gets_no_grace():
     """Nothing is placed, so nothing is being replaced."""
     stage = Stage()
@@ -272,33 +261,30 @@ def test_an_allocation_on_a_disconnected_client_is_unknown():
     assert (1, set()) == (stage.said[series.UNKNOWN].value, stage.said.keys() & {series.DOWN, series.MISSING})
 
 
-def test_a_service_whose_checks_pass_no_more_is_down():
-    """All allocations are asked before it counts as failing."""
-    stage = Stage(count=3, has_check=True)
-    stage.nomad.check_passes = False
+def test_the_outage_of_a_disconnected_allocation_begins_when_it_is_lost():
+    stage = Stage()
+    [allocation] = stage.nomad.live()
+    stage.nomad.disconnect(allocation)
+    stage.after(50)
+    stage.nomad.has_room = False
+    stage.nomad.lose(allocation)
 
-    assert ("down", "The checks of service web fail on every allocation.") == stage.state_after(36)
+    assert ["interrupted", "down"] == [stage.state_after(seconds)[0] for seconds in (28, 4)]
 
 
-@pytest.mark.parametrize(("before", "state"), [(True, "serving"), (False, "down")])
-def test_a_check_that_is_pending_again_keeps_its_last_result(before, state):
-    """Nomad forgets the result when a client restarts, until half the check's interval has passed."""
-    stage = Stage(has_check=True)
-    stage.nomad.check_passes = before
+def test_a_restart_remembers_a_stop_that_nomad_has_forgotten():
+    """The allocation from before the stop is still there."""
+    stage = Stage()
+    nomad = stage.nomad
+    nomad.want(1, is_stopped=True)
     stage.after(10)
-    body = b'{"a": {"Service": "web", "Status": "pending"}, "b": {"Service": "web", "Status": "success"}}'
-    stage.nomad.check_passes = bodies.decode_checks(body)["web"]
+    nomad.has_room = False
+    nomad.want(1)
+    stage.after(10)
+    del nomad.versions[:-1]
+    stage.watcher.start(stage.watcher.memory())
 
-    assert state == stage.state_after(100)[0]
-
-
-def test_a_pending_check_of_a_healthy_allocation_is_no_failure():
-    """Not for an exporter that has no earlier result either."""
-    stage = Stage(has_check=True)
-    stage.nomad.check_passes = None
-    stage.watcher = Watcher(stage.nomad)
-
-    assert ("serving",) == stage.state_after(50)
+    assert "starting" == stage.state_after(60)[0]
 
 
 @pytest.mark.parametrize(("served", "has_check", "fires"), [(40, False, False), (20, False, True), (40, True, True)])
@@ -329,47 +315,6 @@ def test_a_recovery_during_blindness_ends_no_page_if_the_job_has_failed_again():
     stage.crash()
 
     assert all(watcher.fires(stage.after(1)) for _ in range(40))
-
-
-def test_an_old_result_of_a_check_opens_no_page():
-    """The check failed, the exporter was blind, and the first scrape afterwards comes before the next read."""
-    stage = Stage(has_check=True)
-    stage.nomad.check_passes = False
-    stage.after(10)
-
-    late = {sample.metric: sample.value for sample in stage.watcher.workload.samples(START + stage.nomad.now + 100)}
-
-    assert 0.0 == late[series.DOWN]
-
-
-def test_a_service_whose_checks_never_passed_is_a_warning():
-    """It has not served, so it cannot be down."""
-    stage = Stage(has_check=True, check_passes=False)
-
-    assert ("serving",) == stage.state_after(100)
-    assert (1, "web") == (stage.said[series.SERVICE_FAILING].value, stage.said[series.SERVICE_FAILING].labels[3])
-
-
-@pytest.mark.parametrize("provider", ["nomad", "consul"])
-def test_each_service_of_a_primary_and_a_replica_is_judged_by_itself(provider):
-    """Each allocation fails one check, which is healthy until no allocation is the primary."""
-    life = Life()
-    life.workload.configure((), has_consul=True)
-    services = [bodies.Service(name, provider, [bodies.Check("ignore")]) for name in ("primary", "replica")]
-    life.job(TaskGroups=[bodies.TaskGroup("g", 2, Services=services)])
-    life.allocation(1.0, "running")
-    life.allocation(1.0, "running", name="a2", slot=1)
-
-    def read(at, primary):
-        results = {name: {"primary": name == primary, "replica": name != primary} for name in ("a1", "a2")}
-        if provider == "consul":
-            life.workload.checked_in_consul(results, START + at)
-        while due := life.workload.next_check(KEY, START + at) if provider == "nomad" else None:
-            life.workload.checked(KEY, due[0], results[due[0]], START + at)
-        return life.said(at).get("down")
-
-    assert [None, None, None, None] == [read(5.0, "a1"), read(100.0, "a1"), read(105.0, "a2"), read(200.0, "a2")]
-    assert [0.0, 2.0] == [read(205.0, "nobody"), read(236.0, "nobody")]
 
 
 def test_a_group_that_first_becomes_healthy_after_a_crash_loop_is_not_paged():
@@ -447,7 +392,7 @@ def test_a_stopped_allocation_does_not_finish_the_recovery_that_a_crashed_one_be
     nomad._changed(second)
     nomad.crash(first, "main")
 
-    assert "recovering" == stage.state_after(8)[0]
+    assert "down" == stage.state_after(8)[0]
 
 
 def test_a_stop_from_before_the_outage_that_is_read_late_does_not_end_a_page():
@@ -476,7 +421,7 @@ def test_an_allocation_that_is_stopped_on_a_dead_client_does_not_serve_on():
     life.allocation(1.0, "running")
     life.allocation(100.0, "running", desired="stop")
 
-    assert [0.0, 1.0] == [life.said(at)["down"] for at in (139.0, 141.0)]
+    assert [0.0, 1.0] == [life.said(at)["down"] for at in (129.0, 131.0)]
 
 
 @pytest.mark.parametrize(("healthy", "down"), [(True, 1.0), (None, None)])
