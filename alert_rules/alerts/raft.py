@@ -27,11 +27,11 @@ FLAPPING = AlertSpec(
     numbers=(
         Number(
             name="elections",
-            default=3.0,
+            default=4.0,
             unit=Unit.COUNT,
             least=1.0,
-            why="Counted within windows.events. The count must also exceed the number of servers, because a rolling"
-            " restart can cause one election per server.",
+            why="Counted within windows.events. The default allows a rolling restart of three servers and one failover."
+            " The count must also exceed the number of servers.",
         ),
     ),
     severity=Severity.WARNING,

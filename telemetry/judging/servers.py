@@ -30,7 +30,7 @@ STARTING_SECONDS = 15.0
 LEFT_SECONDS = 20.0
 """A server that Raft drops this soon after its last answer has left on purpose. Autopilot drops a dead one after 37 s."""
 JOINING_SECONDS = 90.0
-"""Added to the wait for a server that is back without data. The leader adds it within 60 s, and promotes it 20 s later."""
+"""Added to the wait once a server is back. If it is empty, the leader adds it within 60 s, and promotes it 20 s later."""
 
 _SMALL = 2
 _WARNINGS = (alerts.AT_RISK, alerts.SHRUNK, alerts.SERVER_DOWN, alerts.SERVER_UNHEALTHY)
@@ -128,13 +128,13 @@ class Servers:
         self._committed = 0
         self._behind_at: dict[str, int | None] = {}
         self._stuck: set[str] = set()
-        self._joining: set[str] = set()
+        self._empty: set[str] = set()
+        self._restarted_at = -math.inf
 
     def viewed(self, name: str, own: OwnView) -> None:
         """Take in what a server says of itself. With a full disk it applies no entries, and autopilot calls it healthy."""
         self.known[name] = KnownServer(own.member, own.datacenter)
-        if not own.term:
-            self._joining.add(name)
+        (self._empty.discard if own.term else self._empty.add)(name)
         if own.leads:
             self._committed, self.term = own.commit_index, max(self.term, own.term)
         (self._stuck.add if self._behind_at.get(name) == own.applied_index else self._stuck.discard)(name)
@@ -224,24 +224,26 @@ class Servers:
         is_shrunk = tally.expected > _SMALL and voters // 2 < tally.expected // 2
         shrunk = [Finding((), f"Raft has {voters} of {tally.expected} voters. {cause}")] if is_shrunk else []
         return {
-            alerts.AT_RISK: None if disputed and self.tolerated else self._at_risk(evidence, cause),
+            alerts.AT_RISK: None if disputed and self.tolerated else self._at_risk(evidence, cause, now),
             alerts.SHRUNK: shrunk if voters else None,
             alerts.SERVER_DOWN: self._down(pilot, disputed, now) if len(tally.answers) >= tally.expected else None,
             alerts.SERVER_UNHEALTHY: [Finding((), cause)] if is_unhealthy else None if pilot is None else [],
         }
 
-    def _at_risk(self, evidence: Evidence, cause: str) -> list[Finding]:
+    def _at_risk(self, evidence: Evidence, cause: str, now: float) -> list[Finding]:
         gone = self.tally.gone
         if gone and gone.isdisjoint(self._last_gone):
             self._ledger.restart_wait(alerts.AT_RISK)  # A rolling restart has reached the next server.
         self._last_gone = gone or self._last_gone
+        if self.tally.having(Answer.REFUSED) or self._empty & self.tally.answers.keys():
+            self._restarted_at = now
         if self.tolerated or self.tally.expected <= _SMALL:
-            self._joining = set()
             return []
         # A large region tolerates a failure again when autopilot has removed its dead servers.
         is_large = (evidence.voters or self.tally.expected) > _SMALL + 1
         removal = self._ledger.thresholds.number(alerts.AT_RISK, "removal") if is_large else 0.0
-        return [Finding((), cause, wait_seconds=JOINING_SECONDS if self._joining and not gone else removal)]
+        is_joining = not gone and now - self._restarted_at < alerts.AT_RISK.hold_seconds + JOINING_SECONDS
+        return [Finding((), cause, wait_seconds=JOINING_SECONDS if is_joining else removal)]
 
     def _down(self, pilot: Autopilot | None, disputed: set[str], now: float) -> list[Finding]:
         members = {name for name, _, _ in pilot.members} if pilot else set()

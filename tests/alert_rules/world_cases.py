@@ -155,8 +155,8 @@ WORLDS = (
         "leader changes every forty seconds",
         World(seconds=480, leaders=leaders(*((40.0 * number, f"s{number % 3 + 1}") for number in range(1, 8)))),
         ("NomadLeaderFlapping",),
-        # The fourth election.
-        {"NomadLeaderFlapping": 160.0},
+        # The fifth election.
+        {"NomadLeaderFlapping": 200.0},
     ),
     WorldCase(
         "the only server back after 15 s",

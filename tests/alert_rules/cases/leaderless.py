@@ -114,9 +114,9 @@ PATIENCE: tuple[Case, ...] = (
     *(
         Case(
             alert="NomadLeaderFlapping",
-            name=f"three elections of {expected}",
+            name=f"four elections of {expected}",
             expected_servers=expected,
-            series={**up(400), "outrider:elections": flat(3, 400), **unexplained("NomadLeaderFlapping")},
+            series={**up(400), "outrider:elections": flat(4, 400), **unexplained("NomadLeaderFlapping")},
             silent=(150.0, 300.0),
         )
         for expected in (1, 3)

@@ -30,7 +30,7 @@ CASES = (
             'ALERTS{alertname="NomadNoLeader",alertstate="firing"}': "_x12 1x11 stale",
             'nomad_raft_state_leader{instance="s1"}': "_x60 1+1x9 10x40",
         },
-        fires=(fires(420.0),),
+        fires=(fires(425.0),),
     ),
     Case(
         alert="NomadLeaseLost",
@@ -55,22 +55,23 @@ CASES = (
     ),
     Case(
         alert="NomadLeaderFlapping",
-        name="four elections",
+        name="five elections",
         series={
             **led(_LONG),
             **_events("nomad_raft_state_leader", "s1", (20, 50)),
             **_events("nomad_raft_state_leader", "s2", (35, 65)),
+            **_events("nomad_raft_state_leader", "s3", (28,)),
         },
-        fires=(fires(450.0, value=4),),
+        fires=(fires(450.0, value=5),),
         silent=(320.0, 400.0, 850.0),
     ),
     Case(
         alert="NomadLeaderFlapping",
-        name="three elections, as many as a rolling restart makes",
+        name="four elections: a rolling restart and a failover",
         series={
             **led(_LONG),
             **_events("nomad_raft_state_leader", "s1", (20, 50)),
-            **_events("nomad_raft_state_leader", "s2", (35,)),
+            **_events("nomad_raft_state_leader", "s2", (35, 65)),
         },
         silent=(320.0, 450.0, 600.0),
     ),
@@ -263,7 +264,7 @@ CASES = (
 NUMBERS = {
     "NomadRaftSaturated": {"share": 0.8},
     "NomadLeaseLost": {"losses": 3.0},
-    "NomadLeaderFlapping": {"elections": 3.0},
+    "NomadLeaderFlapping": {"elections": 4.0},
     "NomadFollowersSlow": {"limit": 250.0, "away": 20.0},
     "NomadCommitSlow": {"limit": 100.0},
     "NomadRaftLogGrowing": {"entries": 40000.0, "span": 3600.0},

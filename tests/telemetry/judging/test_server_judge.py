@@ -236,9 +236,9 @@ def test_verdicts_follow_a_random_history(seed):
         paged = (paged or begins) and not (second.has_leader and second.is_seen)
 
 
-@pytest.mark.parametrize(("term", "seconds"), [(0, 130), (1, 40)])
-def test_a_server_that_is_back_without_data_gets_the_time_to_join(term, seconds):
-    region = Region().wait(30).see("LLr", 10).view("s3", term=term)
+@pytest.mark.parametrize(("before", "term", "seconds"), [("LLr", 1, 130), ("LLn", 0, 130), ("LLn", 1, 40)])
+def test_a_server_that_is_restarted_or_empty_gets_the_time_to_join(before, term, seconds):
+    region = Region().wait(30).see(before, 10).view("s3", term=term)
 
     assert {} == region.see("LLn", seconds - 12).open(alerts.AT_RISK)
     assert [""] == [*region.see("LLn", 5).open(alerts.AT_RISK)]
