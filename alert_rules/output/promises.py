@@ -52,7 +52,8 @@ take five minutes longer.
    agree within a few seconds.
 9. **If a silence or restart hides the end of a page,** the next page can wait for `repeat_interval` in two cases: a job pages again
    within two minutes, or `serve` did not see the cluster's outage begin. A silence on the first alerts of a shared
-   incident delays its other alerts by up to five minutes.
+   incident delays its other alerts by up to five minutes. If a job moves to a new incident, the "resolved" of the old
+   incident can arrive after the new page.
 10. **Without `serve`,** jobs and the keyring are not watched. For 6 minutes after an election, clients that Prometheus
     cannot scrape then count as lost. On other stacks, a quorum loss of less than a minute can then go unreported.
 """

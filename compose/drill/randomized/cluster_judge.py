@@ -170,10 +170,11 @@ class ClusterJudge:
             yield Violation(Promise.NO_LATE_PAGE, start, deadline, f"{what}, and came at {paged:.0f} s")
 
     def _not_one_page(self, duty: Duty, start: float, end: float) -> Iterator[Violation]:
-        """An outage opens one incident, which stays open until its end."""
+        """An outage opens one incident, which stays open until its end. The first page of the outage before may be late."""
         until = min([end + self._slower, *(first for first, _ in duty.possible if first > end)])
         own = [page for page in self._of(duty) if start <= page.opened <= until]
-        for before, page in pairwise(own):
+        late = {self._paged(duty, first, last) for first, last in duty.certain if last < start}
+        for before, page in pairwise(each for each in own if each.opened not in late):
             what = f"{page.alert} came for the outage that {before.alert} reported at {before.opened:.0f} s"
             yield Violation(Promise.ONE_PAGE, start, page.opened, what)
         for page in self._of(duty):

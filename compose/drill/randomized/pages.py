@@ -17,6 +17,7 @@ _LINK = re.compile(r"<(https?://[^|>]*)[^>]*>")
 _MATCHER = re.compile(r'(\w+)="((?:[^"\\]|\\.)*)"')
 _ADVICE = re.compile(r"\W*What to do")
 _INCIDENT = re.compile(r"[?&]incident=([0-9a-f]{8})\b")
+_NOT_THE_LAST = "A later outage has its own notification."
 _OVER = re.compile(r"\W*Over\b")
 
 
@@ -70,6 +71,8 @@ class Reader:
         self._jobs = jobs
         self._down = down
         self._firing: dict[Key, Page] = {}
+        self._shared: dict[Key, list[str]] = {}
+        """The shared incident that the last page linked to, if any."""
         self.threads: dict[str, Thread] = {}
         self._closed: list[Page] = []
         self.nameless: list[Message] = []
@@ -132,10 +135,13 @@ class Reader:
             self.nameless.append(message)
 
     def _set(self, keys: Iterable[Key], message: Message, *, is_firing: bool) -> None:
+        """The end of a job's earlier incident leaves its page open, if the message says so."""
+        shared = _INCIDENT.findall(message.text)[:1]
         for key in keys:
             if is_firing:
                 self._firing.setdefault(key, Page(*key, message))
-            elif key in self._firing:
+                self._shared[key] = shared
+            elif key in self._firing and (self._shared[key] == shared or _NOT_THE_LAST not in message.text):
                 self._closed.append(replace(self._firing.pop(key), closed=message.at))
 
 

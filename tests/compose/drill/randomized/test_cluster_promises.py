@@ -95,6 +95,14 @@ def test_a_second_outage_notifies_after_a_restart():
     assert [] == broken(paged(QUORUM, 120, 250) + paged(QUORUM, 230, 300, key="2"), restart, leaderless=twice)
 
 
+def test_a_page_that_waited_for_prometheus_belongs_to_the_outage_before():
+    restart, twice = [act(Kind.PROMETHEUS_RESTARTED, 105, 170)], [(100, 150), (185, 285)]
+    two = paged(QUORUM, 190, 250) + paged(QUORUM, 210, 300, key="2")
+
+    assert [] == broken(two, restart, leaderless=twice)
+    assert [Promise.ONE_PAGE] == broken(two + paged(QUORUM, 220, 300, key="3"), restart, leaderless=twice)
+
+
 def test_a_long_loss_of_the_quorum_is_blindness():
     """The page about the quorum reports both."""
     told = [alert(120, f"CRITICAL: {QUORUM}")]
