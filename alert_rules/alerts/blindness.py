@@ -257,8 +257,8 @@ JOBS_SKIPPED = AlertSpec(
     severity=Severity.WARNING,
     summary="Some jobs in namespace {{ $labels.namespace }} are not fully monitored (Nomad cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
     description="""
-    Run `outrider check`. {{ index $labels "__name__" }} Affected jobs: {{ $value }}. If one of them goes down, you are
-    paged late or not at all.
+    Run `outrider check`. {{ index $labels "__name__" }} Affected jobs: {{ $value }}. Alerts about them can be late
+    or missing.
     """,
     dashboard=TELEMETRY,
     panels=("Reasons for blindness",),

@@ -222,6 +222,7 @@ AGENT_CHECKS = (
         remedy="Start the agent, or correct its address in outrider.yaml or in `--address`.",
         subjects=_subjects,
         look=_answers,
+        alerts=("NomadServerDown", "NomadClientDown", "NomadMetricsMissing"),
     ),
     Check(
         name="prometheus-metrics",
@@ -230,6 +231,7 @@ AGENT_CHECKS = (
         remedy="Set `telemetry { prometheus_metrics = true }` in the agent's configuration, then restart the agent.",
         subjects=_subjects,
         look=_prometheus_metrics,
+        alerts=("NomadMetricsMissing",),
     ),
     Check(
         name="collection-interval",
@@ -264,6 +266,7 @@ AGENT_CHECKS = (
         " specific entry.",
         subjects=_configured,
         look=_filters,
+        alerts=("NomadMetricsMissing",),
     ),
     Check(
         name="needed-metrics",
@@ -273,6 +276,7 @@ AGENT_CHECKS = (
         remedy="Check the agent's `telemetry` block. `outrider check catalogue` lists every missing metric.",
         subjects=_scraped,
         look=_needed,
+        alerts=("NomadMetricsMissing",),
     ),
     Check(
         name="jobs-with-series",
@@ -300,5 +304,6 @@ AGENT_CHECKS = (
         remedy="Finish the upgrade in this order: the followers, then the leader, then the clients.",
         subjects=_answering_regions,
         look=_versions,
+        alerts=("NomadVersionSkew",),
     ),
 )

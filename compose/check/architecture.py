@@ -60,7 +60,7 @@ def _zones(region: RegionFacts, _: Facts) -> Iterator[Seen]:
 
 
 def _acl(agent: AgentFacts) -> str:
-    return "" if (agent.config.get("ACL") or {}).get("Enabled") else "ACLs are off"
+    return "" if agent.has_acl else "ACLs are off"
 
 
 def _tls(agent: AgentFacts) -> str:

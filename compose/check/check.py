@@ -35,6 +35,8 @@ class Check:
     remedy: str
     subjects: Callable[[Facts], Sequence[Any]]
     look: Callable[[Any, Facts], Iterable[Seen]]
+    alerts: tuple[str, ...] = ()
+    """The alerts that report the same fault of the cluster. They may wait longer, or have a higher threshold."""
 
     def __post_init__(self) -> None:
         if not self.name.replace("-", "").isalpha() or not self.name.islower():

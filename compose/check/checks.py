@@ -81,7 +81,8 @@ def _lines() -> Iterator[str]:
         yield "| Check | Requirement | Why it matters | What to do |"
         yield "|---|---|---|---|"
         for check in checks:
-            yield f"| {check.name} | {check.what} | {check.why} | {check.remedy} |"
+            alerts = f" Related alerts: {', '.join(check.alerts)}." * bool(check.alerts)
+            yield f"| {check.name} | {check.what} | {check.why}{alerts} | {check.remedy} |"
         yield ""
     yield "## Number of servers\n"
     yield "| Servers | Quorum | Failures tolerated | |"

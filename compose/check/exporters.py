@@ -187,10 +187,14 @@ def _namespaces(watched: Watched) -> Iterator[Gap]:
 
 def _skipped(watched: Watched) -> Iterator[Gap]:
     for each in watched.of(workload.SKIPPED):
-        if _label(each, "reason") == "skipped":  # `_round` reports the other reason.
+        if _label(each, "reason") == "skipped":  # `_round` reports the reason "behind".
             text = f"skips {each.last:g} of the jobs in namespace {_label(each, 'namespace')}. {_label(each, 'cause')}"
             remedy = "change or purge these jobs; see `outrider runbook OutriderJobsSkipped`"
             yield Gap(Weight.WARNING, text, remedy, _OF_JOBS, why="A skipped job gets no alerts.")
+        elif _label(each, "reason") == "catalog":
+            text = f"cannot read the services of {each.last:g} of the jobs in namespace {_label(each, 'namespace')}"
+            why = "A service that is missing from Nomad's catalog is not reported."
+            yield Gap(Weight.WARNING, text, "the exporter's log has the error", _OF_JOBS, why=why)
 
 
 def _credentials(watched: Watched) -> Iterator[Gap]:

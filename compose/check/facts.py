@@ -67,6 +67,11 @@ class AgentFacts:
         """Its telemetry block."""
         return self.config.get("Telemetry") or {}
 
+    @property
+    def has_acl(self) -> bool:
+        """Whether ACLs are on."""
+        return bool((self.config.get("ACL") or {}).get("Enabled"))
+
     def stat(self, group: str, name: str) -> str:
         """Return one of its statistics, "" when it has none such."""
         return str(((self.body.get("stats") or {}).get(group) or {}).get(name, ""))

@@ -268,6 +268,7 @@ REGION_CHECKS = (
         remedy="Run three or five servers, and list them in outrider.yaml.",
         subjects=_regions,
         look=_size,
+        alerts=("NomadServerCountUnwise",),
     ),
     Check(
         name="members",
@@ -277,6 +278,7 @@ REGION_CHECKS = (
         " add a new server.",
         subjects=_regions,
         look=_members,
+        alerts=("NomadServerDown", "NomadMemberFailed", "NomadExpectedServersOutdated"),
     ),
     Check(
         name="autopilot",
@@ -286,6 +288,7 @@ REGION_CHECKS = (
         remedy="Run `operator autopilot health`, and read the log of the unhealthy server.",
         subjects=_regions,
         look=_autopilot,
+        alerts=("NomadServerUnhealthy", "NomadQuorumAtRisk", "NomadClusterShrunk"),
     ),
     Check(
         name="leader",
@@ -294,6 +297,7 @@ REGION_CHECKS = (
         remedy="Read the runbook: `outrider runbook NomadNoLeader`.",
         subjects=_regions,
         look=_leader,
+        alerts=("NomadQuorumLost", "NomadNoLeader", "NomadTwoLeaders"),
     ),
     Check(
         name="round-trip",
@@ -304,6 +308,7 @@ REGION_CHECKS = (
         " closer together.",
         subjects=_leading,
         look=_round_trip,
+        alerts=("NomadFollowersSlow",),
     ),
     Check(
         name="commit-time",
@@ -312,6 +317,7 @@ REGION_CHECKS = (
         remedy="Check the servers' disks, then the network between them.",
         subjects=_leading,
         look=_commit,
+        alerts=("NomadCommitSlow",),
     ),
     Check(
         name="disk",
@@ -320,6 +326,7 @@ REGION_CHECKS = (
         remedy="Put `data_dir` on a dedicated SSD that has power-loss protection.",
         subjects=_raft_servers,
         look=_disk,
+        alerts=("NomadCommitSlow",),
     ),
     Check(
         name="raft-log",
@@ -329,5 +336,6 @@ REGION_CHECKS = (
         remedy="Check the free space in `data_dir`, and look for snapshot errors in the server's log.",
         subjects=_raft_servers,
         look=_log,
+        alerts=("NomadRaftLogGrowing", "NomadFollowerLagging"),
     ),
 )

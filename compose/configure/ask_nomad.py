@@ -52,7 +52,7 @@ def _cluster(api: ApiSettings) -> FoundCluster:
             denied.append(name)
     return FoundCluster(
         version=agent.version,
-        has_acl=bool((agent.config.get("ACL") or {}).get("Enabled")),
+        has_acl=agent.has_acl,
         regions=tuple(region for region in found if region.servers),
         access=access,
         denied=tuple(denied),

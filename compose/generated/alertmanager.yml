@@ -245,5 +245,5 @@ inhibit_rules:
   - cluster
   - region
 time_intervals:
-- name: outrider/demo/built-226992b3
+- name: outrider/demo/built-3c19a6b9
   time_intervals: []

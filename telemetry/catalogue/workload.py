@@ -47,8 +47,8 @@ BLIND = _gauge(
 SKIPPED = _gauge(
     "outrider_jobs_skipped",
     Unit.COUNT,
-    "Jobs of the namespace that are not watched (`reason` is skipped), or whose checks are read too late (behind)."
-    " `cause` names up to five skipped jobs.",
+    "Jobs of the namespace that are not watched (`reason` is skipped), whose checks are read too late (behind), or"
+    " whose services cannot be read (catalog). `cause` names up to five skipped jobs.",
     "namespace",
     "reason",
     "cause",

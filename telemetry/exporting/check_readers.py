@@ -154,7 +154,7 @@ class CatalogReader:
         self._reading = reading
         self._apis = Sessions(settings, settings.timeout_seconds, reading.clock)
         self._rota: Rota[JobKey] = Rota()
-        self._has_failed = False
+        self._failed: set[JobKey] = set()
 
     def close(self) -> None:
         """Close the connections."""
@@ -165,24 +165,27 @@ class CatalogReader:
         board, clock = self._reading.board, self._reading.clock
         workload, api = board.workload, next(map(self._apis.get, board.candidates()), None)
         if workload is None or api is None or board.sight.blindness(clock.wall()):
+            board.sight.catalog_unread = {}
             return TICK_SECONDS
         keys, urgent = workload.registering()
+        self._failed.intersection_update(keys)
         due = self._rota.due(keys, (), CATALOG_SECONDS, clock.monotonic())
-        # A missing entry is read again before its warning opens, however long a round takes.
-        first = [key for key in due if key in urgent][: 2 * CATALOG_READS]
+        # A missing entry or a failed read is tried again before its warning opens, however long a round takes.
+        first = [key for key in due if key in urgent or key in self._failed][: 2 * CATALOG_READS]
         for key in islice(dict.fromkeys((*first, *due)), round(CATALOG_READS * ROUND_SECONDS_MIN)):
             self._rota.read_at[key] = clock.monotonic()
             path, decode = f"/v1/job/{quote(key[1], safe='')}/services", partial(decode_list, Registration)
             try:
                 found = api.find(path, {"namespace": key[0]}, stale=True, decode=decode)
             except ApiFailure as error:
-                if not self._has_failed:
+                if not self._failed:
                     log.warning("cannot read the catalog, so missing services are not reported error=%r", str(error))
-                self._has_failed = True
+                self._failed.add(key)
                 break
-            self._has_failed = False
+            self._failed.discard(key)
             if found is not None:
                 workload.registered(key, found, clock.wall())
+        board.sight.catalog_unread = Counter(key[0] for key in self._failed)
         return ROUND_SECONDS_MIN
 
 

@@ -56,6 +56,8 @@ class Sight:
     checks_round_seconds: float | None = None
     behind: Mapping[str, int] = field(default_factory=dict)
     """For each namespace, the number of jobs whose checks are overdue."""
+    catalog_unread: Mapping[str, int] = field(default_factory=dict)
+    """The same for jobs whose entries in Nomad's catalog could not be read."""
     repeats_the_past: bool = False
     _was_cut_off: bool = False
     """Whether this blindness had a time without a leader. A server that comes back may first deny the token."""

@@ -4,6 +4,7 @@ from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
 from telemetry.catalogue import workload as series
+from telemetry.exporting.sight import Sight
 from telemetry.judging.causes import JobKey
 from telemetry.metrics.registry import Sampled
 from telemetry.nomad.job_bodies import Job, JobStub
@@ -62,13 +63,15 @@ def size_of(job: Job) -> int:
     return sum(1 + len((job.ID + group.Name).encode()) // _GROUP_BYTES for group in job.TaskGroups or ()) or 1
 
 
-def skipped_samples(skipped: Mapping[JobKey, Skip], behind: Mapping[str, int]) -> Iterator[Sampled]:
-    """Yield the series of each namespace. *behind* has the number of its groups whose checks are overdue."""
+def skipped_samples(skipped: Mapping[JobKey, Skip], sight: Sight) -> Iterator[Sampled]:
+    """Yield the series of each namespace."""
     found: dict[str, list[tuple[float, str, str]]] = {}
     for (namespace, job), each in skipped.items():
         found.setdefault(namespace, []).append((-each.modified, job[:60], each.reason))
     for namespace, jobs in found.items():
         text = " ".join(f"Job {job!r:.70} is skipped, because {why}." for _, job, why in sorted(jobs)[:NAMED_MAX])
         yield Sampled(series.SKIPPED, float(len(jobs)), (namespace, "skipped", text))
-    for namespace, count in behind.items():
+    for namespace, count in sight.behind.items():
         yield Sampled(series.SKIPPED, float(count), (namespace, "behind", "Health checks are read too late."))
+    for namespace, count in sight.catalog_unread.items():
+        yield Sampled(series.SKIPPED, float(count), (namespace, "catalog", "Nomad's service catalog cannot be read."))

@@ -244,7 +244,7 @@ class Workload(JobTable):
         yield from (Sampled(series.NAME, 1.0, (*key, known.name)) for key, known in self._jobs.items() if known.name)
         if sight is None or self._first_judged_at != math.inf:
             yield Sampled(series.LEFT_OUT, float(len(self._left_out)))
-        yield from skipped.skipped_samples(self._left_out, sight.behind if sight else {})
+        yield from skipped.skipped_samples(self._left_out, sight or Sight())
         if sight is not None:
             yield from self._sight_samples(now, sight)
 

@@ -2047,7 +2047,7 @@ groups:
 
   # A rolling restart can cause one election for each server, so the limit is at least the number of servers.
   - alert: NomadLeaderFlapping
-    expr: outrider:elections{cluster="demo"} > clamp_min(outrider:servers_expected{cluster="demo"}, 3)
+    expr: outrider:elections{cluster="demo"} > clamp_min(outrider:servers_expected{cluster="demo"}, 4)
     for: 1m30s
     keep_firing_for: 10s
     labels:
@@ -3594,8 +3594,8 @@ groups:
     annotations:
       summary: Some jobs in namespace {{ $labels.namespace }} are not fully monitored (Nomad cluster {{ $labels.cluster }},
         region {{ $labels.region }}).
-      description: 'Run `outrider check`. {{ index $labels "__name__" }} Affected jobs: {{ $value }}. If one of them goes
-        down, you are paged late or not at all. `outrider why` shows an overview of the cluster''s problems.'
+      description: 'Run `outrider check`. {{ index $labels "__name__" }} Affected jobs: {{ $value }}. Alerts about them can
+        be late or missing. `outrider why` shows an overview of the cluster''s problems.'
       incident_url: http://127.0.0.1:4650/incident?alert=OutriderJobsSkipped&cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderJobsSkipped.md?cluster={{ $labels.cluster | urlquery }}&region={{

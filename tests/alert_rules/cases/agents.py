@@ -257,12 +257,16 @@ CASES = (
                 'up{role="client",instance="long"}': flat(1, 900),
                 'nomad_agent_tls_cert_expiration_seconds{role="client",instance="authority"}': flat(6_000, 900),
                 'nomad_agent_tls_ca_expiration_seconds{role="client",instance="authority"}': flat(80_000, 900),
+                'nomad_agent_tls_ca_expiration_seconds{role="client",instance="punctual"}': flat(left, 900),
+                shown("cert", "s2"): flat(4_000, 900),
+                shown("cert", "s2").replace("expiration", "lifetime"): flat(_DAY, 900),
+                shown("ca", "s2"): flat(left - 1, 900),
             },
-            fires=tuple(fires(600.0, instance=name) for name in ("overdue", "long", "authority")),
+            fires=tuple(fires(600.0, instance=name) for name in ("overdue", "long", "authority", "s2")),
         )
-        for alert, severity, overdue in (
-            ("NomadCertificateExpiring", "warning", 3_400),
-            ("NomadCertificateAlmostExpired", "critical", 1_700),
+        for alert, severity, overdue, left in (
+            ("NomadCertificateExpiring", "warning", 3_400, 14 * _DAY),
+            ("NomadCertificateAlmostExpired", "critical", 1_700, _DAY),
         )
     ),
     Case(

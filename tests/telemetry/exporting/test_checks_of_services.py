@@ -1,0 +1,114 @@
+"""What health checks and Nomad's catalog say about a group."""
+
+from contextlib import closing
+
+import pytest
+
+from telemetry.catalogue import workload as series
+from telemetry.exporting.check_readers import CATALOG_SECONDS, CatalogReader
+from telemetry.exporting.workload import Workload
+from telemetry.nomad import job_bodies as bodies
+from tests.telemetry.exporting.fake_nomad import FakeNomad
+from tests.telemetry.exporting.simulated_group import START
+from tests.telemetry.exporting.test_promises import KEY, Watcher
+from tests.telemetry.exporting.test_serving import Stage
+from tests.telemetry.exporting.workload_life import Life
+
+
+@pytest.mark.parametrize(("passes_seconds", "state"), [(0, "replacing"), (10, "down")])
+def test_the_grace_ends_when_a_check_fails_that_has_passed_on_the_replacement(passes_seconds, state):
+    """One that has not passed yet is a slow start."""
+    stage = Stage(has_check=True)
+    stage.nomad.replace(is_drain=False)
+    stage.after(passes_seconds)
+    stage.nomad.check_passes = False
+
+    assert state == stage.state_after(40)[0]
+
+
+def test_a_service_whose_checks_pass_no_more_is_down():
+    """All allocations are asked before it counts as failing."""
+    stage = Stage(count=3, has_check=True)
+    stage.nomad.check_passes = False
+
+    assert ("down", "The checks of service web fail on every allocation.") == stage.state_after(36)
+
+
+@pytest.mark.parametrize(("before", "state"), [(True, "serving"), (False, "down")])
+def test_a_check_that_is_pending_again_keeps_its_last_result(before, state):
+    """Nomad forgets the result when a client restarts, until half the check's interval has passed."""
+    stage = Stage(has_check=True)
+    stage.nomad.check_passes = before
+    stage.after(10)
+    body = b'{"a": {"Service": "web", "Status": "pending"}, "b": {"Service": "web", "Status": "success"}}'
+    stage.nomad.check_passes = bodies.decode_checks(body)["web"]
+
+    assert state == stage.state_after(100)[0]
+
+
+def test_a_pending_check_of_a_healthy_allocation_is_no_failure():
+    """Not for an exporter that has no earlier result either."""
+    stage = Stage(has_check=True)
+    stage.nomad.check_passes = None
+    stage.watcher = Watcher(stage.nomad)
+
+    assert ("serving",) == stage.state_after(50)
+
+
+def test_an_old_result_of_a_check_opens_no_page():
+    """The check failed, the exporter was blind, and the first scrape afterwards comes before the next read."""
+    stage = Stage(has_check=True)
+    stage.nomad.check_passes = False
+    stage.after(10)
+
+    late = {sample.metric: sample.value for sample in stage.watcher.workload.samples(START + stage.nomad.now + 100)}
+
+    assert 0.0 == late[series.DOWN]
+
+
+def test_a_service_whose_checks_never_passed_is_a_warning():
+    """It has not served, so it cannot be down."""
+    stage = Stage(has_check=True, check_passes=False)
+
+    assert ("serving",) == stage.state_after(100)
+    assert (1, "web") == (stage.said[series.SERVICE_FAILING].value, stage.said[series.SERVICE_FAILING].labels[3])
+
+
+@pytest.mark.parametrize("provider", ["nomad", "consul"])
+def test_each_service_of_a_primary_and_a_replica_is_judged_by_itself(provider):
+    """Each allocation fails one check, which is healthy until no allocation is the primary."""
+    life = Life()
+    life.workload.configure((), has_consul=True)
+    services = [bodies.Service(name, provider, [bodies.Check("ignore")]) for name in ("primary", "replica")]
+    life.job(TaskGroups=[bodies.TaskGroup("g", 2, Services=services)])
+    life.allocation(1.0, "running")
+    life.allocation(1.0, "running", name="a2", slot=1)
+
+    def read(at, primary):
+        results = {name: {"primary": name == primary, "replica": name != primary} for name in ("a1", "a2")}
+        if provider == "consul":
+            life.workload.checked_in_consul(results, START + at)
+        while due := life.workload.next_check(KEY, START + at) if provider == "nomad" else None:
+            life.workload.checked(KEY, due[0], results[due[0]], START + at)
+        return life.said(at).get("down")
+
+    assert [None, None, None, None] == [read(5.0, "a1"), read(100.0, "a1"), read(105.0, "a2"), read(200.0, "a2")]
+    assert [0.0, 2.0] == [read(205.0, "nobody"), read(236.0, "nobody")]
+
+
+def test_a_catalog_that_cannot_be_read_is_reported_until_it_can(make):
+    server = FakeNomad("s1", leads=True)
+    world = make(server, timeout_seconds=30.0)
+    board, clock = world.reading.board, world.reading.clock
+    board.workload = Workload()
+    board.workload.registering = lambda: ([("shop", "web")], set())
+
+    with closing(CatalogReader(world.settings, world.reading)) as reader:
+        for answer, expected in (((500, b"broken"), [("shop", "catalog")]), ((200, b"[]"), [])):
+            server.answers = {"/v1/job/web/services": answer}
+            clock.advance(CATALOG_SECONDS)
+            world.read_all()
+            board.sight.lost, board.sight.confirmed_at = None, clock.wall()
+            reader.step()
+            said = board.workload.samples(clock.wall(), board.sight)
+            assert expected == [each.labels[:2] for each in said if each.metric is series.SKIPPED]
