@@ -16,7 +16,8 @@ from tests.harness.cluster import running
 from tests.harness.waiting import wait_until
 from tests.integration.upgrade import code_of
 
-ROUNDS, WARM_ROUNDS, DISPATCHES = 12, 4, 100
+ROUNDS, WARM_ROUNDS, DISPATCHES = 70, 40, 100
+"""The first rounds take over two minutes, because the client keeps the series of an ended allocation for one."""
 
 
 def measure(command=None):
