@@ -13,9 +13,9 @@ from functools import reduce
 
 import promql_parser as pp
 
-from alert_rules.dialect import ROLE
+from alert_rules.model.rule_types import AlertRule
+from alert_rules.queries.dialect import ROLE
 from alert_rules.rule_set import RuleSet
-from alert_rules.rule_types import AlertRule
 from telemetry.catalogue import conditions, exporter, outrider, verdicts, workload
 from telemetry.judging import alerts
 

@@ -6,19 +6,19 @@ from dataclasses import dataclass, replace
 from functools import lru_cache
 from typing import Any
 
-from alert_rules import budget
 from alert_rules.alerts import BY_NAME, SPECS, causes_first, inhibitions
 from alert_rules.alerts.monitoring import DEAD_MANS_SWITCH, RULES_FAILING
-from alert_rules.backend import Kind
-from alert_rules.groups import RULES_MAX, Group
-from alert_rules.printing import printed
-from alert_rules.promql import resolve
+from alert_rules.choices.backend import Kind
+from alert_rules.choices.settings import Choice, RuleSettings, Severity
+from alert_rules.model import budget
+from alert_rules.model.groups import RULES_MAX, Group
+from alert_rules.model.rule_types import AlertRule, Part, RecordingRule, RuleError
+from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec
+from alert_rules.queries.printing import printed
+from alert_rules.queries.promql import resolve
+from alert_rules.queries.rewriting import has_range_below, widened
 from alert_rules.recording.rules import recording_rules
 from alert_rules.recording.slow import SLOW_SECONDS
-from alert_rules.rewriting import has_range_below, widened
-from alert_rules.rule_types import AlertRule, Part, RecordingRule, RuleError
-from alert_rules.settings import Choice, RuleSettings, Severity
-from alert_rules.spec import KEPT_SECONDS, OUTAGE, AlertSpec
 from telemetry.scrape.duration import format_duration
 
 NOMAD_FILE = "rules/nomad.yml"

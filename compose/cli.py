@@ -38,7 +38,7 @@ _LOCAL_COMMANDS: dict[str, tuple[str, str]] = {
     "drill": ("compose.commands.drill:drill_command", "Test the alerts with faults on clusters of their own."),
     "down": ("compose.commands.local:down_command", "Stop the local cluster."),
     "ps": ("compose.commands.local:ps_command", "List the processes of the local cluster."),
-    "receiver": ("compose.local.receiver:receiver_command", "Print every notification that Alertmanager sends."),
+    "receiver": ("compose.lab.local.receiver:receiver_command", "Print every notification that Alertmanager sends."),
     "tools": ("compose.tools:tools", "Download Prometheus and Alertmanager for the local cluster."),
 }
 

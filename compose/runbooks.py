@@ -7,7 +7,7 @@ from contextlib import suppress
 from dataclasses import replace
 from urllib.parse import urlencode, urlsplit
 
-from alert_rules.dialect import CLUSTER, INSTANCE, REGION, Dialect
+from alert_rules.queries.dialect import CLUSTER, INSTANCE, REGION, Dialect
 from alert_rules.runbooks import Subject, runbook_page
 from alert_rules.runbooks.pages import own_labels, runbook_names
 from compose.api_access import credentials_for

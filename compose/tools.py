@@ -15,7 +15,7 @@ from pathlib import Path
 
 import click
 
-from alert_rules.versions import OLDEST
+from alert_rules.choices.versions import OLDEST
 from compose.settings.scrape import OLDEST_PROMETHEUS
 from telemetry.shared.whole_files import File, Way, write_files
 

@@ -1,6 +1,6 @@
 """Capacity of the clients, and the allocations and tasks on them."""
 
-from alert_rules import views
+from alert_rules.texts import views
 from dashboards.panel import Choice, Color, Dashboard, Panel, PanelKind, Row, Series
 from dashboards.selecting import (
     CLIENT,

@@ -1,8 +1,8 @@
 """The first page to open: the leader, the failures that the cluster tolerates, clients and evaluations."""
 
-from alert_rules import views
 from alert_rules.alerts.raft import FLAPPING
 from alert_rules.alerts.scheduler import BACKLOG
+from alert_rules.texts import views
 from dashboards.panel import Color, Dashboard, Lead, Limit, Panel, PanelKind, Row, Series, stat
 from dashboards.selecting import (
     CLUSTER,

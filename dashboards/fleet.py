@@ -1,6 +1,6 @@
 """Every cluster and region at a glance: leaders, failures tolerated, firing alerts."""
 
-from alert_rules import views
+from alert_rules.texts import views
 from dashboards.panel import Choice, Color, Dashboard, Lead, Panel, PanelKind, Row, Series, stat
 from dashboards.selecting import NOT_OF_JOBS, alerts_note, column, counted, none_is_good
 from telemetry.catalogue.metric import Unit

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from functools import partial
 
-from alert_rules import views
+from alert_rules.texts import views
 from dashboards.panel import Choice, Color, Dashboard, Note, Panel, PanelKind, Row, Series, stat
 from dashboards.selecting import (
     CLUSTER,

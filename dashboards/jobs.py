@@ -2,7 +2,7 @@
 
 from functools import partial
 
-from alert_rules import views
+from alert_rules.texts import views
 from dashboards.panel import Choice, Color, Dashboard, Panel, PanelKind, Row, Series, stat
 from dashboards.selecting import (
     CLUSTER,

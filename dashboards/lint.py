@@ -14,7 +14,7 @@ from typing import Any
 
 import promql_parser as pp
 
-from alert_rules.promql import QueryError
+from alert_rules.queries.promql import QueryError
 from dashboards.lint_shapes import foreign_keys
 from dashboards.modern import OLDER_LINKS_ROW
 from dashboards.panel import GRID_WIDTH, VARIABLES, substituted

@@ -12,11 +12,11 @@ from functools import cache, partial
 
 import promql_parser as pp
 
-from alert_rules.promql import Query, QueryError, resolve
-from alert_rules.settings import Choice as AlertChoice
-from alert_rules.settings import RuleSettings
-from alert_rules.spec import AlertSpec
-from alert_rules.views import View
+from alert_rules.choices.settings import Choice as AlertChoice
+from alert_rules.choices.settings import RuleSettings
+from alert_rules.model.spec import AlertSpec
+from alert_rules.queries.promql import Query, QueryError, resolve
+from alert_rules.texts.views import View
 from telemetry.catalogue.metric import Unit
 
 GRID_WIDTH = 24

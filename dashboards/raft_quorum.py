@@ -1,8 +1,8 @@
 """Raft and gossip between the servers: leadership, log, replication, snapshots and members."""
 
-from alert_rules import views
 from alert_rules.alerts.raft import LAGGING, LOG_GROWING, SATURATED
-from alert_rules.settings import RuleSettings
+from alert_rules.choices.settings import RuleSettings
+from alert_rules.texts import views
 from dashboards.panel import Color, Dashboard, Limit, Panel, PanelKind, Row, Series
 from dashboards.selecting import (
     CLUSTER,

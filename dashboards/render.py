@@ -14,9 +14,9 @@ from typing import Any
 from grafanalib import core
 from grafanalib._gen import DashboardEncoder
 
-from alert_rules.dialect import ROLE, Dialect
-from alert_rules.settings import Links, RuleSettings
-from alert_rules.views import panel_id
+from alert_rules.choices.settings import Links, RuleSettings
+from alert_rules.queries.dialect import ROLE, Dialect
+from alert_rules.texts.views import panel_id
 from dashboards.clients_work import CLIENTS_WORK
 from dashboards.cluster_overview import CLUSTER_OVERVIEW
 from dashboards.fleet import FLEET

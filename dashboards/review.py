@@ -1,6 +1,6 @@
 """An incident on one timeline: alerts, servers, clients, elections and evaluations."""
 
-from alert_rules import views
+from alert_rules.texts import views
 from dashboards.panel import Color, Dashboard, Panel, PanelKind, Row, Series
 from dashboards.selecting import (
     CLUSTER,

@@ -1,8 +1,8 @@
 """Scheduling from evaluation to plan, and the heartbeats of clients."""
 
-from alert_rules import views
 from alert_rules.alerts.clients import HEARTBEATS_STRETCHED
 from alert_rules.alerts.scheduler import BACKLOG, PLAN_QUEUE, SCHEDULING_SLOW
+from alert_rules.texts import views
 from dashboards.panel import Dashboard, Limit, Panel, PanelKind, Row, Series
 from dashboards.selecting import (
     CLUSTER,

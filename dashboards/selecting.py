@@ -7,10 +7,10 @@ values for a minute, and a sum would count them twice.
 from collections.abc import Callable
 from dataclasses import replace
 
-from alert_rules import views
 from alert_rules.alerts import SPECS
+from alert_rules.model.spec import OUTAGE
 from alert_rules.recording.rules import events
-from alert_rules.spec import OUTAGE
+from alert_rules.texts import views
 from dashboards.panel import Choice, Color, Lead, Note, Row, Series
 
 WHERE = 'cluster="$cluster", region="$region"'

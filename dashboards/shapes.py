@@ -6,9 +6,9 @@ Source: the options and field configuration that Grafana 11 to 13 write for each
 from collections.abc import Iterator
 from typing import Any, assert_never
 
-from alert_rules.dialect import Dialect
-from alert_rules.settings import RuleSettings
-from alert_rules.views import label_of
+from alert_rules.choices.settings import RuleSettings
+from alert_rules.queries.dialect import Dialect
+from alert_rules.texts.views import label_of
 from dashboards.panel import Color, Lead, Panel, PanelKind, Series
 from telemetry.catalogue.metric import Unit
 

@@ -1,7 +1,7 @@
 """Panels that several dashboards show."""
 
 from alert_rules.alerts.raft import COMMIT_SLOW, FLAPPING, FOLLOWERS_SLOW, LEASE_LOST
-from alert_rules.settings import RuleSettings
+from alert_rules.choices.settings import RuleSettings
 from dashboards.panel import Color, Lead, Limit, Panel, PanelKind, Series
 from dashboards.selecting import SHOWN_MAX, SILENT_CLIENTS, TO_CLIENT, TO_SERVER, WHERE
 from telemetry.catalogue.metric import Unit

@@ -2,10 +2,10 @@
 
 from collections.abc import Callable
 
-from alert_rules import views
 from alert_rules.alerts.agents import CERTIFICATE_ALMOST_EXPIRED, CERTIFICATE_EXPIRING, DESCRIPTORS, SCRAPE_SLOW
 from alert_rules.alerts.blindness import SEES_NO_JOB
-from alert_rules.settings import RuleSettings
+from alert_rules.choices.settings import RuleSettings
+from alert_rules.texts import views
 from dashboards.panel import Choice, Color, Dashboard, Limit, Panel, PanelKind, Row, Series
 from dashboards.selecting import (
     CLUSTER,

@@ -20,7 +20,7 @@ from functools import partial, update_wrapper
 from importlib import import_module
 from importlib.machinery import ModuleSpec, PathFinder
 from importlib.util import find_spec
-from types import ModuleType
+from types import CodeType, ModuleType
 from typing import Any, NamedTuple
 
 
@@ -113,6 +113,11 @@ class _Alias:
 
     def exec_module(self, module: Any) -> None:
         module.__spec__ = module.__spec__.loader_state  # the import of the former name has overwritten it
+
+    def get_code(self, name: str) -> CodeType:
+        """Let `python -m` run a module by its former name."""
+        run = f"import runpy; runpy.run_module({_FINDER.present(name)!r}, run_name='__main__', alter_sys=True)"
+        return compile(run, name, "exec")
 
 
 class _Equipping:

@@ -73,7 +73,7 @@ drill-incidents: tools needs-root ## Twenty cascades with a known cause, and a w
 
 STACK_FAULTS := kill-majority kill-all kill-leader kill-follower kill-client job-down write-gap write-gap-long
 drill-stacks: $(RUNS) ## Eight faults on VictoriaMetrics, remote write, slow scrapes and a delay; then a random drill.
-	@$(BIN)/python -m compose.drill.stacks.programs .outrider/stacks
+	@$(BIN)/python -m compose.lab.drill.stacks.programs .outrider/stacks
 	@program=$$(compose/fetch-nomad $(VERSION)) && set -- --nomad "$$program" --tools .outrider/stacks --stack victoriametrics && \
 		$(BIN)/outrider drill $(or $(ONLY),$(STACK_FAULTS)) "$$@" --stack agents --stack slow --stack delayed --servers 3 --clients 3 --repeat 3 --lanes 3 $(ARGS) && \
 		$(BIN)/outrider drill --random $(SEED) "$$@" --stack victoriametrics-resend

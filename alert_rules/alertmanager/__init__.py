@@ -2,6 +2,6 @@
 
 from alert_rules.alertmanager.configuration import alertmanager_config
 from alert_rules.alertmanager.routes import receivers_of
-from alert_rules.settings import NOBODY, WATCHDOG
+from alert_rules.choices.settings import NOBODY, WATCHDOG
 
 __all__ = ["NOBODY", "WATCHDOG", "alertmanager_config", "receivers_of"]

@@ -9,9 +9,9 @@ from alert_rules.alertmanager.integrations import receiver_entry
 from alert_rules.alertmanager.routes import equal_labels, route_of
 from alert_rules.alertmanager.templates import TEMPLATES_FILE
 from alert_rules.alerts import inhibitions
-from alert_rules.matchers import equal, one_of
-from alert_rules.receivers import Existing, MuteInterval, MuteTime
-from alert_rules.settings import NOBODY, RuleSettings
+from alert_rules.choices.receivers import Existing, MuteInterval, MuteTime
+from alert_rules.choices.settings import NOBODY, RuleSettings
+from alert_rules.queries.matchers import equal, one_of
 
 
 def alertmanager_config(settings: RuleSettings) -> dict[str, Any]:

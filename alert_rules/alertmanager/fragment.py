@@ -12,8 +12,8 @@ from typing import Any
 from alert_rules.alertmanager.configuration import inhibit_rules, receiver_entries, time_intervals
 from alert_rules.alertmanager.routes import label, route_of
 from alert_rules.alertmanager.templates import TEMPLATES_FILE
-from alert_rules.matchers import equal, one_of
-from alert_rules.settings import PREFIX, RuleSettings
+from alert_rules.choices.settings import PREFIX, RuleSettings
+from alert_rules.queries.matchers import equal, one_of
 
 MARK_LABEL = "outrider_merged_by"
 """A label that no alert has: `!=` with it is always true."""

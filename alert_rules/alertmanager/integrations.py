@@ -2,7 +2,7 @@
 
 from typing import Any, assert_never
 
-from alert_rules.receivers import (
+from alert_rules.choices.receivers import (
     Discord,
     Email,
     Existing,
@@ -16,7 +16,7 @@ from alert_rules.receivers import (
     Telegram,
     Webhook,
 )
-from alert_rules.settings import Receiver
+from alert_rules.choices.settings import Receiver
 
 
 def receiver_entry(receiver: Receiver, prefix: str = "") -> dict[str, Any]:

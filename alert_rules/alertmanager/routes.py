@@ -7,10 +7,10 @@ Alerts about a job are grouped by job. A shared incident is one group, but teams
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from alert_rules.dialect import ABOUT, INCIDENT, TOGETHER
-from alert_rules.matchers import equal, one_of
-from alert_rules.receivers import Existing, Opsgenie, PagerDuty, Raw, Webhook
-from alert_rules.settings import NOBODY, WATCHDOG, Receiver, RuleSettings, Severity
+from alert_rules.choices.receivers import Existing, Opsgenie, PagerDuty, Raw, Webhook
+from alert_rules.choices.settings import NOBODY, WATCHDOG, Receiver, RuleSettings, Severity
+from alert_rules.queries.dialect import ABOUT, INCIDENT, TOGETHER
+from alert_rules.queries.matchers import equal, one_of
 from telemetry.scrape.duration import format_duration
 
 EQUAL_LABELS = ("cluster", "region")

@@ -8,7 +8,7 @@ jobs.tmpl and incidents.tmpl, which are written once for each format.
 import re
 from importlib.resources import files
 
-from alert_rules.settings import RuleSettings
+from alert_rules.choices.settings import RuleSettings
 
 TEMPLATES_FILE = "outrider.tmpl"
 """Its name beside alertmanager.yml, which finds it there."""

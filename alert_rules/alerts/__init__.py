@@ -19,7 +19,7 @@ from alert_rules.alerts import (
     starting,
     storage,
 )
-from alert_rules.spec import AlertSpec
+from alert_rules.model.spec import AlertSpec
 
 SPECS: tuple[AlertSpec, ...] = (
     *quorum.ALERTS,

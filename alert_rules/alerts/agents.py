@@ -2,16 +2,16 @@
 
 from dataclasses import replace
 
-from alert_rules import budget
 from alert_rules.alerts.blindness import EXPORTER_DOWN as EXPORTER_DOWN  # noqa: PLC0414, a released name
 from alert_rules.alerts.blindness import QUORUM_HOLDS, RENEWAL_LEFT, RENEWAL_SHARE
-from alert_rules.groups import Group
+from alert_rules.choices.settings import Severity
+from alert_rules.model import budget
+from alert_rules.model.groups import Group
+from alert_rules.model.rule_types import Part
+from alert_rules.model.spec import KEPT_SECONDS, AlertSpec, Number
 from alert_rules.recording.evidence import SCRAPED, current
 from alert_rules.recording.rules import own
-from alert_rules.rule_types import Part
-from alert_rules.settings import Severity
-from alert_rules.spec import KEPT_SECONDS, AlertSpec, Number
-from alert_rules.views import FLEET, TELEMETRY, Also
+from alert_rules.texts.views import FLEET, TELEMETRY, Also
 from telemetry.apis.certificate import SHORT_SECONDS
 from telemetry.catalogue.external import UP
 from telemetry.catalogue.metric import Unit

@@ -1,18 +1,18 @@
 """Alerts about an exporter that cannot see the jobs. Without these, silence about jobs would mean nothing."""
 
-from alert_rules import budget
-from alert_rules.budget import Onset
-from alert_rules.groups import Group
-from alert_rules.records import carrying, judged
-from alert_rules.rule_types import Part
-from alert_rules.settings import Severity
-from alert_rules.spec import AlertSpec, Number
-from alert_rules.views import TELEMETRY
+from alert_rules.choices.settings import Severity
+from alert_rules.model import budget
+from alert_rules.model.budget import Onset
+from alert_rules.model.groups import Group
+from alert_rules.model.records import carrying, judged
+from alert_rules.model.rule_types import Part
+from alert_rules.model.spec import AlertSpec, Number
+from alert_rules.texts.views import TELEMETRY
 from telemetry.apis.certificate import SHORT_SECONDS, WARNING_SECONDS, WARNING_SHARE
 from telemetry.catalogue.external import UP
 from telemetry.catalogue.metric import Unit
-from telemetry.exporting.sight import STALE_SECONDS
-from telemetry.exporting.source import LIST_SECONDS
+from telemetry.exporting.state.source import LIST_SECONDS
+from telemetry.jobs.sight import STALE_SECONDS
 from telemetry.judging import alerts
 from telemetry.judging.alerts import MEMORY_SECONDS
 

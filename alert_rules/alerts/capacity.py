@@ -1,13 +1,13 @@
 """Alerts about the room that jobs have: for the work of a lost client, on disks, in memory and on the CPU."""
 
-from alert_rules import budget
 from alert_rules.alerts.jobs import WHY_COMMAND, group_summary
-from alert_rules.groups import Group
+from alert_rules.choices.settings import Severity
+from alert_rules.model import budget
+from alert_rules.model.groups import Group
+from alert_rules.model.records import CAUSE
+from alert_rules.model.spec import KEPT_SECONDS, AlertSpec, Number, decided
 from alert_rules.recording.slow import FILLING, PRESSURE, SLOW_SECONDS, THROTTLED_PERIODS
-from alert_rules.records import CAUSE
-from alert_rules.settings import Severity
-from alert_rules.spec import KEPT_SECONDS, AlertSpec, Number, decided
-from alert_rules.views import CLIENTS
+from alert_rules.texts.views import CLIENTS
 from telemetry.catalogue.metric import Unit
 from telemetry.judging import alerts
 

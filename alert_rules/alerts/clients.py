@@ -1,18 +1,18 @@
 """Alerts about clients: those that fail, miss heartbeats or accept no work."""
 
-from alert_rules import budget
-from alert_rules.budget import Onset
-from alert_rules.groups import Group
-from alert_rules.recording import series as recorded
+from alert_rules.choices.settings import Severity
+from alert_rules.model import budget
+from alert_rules.model.budget import Onset
+from alert_rules.model.groups import Group
+from alert_rules.model.records import CAUSE, Fallback, cause_or, judged, open_records, with_argument
+from alert_rules.model.rule_types import Part, Recorded
+from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Number, decided
+from alert_rules.queries import series as recorded
 from alert_rules.recording.evidence import LEADERLESS, current, greater
 from alert_rules.recording.rules import UNLESS_OUT_OF_SERVICE, events
-from alert_rules.records import CAUSE, Fallback, cause_or, judged, open_records, with_argument
-from alert_rules.rule_types import Part, Recorded
-from alert_rules.settings import Severity
-from alert_rules.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Number, decided
-from alert_rules.views import CLIENTS, CLUSTER, REVIEW, SCHEDULER, Also, On
+from alert_rules.texts.views import CLIENTS, CLUSTER, REVIEW, SCHEDULER, Also, On
 from telemetry.catalogue.metric import Unit
-from telemetry.exporting.source import LIST_SECONDS
+from telemetry.exporting.state.source import LIST_SECONDS
 from telemetry.judging import alerts
 
 _MARKED_SECONDS = 30.0

@@ -1,13 +1,13 @@
 """Alerts about gossip between the servers: members that fail, or come and go, and lists that differ."""
 
-from alert_rules import budget
-from alert_rules.budget import Onset
-from alert_rules.groups import Group
+from alert_rules.choices.settings import Severity
+from alert_rules.model import budget
+from alert_rules.model.budget import Onset
+from alert_rules.model.groups import Group
+from alert_rules.model.rule_types import Part
+from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Context, Number
 from alert_rules.recording.rules import ALIVE, events
-from alert_rules.rule_types import Part
-from alert_rules.settings import Severity
-from alert_rules.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Context, Number
-from alert_rules.views import RAFT
+from alert_rules.texts.views import RAFT
 from telemetry.catalogue.metric import Unit
 
 LISTS_SECONDS = 120.0

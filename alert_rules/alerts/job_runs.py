@@ -1,13 +1,13 @@
 """Alerts about jobs that end: batch jobs, and those that are dispatched or started by the clock."""
 
 from alert_rules.alerts.jobs import EVENT_SECONDS, WHY, job_summary
-from alert_rules.budget import Onset
-from alert_rules.groups import Group
-from alert_rules.records import CAUSE, with_argument
-from alert_rules.settings import Severity
-from alert_rules.spec import Number, decided
+from alert_rules.choices.settings import Severity
+from alert_rules.model.budget import Onset
+from alert_rules.model.groups import Group
+from alert_rules.model.records import CAUSE, with_argument
+from alert_rules.model.spec import Number, decided
 from telemetry.catalogue.metric import Unit
-from telemetry.exporting.runs import SETTLED_SECONDS
+from telemetry.jobs.runs import SETTLED_SECONDS
 from telemetry.judging import alerts
 
 _LOOK = WHY + " `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job }}` lists the runs."

@@ -9,14 +9,14 @@ that makes a deployment fail is not reported twice.
 
 from dataclasses import replace
 
-from alert_rules.budget import Onset
-from alert_rules.groups import Group
-from alert_rules.records import CAUSE, Fallback, cause_or, with_argument
-from alert_rules.settings import Severity
-from alert_rules.spec import Number, decided
-from alert_rules.views import JOBS, Also
+from alert_rules.choices.settings import Severity
+from alert_rules.model.budget import Onset
+from alert_rules.model.groups import Group
+from alert_rules.model.records import CAUSE, Fallback, cause_or, with_argument
+from alert_rules.model.spec import Number, decided
+from alert_rules.texts.views import JOBS, Also
 from telemetry.catalogue.metric import Unit
-from telemetry.exporting.owner import DOWN_AFTER_SECONDS
+from telemetry.jobs.owner import DOWN_AFTER_SECONDS
 from telemetry.judging import alerts
 from telemetry.judging.alerts import MEMORY_SECONDS
 from telemetry.judging.jobs import GENERAL

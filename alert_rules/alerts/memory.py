@@ -1,10 +1,10 @@
 """The alert about the memory of servers. A Nomad server exports what it uses, but not what its host has."""
 
-from alert_rules import budget
-from alert_rules.groups import Group
-from alert_rules.settings import Severity
-from alert_rules.spec import AlertSpec, Number
-from alert_rules.views import TELEMETRY
+from alert_rules.choices.settings import Severity
+from alert_rules.model import budget
+from alert_rules.model.groups import Group
+from alert_rules.model.spec import AlertSpec, Number
+from alert_rules.texts.views import TELEMETRY
 from telemetry.catalogue.metric import Unit
 
 SERVER_MEMORY = AlertSpec(

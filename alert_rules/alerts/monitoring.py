@@ -1,10 +1,10 @@
 """Alerts about Prometheus and Alertmanager, and the dead-man's switch for the case that neither works."""
 
-from alert_rules import budget
-from alert_rules.groups import Group
-from alert_rules.settings import WATCHDOG, Severity
-from alert_rules.spec import AlertSpec, Number
-from alert_rules.views import CLUSTER, FLEET, TELEMETRY, Also
+from alert_rules.choices.settings import WATCHDOG, Severity
+from alert_rules.model import budget
+from alert_rules.model.groups import Group
+from alert_rules.model.spec import AlertSpec, Number
+from alert_rules.texts.views import CLUSTER, FLEET, TELEMETRY, Also
 from telemetry.catalogue.external import UP
 from telemetry.catalogue.metric import Unit
 

@@ -4,19 +4,19 @@
 from the settings, because any measured number shrinks with each loss.
 """
 
-from alert_rules import budget
-from alert_rules.budget import Onset
-from alert_rules.groups import Group
-from alert_rules.recording import series as recorded
+from alert_rules.choices.settings import Severity
+from alert_rules.model import budget
+from alert_rules.model.budget import Onset
+from alert_rules.model.groups import Group
+from alert_rules.model.records import CAUSE, Fallback, cause_or, open_records
+from alert_rules.model.rule_types import Recorded
+from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Context, Number, decided
+from alert_rules.queries import series as recorded
 from alert_rules.recording.evidence import SCRAPED, UNCOUNTED_LEADER, current, nested
-from alert_rules.records import CAUSE, Fallback, cause_or, open_records
-from alert_rules.rule_types import Recorded
-from alert_rules.settings import Severity
-from alert_rules.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Context, Number, decided
-from alert_rules.views import CLUSTER, FLEET, RAFT, TELEMETRY, Also, On
+from alert_rules.texts.views import CLUSTER, FLEET, RAFT, TELEMETRY, Also, On
 from telemetry.catalogue.metric import Unit
-from telemetry.exporting.probes import PROBE_SECONDS
-from telemetry.exporting.source import LIST_SECONDS
+from telemetry.exporting.polling.probes import PROBE_SECONDS
+from telemetry.exporting.state.source import LIST_SECONDS
 from telemetry.judging import alerts
 from telemetry.judging import servers as verdicts
 

@@ -1,13 +1,13 @@
 """Alerts about Raft: elections, leases, commits, logs and threads."""
 
-from alert_rules import budget
-from alert_rules.budget import Onset
-from alert_rules.groups import Group
+from alert_rules.choices.settings import Severity
+from alert_rules.model import budget
+from alert_rules.model.budget import Onset
+from alert_rules.model.groups import Group
+from alert_rules.model.rule_types import Part
+from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Context, Number
 from alert_rules.recording.rules import RAFT_BUSY, RAFT_LAG, mean, own
-from alert_rules.rule_types import Part
-from alert_rules.settings import Severity
-from alert_rules.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Context, Number
-from alert_rules.views import CLUSTER, RAFT, REVIEW, Also
+from alert_rules.texts.views import CLUSTER, RAFT, REVIEW, Also
 from telemetry.catalogue.metric import Unit
 
 

@@ -1,18 +1,18 @@
 """Alerts about whole zones and regions, and about what connects them: gossip, replicated ACLs and Consul."""
 
-from alert_rules import budget
 from alert_rules.alerts.clients import unless_dismissed
 from alert_rules.alerts.gossip import LISTS_SECONDS, lists_number
 from alert_rules.alerts.quorum import probed
-from alert_rules.groups import Group
-from alert_rules.recording import series as recorded
+from alert_rules.choices.settings import Severity
+from alert_rules.model import budget
+from alert_rules.model.groups import Group
+from alert_rules.model.records import Fallback, cause_or, open_records
+from alert_rules.model.rule_types import Part, Recorded
+from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Number, decided
+from alert_rules.queries import series as recorded
 from alert_rules.recording.evidence import LEADERLESS, current
 from alert_rules.recording.rules import cut_off
-from alert_rules.records import Fallback, cause_or, open_records
-from alert_rules.rule_types import Part, Recorded
-from alert_rules.settings import Severity
-from alert_rules.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Number, decided
-from alert_rules.views import CLIENTS, CLUSTER, FLEET, RAFT, TELEMETRY, On
+from alert_rules.texts.views import CLIENTS, CLUSTER, FLEET, RAFT, TELEMETRY, On
 from telemetry.catalogue.metric import Unit
 from telemetry.judging import alerts
 

@@ -3,14 +3,14 @@
 Only the leader's gauges have a value; those of other servers are 0. So the rules take the maximum.
 """
 
-from alert_rules import budget
-from alert_rules.budget import Onset
-from alert_rules.groups import Group
+from alert_rules.choices.settings import Severity
+from alert_rules.model import budget
+from alert_rules.model.budget import Onset
+from alert_rules.model.groups import Group
+from alert_rules.model.rule_types import Part
+from alert_rules.model.spec import KEPT_SECONDS, NOT_SCHEDULING, AlertSpec, Context, Number
 from alert_rules.recording.rules import SCHEDULING, events
-from alert_rules.rule_types import Part
-from alert_rules.settings import Severity
-from alert_rules.spec import KEPT_SECONDS, NOT_SCHEDULING, AlertSpec, Context, Number
-from alert_rules.views import CLIENTS, JOBS, REVIEW, SCHEDULER, Also, On
+from alert_rules.texts.views import CLIENTS, JOBS, REVIEW, SCHEDULER, Also, On
 from telemetry.catalogue.metric import Unit
 
 

@@ -1,17 +1,17 @@
 """Alerts about what keeps tasks from starting in a cluster that has a leader and clients, and about the test job."""
 
-from alert_rules import budget
 from alert_rules.alerts.jobs import EVENT_SECONDS, RESTART_SECONDS
-from alert_rules.budget import Onset
-from alert_rules.groups import Group
-from alert_rules.records import CAUSE
-from alert_rules.settings import Severity
-from alert_rules.spec import AlertSpec, Number, decided
-from alert_rules.views import CLIENTS, JOBS, SCHEDULER, TELEMETRY, On
+from alert_rules.choices.settings import Severity
+from alert_rules.model import budget
+from alert_rules.model.budget import Onset
+from alert_rules.model.groups import Group
+from alert_rules.model.records import CAUSE
+from alert_rules.model.spec import AlertSpec, Number, decided
+from alert_rules.texts.views import CLIENTS, JOBS, SCHEDULER, TELEMETRY, On
 from telemetry.catalogue.metric import Unit
-from telemetry.exporting.conditions import ROUND_SECONDS
-from telemetry.exporting.source import LIST_SECONDS
-from telemetry.exporting.synthetic_job import DEADLINE_SECONDS, INTERVAL_SECONDS, Step
+from telemetry.exporting.polling.conditions import ROUND_SECONDS
+from telemetry.exporting.polling.synthetic_job import DEADLINE_SECONDS, INTERVAL_SECONDS, Step
+from telemetry.exporting.state.source import LIST_SECONDS
 from telemetry.judging import alerts
 
 _READ = Onset(scrapes=1, seconds=ROUND_SECONDS)

@@ -1,12 +1,12 @@
 """Alerts about volumes, from what `outrider exporter` says of CSI plugins: Nomad has no metrics of them."""
 
-from alert_rules.budget import Onset
-from alert_rules.groups import Group
-from alert_rules.records import CAUSE
-from alert_rules.settings import Severity
-from alert_rules.spec import decided
-from alert_rules.views import JOBS
-from telemetry.exporting.source import LIST_SECONDS
+from alert_rules.choices.settings import Severity
+from alert_rules.model.budget import Onset
+from alert_rules.model.groups import Group
+from alert_rules.model.records import CAUSE
+from alert_rules.model.spec import decided
+from alert_rules.texts.views import JOBS
+from telemetry.exporting.state.source import LIST_SECONDS
 from telemetry.judging import alerts
 
 CSI_UNHEALTHY = decided(

@@ -4,16 +4,16 @@ import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 
-from alert_rules import views
 from alert_rules.alerts import BY_NAME, SPECS, causes_first
 from alert_rules.alerts.monitoring import DEAD_MANS_SWITCH
-from alert_rules.dialect import Dialect
-from alert_rules.recording.series import SERVERS_EXPECTED
-from alert_rules.rule_types import AlertRule
+from alert_rules.choices.settings import NOTIFYING, SHIPPED, ExpectedRegion, RuleSettings, Severity
+from alert_rules.model.rule_types import AlertRule
+from alert_rules.model.spec import AlertSpec, standard
+from alert_rules.queries.dialect import Dialect
+from alert_rules.queries.series import SERVERS_EXPECTED
 from alert_rules.runbooks.pages import panels_text, runbook_pages
-from alert_rules.settings import NOTIFYING, SHIPPED, ExpectedRegion, RuleSettings, Severity
-from alert_rules.spec import AlertSpec, standard
-from alert_rules.views import View
+from alert_rules.texts import views
+from alert_rules.texts.views import View
 
 QUERY = re.compile(r"(promtool query instant \$PROMETHEUS )'([^']+)'")
 NAMED = re.compile(r"`rules\.(?P<alert>\w+)\.(?P<name>\w+)`:(?P<gap>\s+)(?P<value>.+)")

@@ -6,12 +6,12 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from alert_rules.alerts import BY_NAME, SPECS
+from alert_rules.choices.settings import SHIPPED, RuleSettings, Times
+from alert_rules.model.records import WITH_ARGUMENT, WITH_CAUSE
+from alert_rules.model.rule_types import AlertRule
+from alert_rules.model.spec import AlertSpec, Number
 from alert_rules.output.promises import promises
-from alert_rules.records import WITH_ARGUMENT, WITH_CAUSE
 from alert_rules.rule_set import rule_set
-from alert_rules.rule_types import AlertRule
-from alert_rules.settings import SHIPPED, RuleSettings, Times
-from alert_rules.spec import AlertSpec, Number
 from telemetry.catalogue.metric import Unit
 from telemetry.scrape.duration import format_duration
 from telemetry.shared.nomad_version import OLDEST_NOMAD, ordered

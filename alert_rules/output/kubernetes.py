@@ -7,8 +7,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from alert_rules.choices.settings import RuleSettings
 from alert_rules.rule_set import rule_files
-from alert_rules.settings import RuleSettings
 
 DEFAULT_NAME = "outrider-nomad"
 

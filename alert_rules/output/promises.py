@@ -1,8 +1,8 @@
 """The promises about pages and their limits, for the manual. The random drill has its own copy of the numbers."""
 
 from alert_rules.alertmanager.routes import START_DELAY
+from alert_rules.choices.settings import RuleSettings
 from alert_rules.rule_set import rule_set
-from alert_rules.settings import RuleSettings
 
 _TEXT = f"""\
 ## Promises

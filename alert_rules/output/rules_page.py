@@ -4,9 +4,9 @@ import statistics
 from collections.abc import Iterator
 from pathlib import Path
 
+from alert_rules.choices.settings import SHIPPED, RuleSettings, Severity
+from alert_rules.model.rule_types import AlertRule, Part, RecordingRule
 from alert_rules.rule_set import NOMAD_FILE, rule_files, rule_groups, rule_set
-from alert_rules.rule_types import AlertRule, Part, RecordingRule
-from alert_rules.settings import SHIPPED, RuleSettings, Severity
 from telemetry.scrape.duration import format_duration
 
 PAGE = Path(__file__).parents[2] / "docs/reference/rules.md"

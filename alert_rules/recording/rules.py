@@ -4,14 +4,14 @@ Every region that is expected has a value even when nothing is scraped at all: a
 true, and an alert that rests on one is silent when everything is gone.
 """
 
-from alert_rules.groups import Group
-from alert_rules.recording import series as recorded
+from alert_rules.choices.settings import RuleSettings
+from alert_rules.model.groups import Group
+from alert_rules.model.rule_types import Recorded, RecordingRule
+from alert_rules.model.spec import standard, substitute
+from alert_rules.queries import series as recorded
 from alert_rules.recording.evidence import OF_THE_LEADER, UNCOUNTED_LEADER, current, nested
 from alert_rules.recording.slow import OF_A_GROUP, SLOW_RULES
 from alert_rules.recording.voters import VOTER_RULES
-from alert_rules.rule_types import Recorded, RecordingRule
-from alert_rules.settings import RuleSettings
-from alert_rules.spec import standard, substitute
 from telemetry.apis.certificate import SHORT_SECONDS
 
 

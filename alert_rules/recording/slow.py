@@ -1,8 +1,8 @@
 """Rules that read every allocation or client, for what changes over minutes or hours. They run once a minute."""
 
-from alert_rules.groups import Group
-from alert_rules.recording import series as recorded
-from alert_rules.rule_types import Recorded
+from alert_rules.model.groups import Group
+from alert_rules.model.rule_types import Recorded
+from alert_rules.queries import series as recorded
 
 SLOW_SECONDS = 60.0
 """How often they are evaluated."""

@@ -1,9 +1,9 @@
 """Recording rules about the voters, as the live leader counts them. A deposed leader's gauges freeze for 60 s."""
 
-from alert_rules.groups import Group
-from alert_rules.recording import series as recorded
+from alert_rules.model.groups import Group
+from alert_rules.model.rule_types import Recorded
+from alert_rules.queries import series as recorded
 from alert_rules.recording.evidence import OF_THE_LEADER, current, lesser
-from alert_rules.rule_types import Recorded
 
 VOTER_RULES: list[Recorded] = [
     Recorded(

@@ -1,7 +1,7 @@
 """Renders the runbooks with the thresholds, labels and selectors of the settings.
 
 A file names its numbers: `$limit` belongs to its own alert, `$NomadCommitSlow.limit` to another one, and `$for` is the
-rule's `for`. `$events` is a window of the settings. Queries also know the durations of `alert_rules.spec.standard`, and
+rule's `for`. `$events` is a window of the settings. Queries also know the durations of `alert_rules.model.spec.standard`, and
 `$left_days` for a number `left` in seconds.
 """
 
@@ -14,13 +14,13 @@ from functools import cache
 from importlib.resources import files
 
 from alert_rules.alerts import BY_NAME, silenced_by
-from alert_rules.dialect import ALERTMANAGER_ROLE, CLUSTER, PROMETHEUS_ROLE, REGION, SHIPPED_SELECTORS, Dialect
-from alert_rules.recording.series import KNOWN
+from alert_rules.choices.settings import SHIPPED, Choice, RuleSettings, Severity
+from alert_rules.model.spec import AlertSpec, standard, windows
+from alert_rules.queries.dialect import ALERTMANAGER_ROLE, CLUSTER, PROMETHEUS_ROLE, REGION, SHIPPED_SELECTORS, Dialect
+from alert_rules.queries.series import KNOWN
 from alert_rules.rule_set import rule_set
 from alert_rules.runbooks.older_commands import with_older_ways
 from alert_rules.runbooks.subject import LABELS, QUERY, Subject, with_subject
-from alert_rules.settings import SHIPPED, Choice, RuleSettings, Severity
-from alert_rules.spec import AlertSpec, standard, windows
 from telemetry.catalogue.metric import Unit
 from telemetry.scrape.duration import format_duration
 

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 import yaml
 
-from compose.builder.yaml_lists import items_at, node_at, text_at
+from compose.settings.yaml_lists import items_at, node_at, text_at
 
 _MATCHER = re.compile(r'\s*("?)([^"=!~,{}\s]+)\1\s*(=~|!~|!=|=)\s*(?:"((?:[^"\\]|\\.)*)"|([^",{}]*))\s*(?:,|\Z)')
 

@@ -9,8 +9,8 @@ from typing import Any
 
 import msgspec
 
-from alert_rules.dialect import ABOUT, CLUSTER, INCIDENT, INSTANCE, REGION, TOGETHER, Dialect
-from alert_rules.settings import RuleSettings
+from alert_rules.choices.settings import RuleSettings
+from alert_rules.queries.dialect import ABOUT, CLUSTER, INCIDENT, INSTANCE, REGION, TOGETHER, Dialect
 from compose.alertmanager.api import AlertmanagerError, Alertmanagers
 from telemetry.apis.prometheus_api import Credentials, Prometheus, PrometheusFailure
 

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 from alert_rules.alertmanager.fragment import MARK_LABEL
 from compose.alertmanager.conditions import Condition, conditions_of
-from compose.builder.yaml_lists import items_at
+from compose.settings.yaml_lists import items_at
 from compose.settings.yaml_loader import load_nodes
 
 

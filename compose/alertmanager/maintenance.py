@@ -10,9 +10,9 @@ from difflib import get_close_matches
 
 from alert_rules.alertmanager import WATCHDOG
 from alert_rules.alerts import monitoring
-from alert_rules.matchers import alternatives, quoted
+from alert_rules.choices.settings import RuleSettings
+from alert_rules.queries.matchers import alternatives, quoted
 from alert_rules.rule_set import rule_set
-from alert_rules.settings import RuleSettings
 from compose.alertmanager.api import Matcher
 from compose.settings.file import Settings
 from telemetry.scrape.description import AgentRole, Region

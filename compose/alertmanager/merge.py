@@ -10,8 +10,8 @@ from typing import Any
 import yaml
 
 from alert_rules.alertmanager.fragment import OWN_LABEL
-from alert_rules.settings import NOBODY, PREFIX
-from compose.builder.yaml_lists import as_written, items_at, node_at, node_of, text_at, with_head, with_list
+from alert_rules.choices.settings import NOBODY, PREFIX
+from compose.settings.yaml_lists import as_written, items_at, node_at, node_of, text_at, with_head, with_list
 from compose.settings.yaml_reader import SettingsError, read_nodes
 
 MERGED = "# Merged by `outrider build --merge-alertmanager`: Outrider added the entries whose names start with `outrider/`.\n"

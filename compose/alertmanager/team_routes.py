@@ -11,12 +11,12 @@ import yaml
 
 from alert_rules.alertmanager.fragment import prefix_of
 from alert_rules.alertmanager.routes import JOB_LABELS, TEAM, equal_labels
-from alert_rules.dialect import INCIDENT
-from alert_rules.matchers import alternatives, one_of, quoted
-from alert_rules.receivers import Existing
-from alert_rules.settings import NOBODY, NOTIFYING, PREFIX, RuleSettings, Severity
+from alert_rules.choices.receivers import Existing
+from alert_rules.choices.settings import NOBODY, NOTIFYING, PREFIX, RuleSettings, Severity
+from alert_rules.queries.dialect import INCIDENT
+from alert_rules.queries.matchers import alternatives, one_of, quoted
 from compose.alertmanager.conditions import conditions_of
-from compose.builder.yaml_lists import as_written, items_at, text_at
+from compose.settings.yaml_lists import as_written, items_at, text_at
 
 _TRUE = {"true", "yes", "on", "y"}
 _NULL = ("", "~", "null")

@@ -7,14 +7,14 @@ from pathlib import Path
 import click
 
 from alert_rules.alertmanager import NOBODY, receivers_of
+from alert_rules.choices.settings import NOTIFYING, SEVERITY_ALIASES, RuleSettings, Severity
 from alert_rules.output.alerts_page import defaults_yaml
 from alert_rules.rule_set import rule_set
-from alert_rules.settings import NOTIFYING, SEVERITY_ALIASES, RuleSettings, Severity
 from compose.alertmanager.api import AlertmanagerError, Alertmanagers
 from compose.api_access import alertmanagers_for
-from compose.builder.generate import TEST_ALERT
 from compose.commands.runbook import runbook_command
 from compose.commands.shared import errors_as_sentences, given_labels, settings_file
+from compose.install.builder.generate import TEST_ALERT
 from compose.settings.file import load_settings
 from compose.settings.yaml_reader import SettingsError
 from telemetry.scrape.duration import format_duration

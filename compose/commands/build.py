@@ -10,19 +10,19 @@ from urllib.parse import urlsplit
 
 import click
 
-from alert_rules.backend import Kind
-from alert_rules.dialect import INSTANCE
-from alert_rules.receivers import Channel, Webhook
+from alert_rules.choices.backend import Kind
+from alert_rules.choices.receivers import Channel, Webhook
+from alert_rules.choices.settings import Links
+from alert_rules.queries.dialect import INSTANCE
 from alert_rules.rule_set import NOMAD_FILE, rule_set
-from alert_rules.settings import Links
 from compose.alertmanager.api import AlertmanagerError
-from compose.builder import effect, forecast, generate, undo
-from compose.builder.apply import NotApplied
-from compose.builder.fitness import form_notes, form_warnings, refusal
-from compose.builder.merge_prometheus import merged_prometheus
-from compose.builder.merged import ALERTMANAGER, FOLDER, PROMETHEUS, Merged, faithful
 from compose.commands.shared import DEFAULT_FILE, errors_as_sentences, out_option, settings_file
-from compose.local.links import LOOPBACK
+from compose.install.builder import effect, forecast, generate, undo
+from compose.install.builder.apply import NotApplied
+from compose.install.builder.fitness import form_notes, form_warnings, refusal
+from compose.install.builder.merge_prometheus import merged_prometheus
+from compose.install.builder.merged import ALERTMANAGER, FOLDER, PROMETHEUS, Merged, faithful
+from compose.lab.local.links import LOOPBACK
 from compose.serve.files import build_warnings
 from compose.settings.file import Settings, load_settings
 from compose.settings.receiver_warnings import receiver_warnings

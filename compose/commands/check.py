@@ -10,8 +10,8 @@ from pathlib import Path
 import click
 from click.core import ParameterSource
 
-from alert_rules.backend import Kind
-from alert_rules.settings import ExpectedRegion, RuleSettings, Severity
+from alert_rules.choices.backend import Kind
+from alert_rules.choices.settings import ExpectedRegion, RuleSettings, Severity
 from compose.api_access import (
     client_name,
     credentials_for,
@@ -20,31 +20,39 @@ from compose.api_access import (
     with_access,
     with_serve_token,
 )
-from compose.builder.generate import alertmanager_fragment, mark_in, unrouted_severities
-from compose.check import report
-from compose.check.alerts import verdicts
-from compose.check.architecture import ARCHITECTURE_CHECKS, unmeasured
-from compose.check.check import looked_at
-from compose.check.checks import CHECKS
-from compose.check.expected_agents import agents_of, expected_of, regions_with_exporter
-from compose.check.facts import AgentFacts, AlertmanagerFacts, Configured, Facts, JobFacts, PrometheusFacts, RegionFacts
-from compose.check.gather import (
+from compose.commands.shared import DEFAULT_FILE, errors_as_sentences, file_option
+from compose.inspection.check import report
+from compose.inspection.check.alerts import verdicts
+from compose.inspection.check.architecture import ARCHITECTURE_CHECKS, unmeasured
+from compose.inspection.check.check import looked_at
+from compose.inspection.check.checks import CHECKS
+from compose.inspection.check.expected_agents import agents_of, expected_of, regions_with_exporter
+from compose.inspection.check.facts import (
+    AgentFacts,
+    AlertmanagerFacts,
+    Configured,
+    Facts,
+    JobFacts,
+    PrometheusFacts,
+    RegionFacts,
+)
+from compose.inspection.check.gather import (
     Wanted,
     ask_agent,
     ask_agents,
     ask_alertmanager,
-    ask_job,
     ask_prometheus,
     ask_region,
     validities,
     with_disks,
 )
-from compose.check.installation import NO_SWITCH, lacks_switch
-from compose.check.needed import needed_series, pages_of, rule_names, series_queries, shortest_window_seconds
-from compose.check.options import asks_agents, url_of
-from compose.check.silent import Silent, silent_alerts, silent_as_json
-from compose.check.targets import unscraped_watchers
-from compose.commands.shared import DEFAULT_FILE, errors_as_sentences, file_option
+from compose.inspection.check.installation import NO_SWITCH, lacks_switch
+from compose.inspection.check.needed import needed_series, pages_of, rule_names, series_queries, shortest_window_seconds
+from compose.inspection.check.options import asks_agents, url_of
+from compose.inspection.check.silent import Silent, silent_alerts, silent_as_json
+from compose.inspection.check.targets import unscraped_watchers
+from compose.install.builder.generate import alertmanager_fragment, mark_in, unrouted_severities
+from compose.install.deploy.status import ask_job
 from compose.settings.file import Settings, load_settings
 from compose.settings.yaml_reader import SettingsError, read_sections
 from telemetry.apis.nomad_api import ApiSettings

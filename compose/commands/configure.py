@@ -9,14 +9,14 @@ import click
 from alert_rules.alertmanager.fragment import OWN_LABEL
 from alert_rules.output.yaml_files import write_if_changed
 from compose.api_access import is_named, named, prometheus_token_files
-from compose.configure.ask_nomad import ask_nomad
-from compose.configure.ask_watchers import ask_alertmanager, ask_grafana, ask_prometheus
-from compose.configure.found import ConfigureError, Found, FoundCluster, FoundPrometheus
-from compose.configure.options import Asked, asks_around
-from compose.configure.renewal import NotOurs, Renewal, first, renewed
-from compose.configure.report import changes, next_steps, notes, token_notes
-from compose.configure.text import OWN_ALERTS, blocks, cluster_name
-from compose.configure.token import create_token
+from compose.commands.cluster_options import Asked, asks_around
+from compose.install.configure.ask_nomad import ask_nomad
+from compose.install.configure.ask_watchers import ask_alertmanager, ask_grafana, ask_prometheus
+from compose.install.configure.found import ConfigureError, Found, FoundCluster, FoundPrometheus
+from compose.install.configure.renewal import NotOurs, Renewal, first, renewed
+from compose.install.configure.report import changes, next_steps, notes, token_notes
+from compose.install.configure.text import OWN_ALERTS, blocks, cluster_name
+from compose.install.configure.token import create_token
 from compose.settings.backend import Login
 from compose.settings.file import Settings, parse_settings
 from compose.settings.yaml_loader import BYTES_MAX

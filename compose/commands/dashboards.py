@@ -8,10 +8,10 @@ from typing import Any, TypeVar
 
 import click
 
-from compose.builder.generate import write
 from compose.commands.preview import preview_command
 from compose.commands.shared import errors_as_sentences, out_option, settings_file
 from compose.grafana_api import Grafana, GrafanaError
+from compose.install.builder.generate import write
 from compose.settings.file import load_settings
 from compose.settings.yaml_reader import SettingsError
 from dashboards.lint import lint

@@ -10,21 +10,21 @@ from typing import Any
 import click
 
 from compose.api_access import named, with_access
+from compose.commands.cluster_options import Asked, chosen_api
 from compose.commands.shared import errors_as_sentences, settings_file
-from compose.configure.ask_nomad import ask_nomad
-from compose.configure.found import ConfigureError, Found
-from compose.configure.options import Asked, chosen_api
-from compose.configure.renewal import first
-from compose.configure.text import blocks
-from compose.deploy import deployment, rollout
-from compose.deploy.choices import RECEIVER_OPTIONS, VOLUME, checked_secret
-from compose.deploy.cluster import Cluster
-from compose.deploy.document import Document
-from compose.deploy.errors import DeployError
-from compose.deploy.job import FOLLOW
-from compose.deploy.prepare import Task
-from compose.deploy.reloading import POLL_SECONDS, Follower
-from compose.deploy.steps import OPERATORS_VARIABLE, Planner, Step, volume_of
+from compose.install.builder.document import Document
+from compose.install.builder.job import FOLLOW
+from compose.install.configure.ask_nomad import ask_nomad
+from compose.install.configure.found import ConfigureError, Found
+from compose.install.configure.renewal import first
+from compose.install.configure.text import blocks
+from compose.install.deploy import deployment, rollout
+from compose.install.deploy.choices import RECEIVER_OPTIONS, VOLUME, checked_secret
+from compose.install.deploy.cluster import Cluster
+from compose.install.deploy.errors import DeployError
+from compose.install.deploy.prepare import Task
+from compose.install.deploy.reloading import POLL_SECONDS, Follower
+from compose.install.deploy.steps import OPERATORS_VARIABLE, Planner, Step, volume_of
 from compose.serve.process import Process, start_log
 from compose.settings.deploy import DeploySettings, Driver
 from compose.settings.file import Settings, parse_settings

@@ -15,35 +15,35 @@ from typing import Any
 import click
 import msgspec
 
+from alert_rules.choices.settings import ExpectedRegion, RuleSettings
 from alert_rules.rule_set import RuleSet, rule_set
-from alert_rules.settings import ExpectedRegion, RuleSettings
 from compose.commands.shared import tools_folder
-from compose.drill import html, markdown, text
-from compose.drill.churn import Churn
-from compose.drill.churn import summary as churn_summary
-from compose.drill.containers import CLIENTS as CONTAINER_CLIENTS
-from compose.drill.containers import SERVERS as CONTAINER_SERVERS
-from compose.drill.containers import ContainerSettings, ContainerStage, check_docker
-from compose.drill.drill import Drill, DrillSettings, Job, jobs_of
-from compose.drill.fault import SIZES, Fault, Setup, Unable
-from compose.drill.judge import Arrival, Verdict, promised
-from compose.drill.local_stage import LocalStage, StageSettings
-from compose.drill.matrix import FAULTS, LATER, find
-from compose.drill.nomad import version_of
-from compose.drill.pause import Pause, Stopped
-from compose.drill.ports import NoPorts, PortBlocks
-from compose.drill.randomized import judge as promises
-from compose.drill.randomized.firewall import own_network
-from compose.drill.randomized.record import Record, Story
-from compose.drill.randomized.report import report
-from compose.drill.randomized.run import RandomDrill
-from compose.drill.randomized.stage import StageSettings as RandomStageSettings
-from compose.drill.randomized.story_judge import judge_story
-from compose.drill.runner import FaultRunner, Unquiet, times_of
-from compose.drill.scoreboard import Run, Scoreboard, from_json, joined, to_json, waiting
-from compose.drill.stacks.table import STACKS
-from compose.drill.stand_ins import StandIns
-from compose.local.cluster import LocalError
+from compose.lab.drill import html, markdown, text
+from compose.lab.drill.churn import Churn
+from compose.lab.drill.churn import summary as churn_summary
+from compose.lab.drill.containers import CLIENTS as CONTAINER_CLIENTS
+from compose.lab.drill.containers import SERVERS as CONTAINER_SERVERS
+from compose.lab.drill.containers import ContainerSettings, ContainerStage, check_docker
+from compose.lab.drill.drill import Drill, DrillSettings, Job, jobs_of
+from compose.lab.drill.fault import SIZES, Fault, Setup, Unable
+from compose.lab.drill.judge import Arrival, Verdict, promised
+from compose.lab.drill.local_stage import LocalStage, StageSettings
+from compose.lab.drill.matrix import FAULTS, LATER, find
+from compose.lab.drill.nomad import version_of
+from compose.lab.drill.pause import Pause, Stopped
+from compose.lab.drill.ports import NoPorts, PortBlocks
+from compose.lab.drill.randomized import judge as promises
+from compose.lab.drill.randomized.firewall import own_network
+from compose.lab.drill.randomized.record import Record, Story
+from compose.lab.drill.randomized.report import report
+from compose.lab.drill.randomized.run import RandomDrill
+from compose.lab.drill.randomized.stage import StageSettings as RandomStageSettings
+from compose.lab.drill.randomized.story_judge import judge_story
+from compose.lab.drill.runner import FaultRunner, Unquiet, times_of
+from compose.lab.drill.scoreboard import Run, Scoreboard, from_json, joined, to_json, waiting
+from compose.lab.drill.stacks.table import STACKS
+from compose.lab.drill.stand_ins import StandIns
+from compose.lab.local.cluster import LocalError
 from compose.settings.yaml_reader import SettingsError
 from compose.tools import ToolError
 from telemetry.apis.nomad_api import ApiFailure

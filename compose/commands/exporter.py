@@ -17,8 +17,8 @@ from compose.settings.yaml_reader import SettingsError
 from telemetry.cli.credentials import taken_credentials, with_credentials
 from telemetry.cli.dashes import DashedCommand
 from telemetry.exporting.exporter import Exporter
-from telemetry.exporting.memory import read_memory
-from telemetry.exporting.settings import CHECKS_PER_SECOND, ExporterSettings
+from telemetry.exporting.state.memory import read_memory
+from telemetry.exporting.state.settings import CHECKS_PER_SECOND, ExporterSettings
 from telemetry.scrape.access import Access
 from telemetry.scrape.description import Region, Target
 

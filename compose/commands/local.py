@@ -12,10 +12,10 @@ from typing import Any, NoReturn, TypeVar
 import click
 
 from compose.commands.shared import Duration, tools_folder
-from compose.local.cluster import READY_SECONDS, LocalCluster, LocalError
-from compose.local.config import recall
-from compose.local.demo import run_demo_jobs
-from compose.local.settings import LOCAL_FOLDER, LOOPBACK, LocalSettings
+from compose.lab.local.cluster import READY_SECONDS, LocalCluster, LocalError
+from compose.lab.local.config import recall
+from compose.lab.local.demo import run_demo_jobs
+from compose.lab.local.settings import LOCAL_FOLDER, LOOPBACK, LocalSettings
 from compose.settings.yaml_reader import SettingsError
 from compose.tools import ToolError
 from telemetry.apis.nomad_api import ApiFailure

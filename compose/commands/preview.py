@@ -16,7 +16,7 @@ import click
 
 from compose.api_access import credentials_for, optional_settings
 from compose.commands.shared import DEFAULT_FILE, DEFAULT_OUT, Duration, note
-from compose.local.settings import LOCAL_FOLDER
+from compose.lab.local.settings import LOCAL_FOLDER
 from telemetry.apis.prometheus_api import Prometheus, PrometheusFailure
 from telemetry.shared.clock import SystemClock
 from telemetry.shared.terminal import fail

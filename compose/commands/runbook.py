@@ -7,11 +7,11 @@ from pathlib import Path
 
 import click
 
-from alert_rules.dialect import INSTANCE
+from alert_rules.choices.settings import SHIPPED
+from alert_rules.queries.dialect import INSTANCE
 from alert_rules.runbooks import Subject, runbook_page
 from alert_rules.runbooks.pages import own_labels, runbook_names
 from alert_rules.runbooks.subject import shell_word
-from alert_rules.settings import SHIPPED
 from compose.api_access import credentials_for
 from compose.commands.shared import DEFAULT_FILE, given_labels, settings_file
 from compose.runbooks import filled_page, firing, target_url

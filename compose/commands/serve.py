@@ -19,7 +19,7 @@ from compose.settings.serve import DEFAULT_ADDRESS
 from compose.settings.yaml_reader import SettingsError
 from telemetry.cli.credentials import taken_credentials, with_credentials
 from telemetry.cli.dashes import DashedCommand
-from telemetry.exporting.settings import CHECKS_PER_SECOND
+from telemetry.exporting.state.settings import CHECKS_PER_SECOND
 from telemetry.shared.address import join_host_port
 from telemetry.shared.clock import SystemClock
 

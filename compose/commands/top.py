@@ -12,11 +12,11 @@ from rich.live import Live
 from rich.text import Text
 
 from compose.api_access import credentials_for, optional_settings, servers_beside, with_serve_token
-from compose.check.options import asks_agents
 from compose.commands.shared import DEFAULT_FILE, file_option, note
-from compose.top.facts import Facts
-from compose.top.gather import TIMEOUT_SECONDS, NobodyAnswered, look
-from compose.top.view import as_json, screen
+from compose.inspection.check.options import asks_agents
+from compose.inspection.top.facts import Facts
+from compose.inspection.top.gather import TIMEOUT_SECONDS, NobodyAnswered, look
+from compose.inspection.top.view import as_json, screen
 from telemetry.apis.nomad_api import ApiSettings, with_overrides
 from telemetry.apis.prometheus_api import Prometheus
 from telemetry.scrape.duration import parse_duration

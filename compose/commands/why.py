@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from compose.why.answer import Answer, screen
-from compose.why.gather import TIMEOUT_SECONDS, CannotExplain, Gatherer
-from compose.why.history import HistorySource
-from compose.why.job import explain
+from compose.inspection.why.answer import Answer, screen
+from compose.inspection.why.gather import TIMEOUT_SECONDS, CannotExplain, Gatherer
+from compose.inspection.why.history import HistorySource
+from compose.inspection.why.job import explain
 from telemetry.apis.nomad_api import ApiFailure, ApiSettings, from_options
 from telemetry.cli.credentials import taken_credentials, with_credentials
 from telemetry.cli.dashes import DashedCommand
@@ -179,8 +179,8 @@ def _of_cluster(
     # These import all rules, which the answer about a job does not wait for.
     from compose.alertmanager.firing import AlertSources  # noqa: PLC0415
     from compose.api_access import credentials_for  # noqa: PLC0415
+    from compose.inspection.why.cluster import explain_cluster  # noqa: PLC0415
     from compose.settings.yaml_reader import SettingsError  # noqa: PLC0415
-    from compose.why.cluster import explain_cluster  # noqa: PLC0415
     from telemetry.apis.prometheus_api import Prometheus  # noqa: PLC0415
 
     alertmanagers, urls = [alertmanager] * bool(alertmanager), [prometheus] * bool(prometheus)

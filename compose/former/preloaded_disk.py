@@ -3,7 +3,7 @@
 import shutil
 from collections.abc import Iterable, Mapping
 
-from compose.drill.disks import _COMPILERS, Disks, _run
+from compose.lab.drill.disks import _COMPILERS, Disks, _run
 from telemetry.shared.whole_files import File, write_files
 
 _SOURCE = r"""

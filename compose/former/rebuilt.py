@@ -4,12 +4,12 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
 from alert_rules.alerts import SPECS
-from compose.drill import faults_of_jobs, job_actions
-from compose.drill.drill import Drill, versions_of
-from compose.drill.fault import Action, Stage
-from compose.drill.jobs import SLEEP, Body, batch_job
-from compose.drill.matrix import FAULTS
-from compose.drill.runner import Watched
+from compose.lab.drill import faults_of_jobs, job_actions
+from compose.lab.drill.drill import Drill, versions_of
+from compose.lab.drill.fault import Action, Stage
+from compose.lab.drill.jobs import SLEEP, Body, batch_job
+from compose.lab.drill.matrix import FAULTS
+from compose.lab.drill.runner import Watched
 
 WITHOUT_FAULT: Mapping[str, str] = {spec.alert: spec.no_fault for spec in SPECS if spec.no_fault}
 

@@ -4,9 +4,9 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import Any
 
-from alert_rules.settings import SHIPPED, ExpectedRegion
-from compose.check.facts import Facts, LoadedRule, PrometheusFacts
-from compose.local.settings import LocalSettings
+from alert_rules.choices.settings import SHIPPED, ExpectedRegion
+from compose.inspection.check.facts import Facts, LoadedRule, PrometheusFacts
+from compose.lab.local.settings import LocalSettings
 
 _ENV = "env"
 

@@ -7,7 +7,7 @@ from importlib.resources import files
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from alert_rules.receivers import Webhook
+from alert_rules.choices.receivers import Webhook
 from compose.api_access import prometheus_token_files
 from compose.settings.file import Settings
 from compose.settings.serve import ServeSettings, is_loopback

@@ -8,12 +8,12 @@ from urllib.parse import quote
 
 import msgspec
 
+from compose.inspection.why.history import HistorySource, noted
 from compose.serve.plan import chosen_by
 from compose.serve.service import Service
-from compose.why.history import HistorySource, noted
 from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, NomadApi
 from telemetry.apis.tokens import can_be_sent
-from telemetry.exporting.settings import ExporterSettings
+from telemetry.exporting.state.settings import ExporterSettings
 from telemetry.history.keeper import Keeper
 from telemetry.history.records import History
 from telemetry.history.store import StoreError

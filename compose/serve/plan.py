@@ -16,7 +16,7 @@ from compose.settings.topology import load_consuls
 from compose.settings.yaml_reader import SettingsError
 from telemetry.apis.nomad_api import ApiSettings, NomadApi
 from telemetry.apis.tokens import TokenError, token_or_remedy
-from telemetry.exporting.settings import CHECKS_PER_SECOND, ExporterSettings
+from telemetry.exporting.state.settings import CHECKS_PER_SECOND, ExporterSettings
 from telemetry.judging.alerts import Thresholds
 from telemetry.scrape.access import Access
 from telemetry.scrape.description import ClusterDescription, Region

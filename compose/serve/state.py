@@ -11,7 +11,7 @@ from urllib.parse import quote
 
 import msgspec
 
-from telemetry.exporting.memory import BYTES_MAX, Memory, read_memory
+from telemetry.exporting.state.memory import BYTES_MAX, Memory, read_memory
 from telemetry.scrape.description import AgentRole, Target
 from telemetry.scrape.discovery import Place
 from telemetry.scrape.members import Known

@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, fields, replace
 from pathlib import Path
 
-from alert_rules.backend import (
+from alert_rules.choices.backend import (
     DELAY_SECONDS,
     FAST_SECONDS,
     GAP_SECONDS,
@@ -20,7 +20,7 @@ from alert_rules.backend import (
     Form,
     Kind,
 )
-from alert_rules.settings import Times
+from alert_rules.choices.settings import Times
 from compose.settings.yaml_reader import Section, SettingsError
 from telemetry.apis.prometheus_api import Credentials, PrometheusUnreachable
 from telemetry.apis.tokens import TOKEN_BYTES_MAX, TokenError, can_be_sent, read_token, shown_path

@@ -7,11 +7,11 @@ files that hold them, as the program that uses them (Alertmanager) sees those pa
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from alert_rules.dialect import INSTANCE
+from alert_rules.choices.settings import ExpectedRegion, Links, RuleSettings
+from alert_rules.model.rule_types import RuleError
 from alert_rules.output.kubernetes import Manifest
+from alert_rules.queries.dialect import INSTANCE
 from alert_rules.rule_set import rule_set
-from alert_rules.rule_types import RuleError
-from alert_rules.settings import ExpectedRegion, Links, RuleSettings
 from compose.settings.backend import Login, read_backend, with_form
 from compose.settings.deploy import DeploySettings, read_deploy
 from compose.settings.jobs import read_job_defaults

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from compose.settings.topology import read_text
 from compose.settings.yaml_reader import Section, read_sections
-from telemetry.exporting.owner import SETTINGS, Default, problem_of
+from telemetry.jobs.owner import SETTINGS, Default, problem_of
 
 
 def read_job_defaults(top: Section) -> tuple[Default, ...]:

@@ -2,9 +2,9 @@
 
 from collections.abc import Iterator
 
-from alert_rules.receivers import MsTeams, Opsgenie, Raw
-from alert_rules.settings import Receiver, RuleSettings
-from alert_rules.versions import AlertmanagerVersion
+from alert_rules.choices.receivers import MsTeams, Opsgenie, Raw
+from alert_rules.choices.settings import Receiver, RuleSettings
+from alert_rules.choices.versions import AlertmanagerVersion
 
 _IMPLICIT_TLS = AlertmanagerVersion(0, 31)
 """The first that asks for no STARTTLS on port 465, where TLS begins with the first byte."""

@@ -1,4 +1,4 @@
-"""The receivers and mute times of outrider.yaml, read into `alert_rules.receivers`.
+"""The receivers and mute times of outrider.yaml, read into `alert_rules.choices.receivers`.
 
 What a channel may say is read from the annotations of its type, so that file, type and reference page cannot differ.
 """
@@ -9,8 +9,8 @@ from difflib import get_close_matches
 from typing import Any, get_args
 from zoneinfo import available_timezones
 
-from alert_rules.raw_settings import needs, refusals, url_has_secret
-from alert_rules.receivers import (
+from alert_rules.choices.raw_settings import needs, refusals, url_has_secret
+from alert_rules.choices.receivers import (
     TYPED_CHANNELS,
     Channel,
     ChannelError,
@@ -21,8 +21,8 @@ from alert_rules.receivers import (
     TypedChannel,
     options_of,
 )
-from alert_rules.settings import NOTIFYING, SEVERITY_ALIASES, Receiver
-from alert_rules.versions import OLDEST, AlertmanagerVersion, parse_version
+from alert_rules.choices.settings import NOTIFYING, SEVERITY_ALIASES, Receiver
+from alert_rules.choices.versions import OLDEST, AlertmanagerVersion, parse_version
 from compose.settings.yaml_reader import Section
 
 _SEVERITIES = {severity.value: severity for severity in NOTIFYING} | SEVERITY_ALIASES

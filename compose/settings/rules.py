@@ -13,9 +13,12 @@ from dataclasses import asdict
 from difflib import get_close_matches
 
 from alert_rules.alerts import SPECS
-from alert_rules.backend import FAST_SECONDS
-from alert_rules.budget import window_seconds
-from alert_rules.dialect import (
+from alert_rules.choices.backend import FAST_SECONDS
+from alert_rules.choices.settings import SEVERITY_ALIASES, Choice, Severity, Times, Windows
+from alert_rules.model.budget import window_seconds
+from alert_rules.model.spec import AlertSpec, Number
+from alert_rules.output.kubernetes import DEFAULT_NAME, Manifest
+from alert_rules.queries.dialect import (
     ALERTMANAGER_ROLE,
     CLIENT_ROLE,
     CLUSTER,
@@ -26,10 +29,7 @@ from alert_rules.dialect import (
     SERVER_ROLE,
     SHIPPED_SELECTORS,
 )
-from alert_rules.output.kubernetes import DEFAULT_NAME, Manifest
-from alert_rules.promql import is_selector
-from alert_rules.settings import SEVERITY_ALIASES, Choice, Severity, Times, Windows
-from alert_rules.spec import AlertSpec, Number
+from alert_rules.queries.promql import is_selector
 from compose.settings.yaml_reader import Section
 from telemetry.catalogue.metric import Unit
 from telemetry.scrape.duration import format_duration, parse_duration

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field, replace
 from typing import Literal
 
 from compose.settings.yaml_reader import Section, SettingsError
-from telemetry.exporting.settings import ConsulSettings
+from telemetry.exporting.state.settings import ConsulSettings
 from telemetry.scrape.access import Access
 from telemetry.scrape.description import AgentRole, Discovery
 from telemetry.scrape.duration import format_duration

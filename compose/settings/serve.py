@@ -5,7 +5,7 @@ import re
 from dataclasses import dataclass, replace
 
 from compose.settings.yaml_reader import Section
-from telemetry.exporting.settings import SyntheticJob
+from telemetry.exporting.state.settings import SyntheticJob
 from telemetry.scrape.description import Region, Target
 from telemetry.shared.address import is_host_port, remedy, watcher
 

@@ -7,7 +7,7 @@ addresses in outrider.yaml.
 
 from collections.abc import Iterable, Mapping, Sequence
 
-from alert_rules.dialect import (
+from alert_rules.queries.dialect import (
     CLIENT_ROLE,
     CLUSTER,
     ONLY_CLIENT_ROLE,
@@ -17,7 +17,7 @@ from alert_rules.dialect import (
     holds,
     matchers_of,
 )
-from alert_rules.matchers import alternatives, quoted
+from alert_rules.queries.matchers import alternatives, quoted
 from compose.settings.yaml_reader import Section
 from telemetry.scrape.description import AgentRole, Region, Target
 

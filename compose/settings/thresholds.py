@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from pathlib import Path
 
-from alert_rules.settings import Choice, RuleSettings, Severity
+from alert_rules.choices.settings import Choice, RuleSettings, Severity
 from compose.settings.rules import rule_choices
 from compose.settings.topology import read_text
 from compose.settings.yaml_reader import read_sections

@@ -10,7 +10,7 @@ from typing import Any
 from compose.settings.scrape import Lookups, read_access, read_lookups
 from compose.settings.yaml_loader import BYTES_MAX
 from compose.settings.yaml_reader import Section, SettingsError, read_sections
-from telemetry.exporting.settings import ConsulSettings
+from telemetry.exporting.state.settings import ConsulSettings
 from telemetry.scrape.access import Access
 from telemetry.scrape.description import AgentRole, Region, Target
 from telemetry.shared.address import remedy

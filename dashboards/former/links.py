@@ -7,7 +7,7 @@ under the former number. Grafana runs the queries of a collapsed row only when a
 from collections.abc import Mapping
 from dataclasses import replace
 
-from alert_rules import views
+from alert_rules.texts import views
 from dashboards.cluster_overview import CLUSTER_OVERVIEW
 from dashboards.jobs import JOBS
 from dashboards.panel import Color, Dashboard, Panel, PanelKind, Series

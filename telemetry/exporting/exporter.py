@@ -18,16 +18,16 @@ from prometheus_client.metrics_core import CounterMetricFamily, GaugeMetricFamil
 
 from telemetry import catalogue
 from telemetry.catalogue import Kind, exporter
-from telemetry.exporting.board import Board
-from telemetry.exporting.jobs import text_of
-from telemetry.exporting.peers import state_for_peer, with_peers
 from telemetry.exporting.poller import Poller
-from telemetry.exporting.region_clock import RegionClock
-from telemetry.exporting.settings import ExporterSettings
-from telemetry.exporting.sight import Blindness
-from telemetry.exporting.state_file import StateWriter
-from telemetry.exporting.status import Status
-from telemetry.exporting.workload import Workload
+from telemetry.exporting.polling.peers import state_for_peer, with_peers
+from telemetry.exporting.polling.state_file import StateWriter
+from telemetry.exporting.state.board import Board
+from telemetry.exporting.state.region_clock import RegionClock
+from telemetry.exporting.state.settings import ExporterSettings
+from telemetry.exporting.state.status import Status
+from telemetry.jobs.jobs import text_of
+from telemetry.jobs.sight import Blindness
+from telemetry.jobs.workload import Workload
 from telemetry.metrics.process import Process
 from telemetry.metrics.registry import Sampled
 from telemetry.scrape.endpoint import query_of

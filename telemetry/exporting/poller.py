@@ -7,21 +7,21 @@ import logging
 import threading
 from typing import Protocol
 
-from telemetry.exporting.board import Board
-from telemetry.exporting.cause_readers import FailureReader, LossReader
-from telemetry.exporting.check_readers import CatalogReader, ConsulChecksReader, NomadChecksReader
-from telemetry.exporting.conditions import ConditionsReader
-from telemetry.exporting.credentials import CredentialsReader
-from telemetry.exporting.job_reader import JobsReader
-from telemetry.exporting.journal import Journal
-from telemetry.exporting.judges import ClusterJudge, JobsJudge
-from telemetry.exporting.peers import PeerReader
-from telemetry.exporting.probes import ClientsProbe, ElectionProbe, ServerProbe, ZonesProbe
-from telemetry.exporting.readers import AutopilotReader, ListsReader, Reading, ServerReader
-from telemetry.exporting.settings import ExporterSettings
-from telemetry.exporting.source import LISTS, Source
-from telemetry.exporting.state_file import StateWriter
-from telemetry.exporting.synthetic_job import TOPICS, SyntheticJobRunner
+from telemetry.exporting.polling.cause_readers import FailureReader, LossReader
+from telemetry.exporting.polling.check_readers import CatalogReader, ConsulChecksReader, NomadChecksReader
+from telemetry.exporting.polling.conditions import ConditionsReader
+from telemetry.exporting.polling.credentials import CredentialsReader
+from telemetry.exporting.polling.job_reader import JobsReader
+from telemetry.exporting.polling.judges import ClusterJudge, JobsJudge
+from telemetry.exporting.polling.peers import PeerReader
+from telemetry.exporting.polling.probes import ClientsProbe, ElectionProbe, ServerProbe, ZonesProbe
+from telemetry.exporting.polling.readers import AutopilotReader, ListsReader, Reading, ServerReader
+from telemetry.exporting.polling.state_file import StateWriter
+from telemetry.exporting.polling.synthetic_job import TOPICS, SyntheticJobRunner
+from telemetry.exporting.state.board import Board
+from telemetry.exporting.state.journal import Journal
+from telemetry.exporting.state.settings import ExporterSettings
+from telemetry.exporting.state.source import LISTS, Source
 from telemetry.shared.clock import Clock
 
 log = logging.getLogger(__name__)

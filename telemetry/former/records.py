@@ -3,11 +3,11 @@
 import warnings
 from collections.abc import Iterable, Mapping
 
-from telemetry.exporting.attempts import Attempt, FailedRun, Run, Stage
-from telemetry.exporting.groups import Group, Streak
-from telemetry.exporting.members import Member, Standing
-from telemetry.exporting.outages import State, Verdict
-from telemetry.exporting.spans import OPEN, Span
+from telemetry.jobs.attempts import Attempt, FailedRun, Run, Stage
+from telemetry.jobs.groups import Group, Streak
+from telemetry.jobs.members import Member, Standing
+from telemetry.jobs.outages import State, Verdict
+from telemetry.jobs.spans import OPEN, Span
 from telemetry.nomad.job_bodies import DeploymentGroup
 
 

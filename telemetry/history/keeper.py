@@ -8,10 +8,10 @@ from itertools import islice
 
 from telemetry.apis.nomad_api import ApiFailure
 from telemetry.catalogue import workload
-from telemetry.exporting.jobs import line_of
-from telemetry.exporting.settings import ExporterSettings
+from telemetry.exporting.state.settings import ExporterSettings
 from telemetry.history.records import History, Log, merged
 from telemetry.history.store import Damaged, Store, StoreError
+from telemetry.jobs.jobs import line_of
 from telemetry.metrics import exposition
 from telemetry.nomad.diagnosis import faults_of
 from telemetry.nomad.job_bodies import Allocation, Evaluation

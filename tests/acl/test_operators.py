@@ -14,7 +14,7 @@ from pathlib import Path
 import psutil
 import pytest
 
-from compose.local.settings import default_agent_command
+from compose.lab.local.settings import default_agent_command
 from tests.acl.matrix import POLICIES, output, run, token, written
 from tests.acl.provider import SECRET, provider
 from tests.harness.agents import ACL, ROOT, batch_job, client_of, server_agents

@@ -12,7 +12,7 @@ from itertools import count, cycle, islice, product
 from typing import TypeVar
 
 from alert_rules.alertmanager import WATCHDOG
-from alert_rules.recording.series import KNOWN
+from alert_rules.queries.series import KNOWN
 from tests.alert_rules.asking import ask, rules_in
 from tests.alert_rules.case import Case, Place
 from tests.alert_rules.mutation_graph import name_of

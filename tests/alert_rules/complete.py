@@ -10,9 +10,9 @@ import sys
 from dataclasses import replace
 
 from alert_rules.alerts import BY_NAME, blindness
-from alert_rules.recording.series import RECORDED
-from alert_rules.settings import Choice
-from compose.drill.matrix import FAULTS
+from alert_rules.choices.settings import Choice
+from alert_rules.queries.series import RECORDED
+from compose.lab.drill.matrix import FAULTS
 from dashboards.render import DASHBOARDS
 from tests.alert_rules import runbook_rules
 from tests.alert_rules.asking import RulesFailed
@@ -68,7 +68,7 @@ def _fault(spec):
     if bool(spec.fault) == bool(spec.no_fault):
         yield "either a fault of the drill in `fault`, or in `no_fault` the reason why there is none"
     if spec.fault and (spec.fault, spec.alert) not in PROVEN:
-        yield f"a fault {spec.fault!r} that lists it in `arrives`: see compose/drill/matrix.py"
+        yield f"a fault {spec.fault!r} that lists it in `arrives`: see compose/lab/drill/matrix.py"
     if spec.no_fault and any(spec.alert == alert for _, alert in PROVEN):
         yield "`fault` instead of `no_fault`: the drill has a fault that expects it"
 

@@ -12,7 +12,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from alert_rules.alerts import BY_NAME
-from alert_rules.settings import ExpectedRegion, Severity
+from alert_rules.choices.settings import ExpectedRegion, Severity
 from tests.alert_rules.asking import Question, Sample, ask
 from tests.alert_rules.gap_cases import BACK, END, Gap, all_gaps
 from tests.alert_rules.mutation_graph import Document

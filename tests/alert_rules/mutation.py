@@ -11,7 +11,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import lru_cache
 
-from alert_rules.settings import Severity
+from alert_rules.choices.settings import Severity
 from telemetry.scrape.duration import format_duration, parse_duration
 from tests.alert_rules.mutation_equivalents import Change, Facts, reason_to_skip
 from tests.alert_rules.mutation_expressions import (

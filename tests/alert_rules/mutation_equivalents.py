@@ -8,8 +8,8 @@ import math
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
-from alert_rules.promql import QueryError, resolve
-from alert_rules.recording.series import KNOWN
+from alert_rules.queries.promql import QueryError, resolve
+from alert_rules.queries.series import KNOWN
 from telemetry.catalogue.metric import Presence, Role, Unit
 from telemetry.scrape.duration import parse_duration
 from tests.alert_rules.mutation_expressions import (

@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from alert_rules.receivers import (
+from alert_rules.choices.receivers import (
     Discord,
     Email,
     MsTeams,
@@ -16,8 +16,8 @@ from alert_rules.receivers import (
     Telegram,
     Webhook,
 )
-from alert_rules.settings import ExpectedRegion, Receiver, RuleSettings, Severity
-from alert_rules.versions import OLDEST, AlertmanagerVersion
+from alert_rules.choices.settings import ExpectedRegion, Receiver, RuleSettings, Severity
+from alert_rules.choices.versions import OLDEST, AlertmanagerVersion
 
 NONE = RuleSettings(cluster="demo", regions=(ExpectedRegion(name="global", expected_servers=3),))
 CHANNELS = {

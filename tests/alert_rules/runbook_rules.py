@@ -8,14 +8,14 @@ from pathlib import Path
 import promql_parser
 
 from alert_rules.alerts import BY_NAME
-from alert_rules.promql import QueryError, resolve
-from alert_rules.recording.series import KNOWN
+from alert_rules.choices.settings import Severity
+from alert_rules.queries.promql import QueryError, resolve
+from alert_rules.queries.series import KNOWN
 from alert_rules.runbooks import RunbookError, parse_runbook, runbook_page
 from alert_rules.runbooks.older_commands import NEWER_COMMANDS
 from alert_rules.runbooks.pages import own_labels, runbook_names, source
 from alert_rules.runbooks.subject import LABELS, VARIABLES
-from alert_rules.settings import Severity
-from telemetry.exporting.owner import PREFIX, SETTINGS
+from telemetry.jobs.owner import PREFIX, SETTINGS
 from telemetry.shared.nomad_version import is_older
 from tests.alert_rules.runbook_outputs import OUTPUTS
 

@@ -8,11 +8,11 @@ import yaml
 
 from alert_rules.alertmanager import WATCHDOG, alertmanager_config, receivers_of
 from alert_rules.alerts import inhibitions
+from alert_rules.choices.raw_settings import FIRST_WITH
+from alert_rules.choices.receivers import OWN_CHANNELS, Existing, options_of
+from alert_rules.choices.settings import Receiver
 from alert_rules.output.yaml_files import to_yaml
-from alert_rules.raw_settings import FIRST_WITH
-from alert_rules.receivers import OWN_CHANNELS, Existing, options_of
 from alert_rules.rule_set import rule_set
-from alert_rules.settings import Receiver
 from tests.alert_rules.receiver_set_ups import CHANNELS, NEWER_CHANNELS, NIGHTS, NONE, SET_UPS, hook, takes
 from tests.tools import find_or_explain
 

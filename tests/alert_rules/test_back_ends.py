@@ -9,12 +9,12 @@ from pathlib import Path
 import promql_parser as pp
 import pytest
 
-from alert_rules import budget
 from alert_rules.alertmanager import alertmanager_config
 from alert_rules.alerts import BY_NAME
+from alert_rules.choices.settings import SHIPPED, Severity
+from alert_rules.model import budget
 from alert_rules.output.rules_page import lengths
 from alert_rules.rule_set import NOMAD_FILE, rule_files, rule_set
-from alert_rules.settings import SHIPPED, Severity
 from compose.settings.file import parse_settings
 from telemetry.judging import alerts
 from telemetry.scrape.duration import parse_duration

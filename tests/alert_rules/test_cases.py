@@ -4,8 +4,8 @@ import pytest
 
 from alert_rules.alertmanager import WATCHDOG
 from alert_rules.alerts import monitoring
+from alert_rules.choices.settings import Severity
 from alert_rules.rule_set import rule_set
-from alert_rules.settings import Severity
 from tests.alert_rules.asking import Question, RulesFailed, Sample, ask
 from tests.alert_rules.case import Case, Place, fires, recorded
 from tests.alert_rules.case_series import unexplained

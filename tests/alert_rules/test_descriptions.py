@@ -5,9 +5,9 @@ import re
 
 import pytest
 
+from alert_rules.choices.settings import SHIPPED
 from alert_rules.rule_set import rule_set
-from alert_rules.settings import SHIPPED
-from telemetry.exporting.sight import Blindness
+from telemetry.jobs.sight import Blindness
 from tests.alert_rules.case import Case
 from tests.tools import find_or_explain
 

@@ -2,10 +2,10 @@
 
 import pytest
 
-from alert_rules.dialect import Dialect
-from alert_rules.promql import is_selector
+from alert_rules.choices.settings import ExpectedRegion, RuleSettings
+from alert_rules.queries.dialect import Dialect
+from alert_rules.queries.promql import is_selector
 from alert_rules.rule_set import rule_files, rule_set
-from alert_rules.settings import ExpectedRegion, RuleSettings
 
 ONE = RuleSettings(cluster="demo", regions=(ExpectedRegion(name="global", expected_servers=3),))
 RENAMED = Dialect(labels={"cluster": "env", "region": "", "instance": "node"}, clusters=("eu",))

@@ -1,7 +1,7 @@
 """Alerts of jobs as their owners want them: labels and the runbook."""
 
+from alert_rules.choices.settings import ExpectedRegion, Links, RuleSettings
 from alert_rules.rule_set import rule_set
-from alert_rules.settings import ExpectedRegion, Links, RuleSettings
 
 SETTINGS = RuleSettings(
     cluster="demo",

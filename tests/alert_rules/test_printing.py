@@ -5,7 +5,7 @@ import random
 import promql_parser as pp
 import pytest
 
-from alert_rules.printing import printed
+from alert_rules.queries.printing import printed
 from alert_rules.rule_set import rule_set
 from tests.alert_rules.timeline import settings
 

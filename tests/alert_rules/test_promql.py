@@ -2,7 +2,7 @@
 
 import pytest
 
-from alert_rules.promql import QueryError, canonical, resolve
+from alert_rules.queries.promql import QueryError, canonical, resolve
 from telemetry.catalogue.metric import Unit
 
 

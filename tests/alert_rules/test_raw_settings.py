@@ -3,8 +3,8 @@
 import pytest
 import yaml
 
-from alert_rules.raw_settings import FIRST_WITH, refusals, url_has_secret
-from alert_rules.versions import AlertmanagerVersion, parse_version
+from alert_rules.choices.raw_settings import FIRST_WITH, refusals, url_has_secret
+from alert_rules.choices.versions import AlertmanagerVersion, parse_version
 from tests.tools import find_or_explain
 
 AMTOOLS, ABSENT = find_or_explain("amtool")

@@ -3,9 +3,9 @@
 import pytest
 
 from alert_rules.alerts import SPECS
+from alert_rules.choices.settings import ExpectedRegion, RuleSettings
 from alert_rules.reach import Reach
 from alert_rules.rule_set import rule_set
-from alert_rules.settings import ExpectedRegion, RuleSettings
 from telemetry.catalogue import CATALOGUE
 from telemetry.shared.nomad_version import is_older
 

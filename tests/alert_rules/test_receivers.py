@@ -7,8 +7,7 @@ from inspect import cleandoc
 import pytest
 
 from alert_rules.alertmanager.integrations import receiver_entry
-from alert_rules.output.receivers_page import DOCUMENT, RECEIVER_KEYS, example, raw_example, render
-from alert_rules.receivers import (
+from alert_rules.choices.receivers import (
     TYPED_CHANNELS,
     ChannelError,
     Discord,
@@ -19,7 +18,8 @@ from alert_rules.receivers import (
     Webhook,
     options_of,
 )
-from alert_rules.settings import NOTIFYING, Receiver, Severity
+from alert_rules.choices.settings import NOTIFYING, Receiver, Severity
+from alert_rules.output.receivers_page import DOCUMENT, RECEIVER_KEYS, example, raw_example, render
 from compose.settings.file import parse_settings
 from tests.alert_rules.receiver_set_ups import HOOK
 

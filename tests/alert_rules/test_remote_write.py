@@ -5,8 +5,8 @@ from functools import cache
 
 import pytest
 
+from alert_rules.choices.settings import ExpectedRegion
 from alert_rules.rule_set import rule_files
-from alert_rules.settings import ExpectedRegion
 from telemetry.judging.alerts import BY_NAME
 from tests.alert_rules.asking import Question, ask, rules_in
 from tests.alert_rules.nomad_series import REGION, World

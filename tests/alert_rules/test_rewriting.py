@@ -2,7 +2,7 @@
 
 import pytest
 
-from alert_rules.rewriting import has_range_below, widened
+from alert_rules.queries.rewriting import has_range_below, widened
 
 
 @pytest.mark.parametrize(

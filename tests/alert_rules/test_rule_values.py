@@ -5,14 +5,14 @@ from dataclasses import replace
 
 import pytest
 
-from alert_rules import budget
 from alert_rules.alertmanager.routes import EQUAL_LABELS
 from alert_rules.alerts import SPECS, causes_first
-from alert_rules.budget import PROMISE_SECONDS_MAX
-from alert_rules.recording import series as recorded
+from alert_rules.choices.settings import ExpectedRegion, Links, RuleSettings, Severity, Times
+from alert_rules.model import budget
+from alert_rules.model.budget import PROMISE_SECONDS_MAX
+from alert_rules.model.rule_types import AlertRule, RecordingRule, RuleError
+from alert_rules.queries import series as recorded
 from alert_rules.rule_set import rule_files, rule_set
-from alert_rules.rule_types import AlertRule, RecordingRule, RuleError
-from alert_rules.settings import ExpectedRegion, Links, RuleSettings, Severity, Times
 from telemetry.catalogue.metric import Unit
 
 SHIPPED = RuleSettings(cluster="demo", regions=(ExpectedRegion(name="global", expected_servers=3),))

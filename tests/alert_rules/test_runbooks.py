@@ -9,12 +9,12 @@ from pathlib import Path
 import click
 import pytest
 
+from alert_rules.choices.settings import SHIPPED, Choice, Severity
 from alert_rules.rule_set import rule_set
 from alert_rules.runbooks import RunbookError, Subject, parse_runbook, runbook_page, runbook_pages, runbooks
 from alert_rules.runbooks.pages import SAMPLES, source
-from alert_rules.settings import SHIPPED, Choice, Severity
-from compose.builder.generate import artefacts
 from compose.cli import outrider
+from compose.install.builder.generate import artefacts
 from compose.settings.file import load_settings
 from tests.alert_rules import runbook_rules
 from tests.alert_rules.runbook_outputs import OUTPUTS

@@ -3,11 +3,11 @@
 import pytest
 
 from alert_rules.alerts import SPECS
+from alert_rules.choices.settings import Choice, ExpectedRegion, RuleSettings, Severity, Times, Windows
+from alert_rules.model.rule_types import RuleError
+from alert_rules.model.spec import substitute
 from alert_rules.output.alerts_page import defaults_yaml, document
 from alert_rules.rule_set import rule_set
-from alert_rules.rule_types import RuleError
-from alert_rules.settings import Choice, ExpectedRegion, RuleSettings, Severity, Times, Windows
-from alert_rules.spec import substitute
 from compose.settings.file import parse_settings
 from telemetry.catalogue.metric import Unit
 

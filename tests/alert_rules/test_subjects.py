@@ -5,8 +5,8 @@ import re
 import pytest
 
 from alert_rules.alerts import SPECS
+from alert_rules.choices.settings import SHIPPED
 from alert_rules.rule_set import rule_set
-from alert_rules.settings import SHIPPED
 
 RULES = rule_set(SHIPPED)
 SUBJECTS = {

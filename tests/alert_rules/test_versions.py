@@ -4,9 +4,9 @@ import promql_parser as pp
 import pytest
 
 from alert_rules.alerts import SPECS
-from alert_rules.recording.series import KNOWN
+from alert_rules.choices.settings import ExpectedRegion, RuleSettings
+from alert_rules.queries.series import KNOWN
 from alert_rules.rule_set import rule_set
-from alert_rules.settings import ExpectedRegion, RuleSettings
 from telemetry.catalogue import Role
 from telemetry.shared.nomad_version import is_older
 

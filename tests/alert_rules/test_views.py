@@ -4,10 +4,10 @@ import pytest
 import yaml
 
 from alert_rules.alerts import BY_NAME
-from alert_rules.dialect import Dialect
+from alert_rules.choices.settings import ExpectedRegion, Links, RuleSettings
+from alert_rules.queries.dialect import Dialect
 from alert_rules.rule_set import rule_set
-from alert_rules.settings import ExpectedRegion, Links, RuleSettings
-from alert_rules.views import (
+from alert_rules.texts.views import (
     CLUSTER,
     FLEET,
     JOB,

@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from alert_rules.alerts import silenced_by
+from alert_rules.choices.settings import ExpectedRegion, RuleSettings, Severity, Times
 from alert_rules.rule_set import rule_files
-from alert_rules.settings import ExpectedRegion, RuleSettings, Severity, Times
 from tests.alert_rules.asking import Question, ask, rules_in
 from tests.alert_rules.nomad_series import CLUSTER, REGION, Samples, values_text
 from tests.tools import Program

@@ -13,9 +13,9 @@ from importlib import import_module
 from pathlib import Path
 from typing import Protocol
 
-from alert_rules.dialect import Dialect
+from alert_rules.choices.settings import Choice, ExpectedRegion, RuleSettings
+from alert_rules.queries.dialect import Dialect
 from alert_rules.rule_set import RuleSet, rule_files, rule_set
-from alert_rules.settings import Choice, ExpectedRegion, RuleSettings
 from tests.alert_rules.asking import Question, Sample
 from tests.alert_rules.case import FIRST, Case, Fires, Place, Recorded
 from tests.alert_rules.mutation_graph import Document, RuleGraph, name_of

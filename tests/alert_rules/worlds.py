@@ -6,7 +6,7 @@ from functools import cached_property
 
 from alert_rules.alertmanager import WATCHDOG
 from alert_rules.alerts import silenced_by
-from alert_rules.settings import ExpectedRegion, RuleSettings, Times
+from alert_rules.choices.settings import ExpectedRegion, RuleSettings, Times
 from tests.alert_rules.asking import Question, Sample, ask
 from tests.alert_rules.case import Place
 from tests.alert_rules.mutation_graph import Document, RuleGraph

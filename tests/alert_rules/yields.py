@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from functools import cache, cached_property
 
 from alert_rules.alertmanager import WATCHDOG
-from alert_rules.rule_types import AlertRule
+from alert_rules.model.rule_types import AlertRule
 from tests.alert_rules.asking import Question, Sample
 from tests.alert_rules.case import Place
 from tests.alert_rules.mutation_graph import Document, RuleGraph, name_of

@@ -7,7 +7,7 @@ import argparse
 import re
 import time
 
-from compose.drill.fleet import PROCESSES, Fleet
+from compose.lab.drill.fleet import PROCESSES, Fleet
 from tests.bench.figures import figure
 from tests.bench.register_bench import LOOP_SECONDS, processor
 from tests.bench.servers import cpu_seconds, show_health, term, three_servers

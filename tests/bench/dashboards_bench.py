@@ -21,7 +21,7 @@ from pathlib import Path
 
 import requests
 
-from alert_rules.settings import ExpectedRegion, RuleSettings
+from alert_rules.choices.settings import ExpectedRegion, RuleSettings
 from dashboards.cluster_overview import CLUSTER_OVERVIEW
 from dashboards.job import JOB
 from dashboards.jobs import JOBS

@@ -14,7 +14,7 @@ import time
 import psutil
 import requests
 
-from compose.local.settings import default_agent_command
+from compose.lab.local.settings import default_agent_command
 from tests.bench.figures import figure
 from tests.harness.ports import free_ports
 from tests.telemetry.exporting.fake_nomad import LISTS, FakeNomad

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import requests
 
-from compose.local.cluster import LocalCluster
+from compose.lab.local.cluster import LocalCluster
 from tests.bench.figures import figure, spread
 from tests.harness.cluster import local_settings, watched
 from tests.harness.waiting import wait_until

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from alert_rules.promql import resolve
+from alert_rules.queries.promql import resolve
 from dashboards.panel import Dashboard, substituted
 from telemetry.scrape.duration import parse_duration
 from tests.tools import Program

@@ -15,8 +15,8 @@ import time
 import urllib.request
 from pathlib import Path
 
+from alert_rules.choices.settings import SHIPPED
 from alert_rules.rule_set import rule_set
-from alert_rules.settings import SHIPPED
 from tests.bench.figures import figure
 from tests.harness.monitoring import run_prometheus
 from tests.tools import find

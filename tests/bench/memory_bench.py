@@ -10,7 +10,7 @@ import time
 
 import psutil
 
-from compose.local.settings import default_agent_command
+from compose.lab.local.settings import default_agent_command
 from tests.bench.figures import figure
 from tests.bench.startup_bench import wait_leader, write_config
 

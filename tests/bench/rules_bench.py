@@ -22,7 +22,7 @@ from pathlib import Path
 
 from alert_rules.recording.slow import SLOW_SECONDS
 from alert_rules.rule_set import SLOW_GROUP
-from compose.builder import generate
+from compose.install.builder import generate
 from compose.settings.file import parse_settings
 from tests.bench.figures import figure
 from tests.harness.monitoring import run_prometheus

@@ -14,10 +14,10 @@ import tempfile
 import time
 from pathlib import Path
 
-from compose.drill.jobs import job, with_job
-from compose.drill.pause import Pause
-from compose.drill.randomized.stage import StageSettings
-from compose.local.settings import default_agent_command
+from compose.lab.drill.jobs import job, with_job
+from compose.lab.drill.pause import Pause
+from compose.lab.drill.randomized.stage import StageSettings
+from compose.lab.local.settings import default_agent_command
 from compose.tools import TOOLS_FOLDER
 from telemetry.apis.nomad_api import NomadApi
 from telemetry.shared.clock import SystemClock

@@ -17,7 +17,7 @@ from pathlib import Path
 import psutil
 import requests
 
-from compose.local.settings import default_agent_command
+from compose.lab.local.settings import default_agent_command
 from telemetry.history.store import Store
 from tests.bench.figures import figure
 from tests.bench.large_cluster import ALLOCATIONS_EACH, CHECKS, FAILS, LISTS, serve

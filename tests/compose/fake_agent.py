@@ -11,7 +11,7 @@ import sys
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
-from compose.local.receiver import receiver_command
+from compose.lab.local.receiver import receiver_command
 
 
 def answers(name: str, rpc_of_server_1: int) -> dict[str, str]:

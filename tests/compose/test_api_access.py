@@ -4,7 +4,7 @@ from pathlib import Path
 import pytest
 
 from compose.api_access import named, with_access
-from compose.check.options import url_of
+from compose.inspection.check.options import url_of
 from compose.settings.yaml_reader import SettingsError
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.scrape.access import Access

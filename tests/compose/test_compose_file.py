@@ -6,8 +6,8 @@ import pytest
 import yaml
 
 from agent.config.load import AgentFlags, load
-from compose.builder import generate
-from compose.local.demo import FILES
+from compose.install.builder import generate
+from compose.lab.local.demo import FILES
 from compose.settings.file import load_settings
 
 ROOT = Path(__file__).parents[2]

@@ -13,8 +13,8 @@ import pytest
 import requests
 import yaml
 
-from compose.builder.generate import build
-from compose.local.receiver import Record
+from compose.install.builder.generate import build
+from compose.lab.local.receiver import Record
 from compose.settings.file import load_settings
 from dashboards.render import DASHBOARDS, TAG
 from telemetry.shared.clock import SystemClock

@@ -5,7 +5,7 @@ import pytest
 from compose.settings.file import parse_settings
 from compose.settings.topology import load_consuls
 from compose.settings.yaml_reader import SettingsError
-from telemetry.exporting.settings import ConsulSettings
+from telemetry.exporting.state.settings import ConsulSettings
 from telemetry.scrape.access import Access
 
 LISTED = 'cluster: lab\nservers: [{name: s1, address: "10.0.0.1:4646"}]\n'

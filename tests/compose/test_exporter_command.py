@@ -13,10 +13,10 @@ from click.testing import CliRunner
 
 from agent.cli.agent_info import agent_info
 from compose.commands.exporter import exporter_command
-from compose.local.settings import default_agent_command
+from compose.lab.local.settings import default_agent_command
 from compose.settings.topology import load_regions
 from compose.settings.yaml_reader import SettingsError
-from telemetry.exporting.source import Source
+from telemetry.exporting.state.source import Source
 from tests.harness.waiting import wait_until
 from tests.telemetry.exporting.fake_nomad import FakeNomad
 

@@ -11,12 +11,12 @@ import pytest
 from click.testing import CliRunner
 
 from alert_rules.alertmanager.routes import START_DELAY
-from compose.builder import apply, generate
-from compose.builder.merged import ALERTMANAGER, Merged
 from compose.cli import outrider
 from compose.commands.deploy import _carry_out
-from compose.deploy.errors import DeployError
-from compose.deploy.steps import Step
+from compose.install.builder import apply, generate
+from compose.install.builder.merged import ALERTMANAGER, Merged
+from compose.install.deploy.errors import DeployError
+from compose.install.deploy.steps import Step
 from telemetry.scrape.duration import parse_duration
 from tests.compose.check.fakes import Answer, serving
 from tests.telemetry.exporting.fake_nomad import FakeNomad

@@ -8,10 +8,10 @@ import yaml
 from click.testing import CliRunner
 
 from alert_rules.output.yaml_files import to_yaml
-from compose.builder import generate
 from compose.cli import outrider
 from compose.commands.alert import alert_group
 from compose.commands.build import build_command, notes
+from compose.install.builder import generate
 from compose.settings.file import parse_settings
 from telemetry.scrape.duration import parse_duration
 from tests.tools import find_or_explain

@@ -6,10 +6,10 @@ import pytest
 import yaml
 from click.testing import CliRunner
 
-from compose.builder.fitness import form_notes, form_warnings, refusal
-from compose.builder.generate import artefacts
-from compose.builder.merge_prometheus import merged_prometheus
 from compose.commands.build import build_command
+from compose.install.builder.fitness import form_notes, form_warnings, refusal
+from compose.install.builder.generate import artefacts
+from compose.install.builder.merge_prometheus import merged_prometheus
 from compose.settings.file import parse_settings
 from compose.settings.yaml_reader import SettingsError
 from tests.compose.test_backend_settings import SERVERS

@@ -3,8 +3,8 @@
 import pytest
 import yaml
 
-from alert_rules.settings import Severity
-from compose.builder.generate import artefacts
+from alert_rules.choices.settings import Severity
+from compose.install.builder.generate import artefacts
 from compose.settings.file import load_settings, parse_settings
 from compose.settings.yaml_reader import SettingsError
 from telemetry.scrape.description import Discovery

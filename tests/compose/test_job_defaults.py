@@ -2,12 +2,12 @@
 
 import pytest
 
-from compose.check.facts import Facts, PrometheusFacts
-from compose.check.jobs import JOB_CHECKS
+from compose.inspection.check.facts import Facts, PrometheusFacts
+from compose.inspection.check.jobs import JOB_CHECKS
 from compose.settings.file import parse_settings
 from compose.settings.jobs import load_job_defaults
 from compose.settings.yaml_reader import SettingsError
-from telemetry.exporting.owner import owner_of
+from telemetry.jobs.owner import owner_of
 
 REGION = "cluster: production\nservers: [{name: s1, address: '10.0.0.1:4646'}]\n"
 

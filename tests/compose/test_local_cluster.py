@@ -12,10 +12,10 @@ import requests
 from click.testing import CliRunner
 
 from compose.commands.local import down_command, ps_command, screen
-from compose.local.cluster import LocalCluster, LocalError, holder_of, tasks_below
-from compose.local.processes import Running
-from compose.local.receiver import read_records
-from compose.local.settings import LocalRole, LocalSettings
+from compose.lab.local.cluster import LocalCluster, LocalError, holder_of, tasks_below
+from compose.lab.local.processes import Running
+from compose.lab.local.receiver import read_records
+from compose.lab.local.settings import LocalRole, LocalSettings
 from compose.tools import Tool, ToolError, find_tool
 from tests.harness.cluster import FAST, local_settings
 

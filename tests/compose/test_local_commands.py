@@ -2,7 +2,7 @@ import pytest
 from click.testing import CliRunner
 
 from compose.commands.local import dir_option, down_command, ps_command, up_command
-from compose.local.settings import LOCAL_FOLDER
+from compose.lab.local.settings import LOCAL_FOLDER
 
 
 @pytest.fixture

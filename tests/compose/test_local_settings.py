@@ -4,8 +4,8 @@ import pytest
 import yaml
 
 from agent.config.load import AgentFlags, load
-from compose.local.config import options_of, outrider_yaml, recall, remember, write_configuration
-from compose.local.settings import LocalSettings, client_config, port_option, server_config
+from compose.lab.local.config import options_of, outrider_yaml, recall, remember, write_configuration
+from compose.lab.local.settings import LocalSettings, client_config, port_option, server_config
 from compose.settings.file import parse_settings
 
 

@@ -6,9 +6,9 @@ from cryptography import x509
 from agent.config.load import AgentFlags, load
 from agent.tls.issue import signed_by
 from compose.commands.local import _asking
-from compose.local.config import outrider_yaml, write_configuration
-from compose.local.settings import LocalSettings, server_config
-from compose.local.tls import (
+from compose.lab.local.config import outrider_yaml, write_configuration
+from compose.lab.local.settings import LocalSettings, server_config
+from compose.lab.local.tls import (
     CERTIFICATE_SECONDS,
     api_of,
     credential_flags,

@@ -9,9 +9,9 @@ from click.testing import CliRunner
 
 from alert_rules.alertmanager import receivers_of
 from alert_rules.alertmanager.fragment import fragment, mark_of, prefix_of
-from alert_rules.receivers import Existing
+from alert_rules.choices.receivers import Existing
+from alert_rules.choices.settings import Receiver, Severity
 from alert_rules.rule_set import rule_set
-from alert_rules.settings import Receiver, Severity
 from compose.alertmanager.merge import merge
 from compose.commands.build import build_command
 from compose.settings.yaml_reader import SettingsError

@@ -8,9 +8,9 @@ import pytest
 import yaml
 from click.testing import CliRunner
 
-from compose.builder import generate
-from compose.builder.merge_prometheus import merged_prometheus
 from compose.commands.build import build_command
+from compose.install.builder import generate
+from compose.install.builder.merge_prometheus import merged_prometheus
 from compose.settings.file import parse_settings
 from compose.settings.yaml_reader import SettingsError
 from tests.tools import find_or_explain

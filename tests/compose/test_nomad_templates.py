@@ -6,8 +6,8 @@ import pytest
 
 from agent.client.template.parser import Parser, TemplateError
 from agent.client.template.render import render
-from compose.builder.generate import artefacts
-from compose.builder.nomad_templates import literal
+from compose.install.builder.generate import artefacts
+from compose.install.builder.nomad_templates import literal
 from compose.settings.file import parse_settings
 
 SETTINGS = """\

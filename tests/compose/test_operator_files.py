@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from compose.check.gather import ask_alertmanager, ask_prometheus
 from compose.cli import outrider
+from compose.inspection.check.gather import ask_alertmanager, ask_prometheus
 from compose.settings.file import load_settings, parse_settings
 from tests.compose.check.fakes import Answer, serving
 from tests.compose.check.test_check_command import data, prometheus_paths

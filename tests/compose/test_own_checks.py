@@ -3,9 +3,9 @@
 import pytest
 from click.testing import CliRunner
 
-from compose.builder import generate
-from compose.builder.own_checks import faults_in
 from compose.commands.build import build_command
+from compose.install.builder import generate
+from compose.install.builder.own_checks import faults_in
 from compose.settings.file import parse_settings
 
 TEXT = """\

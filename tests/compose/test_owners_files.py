@@ -7,10 +7,10 @@ import pytest
 import yaml
 
 from compose.alertmanager.notified import Routing
-from compose.builder import forecast, generate, undo
-from compose.builder.apply import NotApplied, apply
-from compose.builder.merge_prometheus import merged_prometheus
-from compose.builder.merged import ALERTMANAGER, PROMETHEUS, faithful
+from compose.install.builder import forecast, generate, undo
+from compose.install.builder.apply import NotApplied, apply
+from compose.install.builder.merge_prometheus import merged_prometheus
+from compose.install.builder.merged import ALERTMANAGER, PROMETHEUS, faithful
 from compose.settings.file import parse_settings
 from tests.compose.check.fakes import Answer, serving
 from tests.compose.test_merge_alertmanager import ABSENT, AMTOOLS, routed

@@ -7,7 +7,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from compose.local.processes import ProcessTable, Running
+from compose.lab.local.processes import ProcessTable, Running
 from telemetry.shared.clock import SystemClock
 
 pytestmark = pytest.mark.slow
@@ -98,7 +98,7 @@ def test_a_reused_id_is_never_signalled(table, tmp_path):
 
 def test_who_ignores_sigterm_is_killed(table, monkeypatch):
     """A process that does not end on SIGTERM is killed after the time it has."""
-    monkeypatch.setattr("compose.local.processes.TERM_SECONDS", 0.3)
+    monkeypatch.setattr("compose.lab.local.processes.TERM_SECONDS", 0.3)
     table.start("a", STUBBORN)
     wait_for(lambda: table.last_lines("a", 1) == ["here"])
 

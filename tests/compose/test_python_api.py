@@ -11,7 +11,7 @@ import yaml
 from outrider import api
 from outrider.api import Alert, Panel, SettingsError, build, load_settings
 
-from compose.builder import generate
+from compose.install.builder import generate
 from dashboards.lint import lint
 from tests.tools import find
 

@@ -9,7 +9,7 @@ import msgspec
 import pytest
 import requests
 
-from compose.local.receiver import (
+from compose.lab.local.receiver import (
     BODY_LIMIT_BYTES,
     KEPT_NOTIFICATIONS,
     SHOWN_ALERTS,

@@ -2,8 +2,8 @@
 
 import pytest
 
-from compose.builder.generate import artefacts
-from compose.check.needed import rule_names
+from compose.inspection.check.needed import rule_names
+from compose.install.builder.generate import artefacts
 from compose.settings.file import parse_settings
 from compose.settings.receiver_warnings import receiver_warnings
 

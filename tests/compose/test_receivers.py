@@ -2,8 +2,18 @@
 
 import pytest
 
-from alert_rules.receivers import Discord, Email, Existing, MuteInterval, Opsgenie, Raw, Slack, Telegram, Webhook
-from alert_rules.settings import NOTIFYING, Severity
+from alert_rules.choices.receivers import (
+    Discord,
+    Email,
+    Existing,
+    MuteInterval,
+    Opsgenie,
+    Raw,
+    Slack,
+    Telegram,
+    Webhook,
+)
+from alert_rules.choices.settings import NOTIFYING, Severity
 from compose.settings.file import parse_settings
 from compose.settings.yaml_reader import SettingsError
 

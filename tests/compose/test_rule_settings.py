@@ -2,8 +2,8 @@
 
 import pytest
 
-from alert_rules.settings import Severity
-from compose.builder.generate import artefacts
+from alert_rules.choices.settings import Severity
+from compose.install.builder.generate import artefacts
 from compose.settings.file import parse_settings
 from compose.settings.yaml_reader import SettingsError
 

@@ -15,8 +15,8 @@ from click.testing import CliRunner
 from alert_rules.rule_set import rule_set
 from alert_rules.runbooks import Subject, parse_runbook, runbook_page
 from alert_rules.runbooks.subject import LABELS
-from compose.builder.generate import artefacts
 from compose.cli import outrider
+from compose.install.builder.generate import artefacts
 from compose.runbooks import as_html, filled_page
 from compose.serve.runbooks import page as served
 from compose.settings.file import parse_settings

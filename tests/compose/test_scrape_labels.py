@@ -5,7 +5,7 @@ import json
 import pytest
 import yaml
 
-from compose.builder.generate import artefacts
+from compose.install.builder.generate import artefacts
 from compose.settings.file import parse_settings
 from tests.tools import find_or_explain
 

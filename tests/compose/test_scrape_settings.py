@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from alert_rules.output.yaml_files import to_yaml
-from compose.builder import generate
+from compose.install.builder import generate
 from compose.settings.file import parse_settings
 from compose.settings.yaml_reader import SettingsError
 from telemetry.scrape.configuration import prometheus_config, scrape_configs

@@ -19,7 +19,7 @@ from click.testing import CliRunner
 
 from alert_rules.rule_set import rule_set
 from compose.commands.serve import serve_command
-from compose.local.settings import default_agent_command
+from compose.lab.local.settings import default_agent_command
 from compose.serve.files import POLICY_FILE, UNIT_FILE, build_warnings, serve_files
 from compose.serve.plan import Options, read_plan
 from compose.serve.server import Server
@@ -28,10 +28,10 @@ from compose.serve.state import default_folder
 from compose.settings.file import parse_settings
 from compose.settings.yaml_reader import SettingsError
 from telemetry.apis.nomad_api import ApiSettings
-from telemetry.exporting.board import Board
-from telemetry.exporting.journal import Journal
-from telemetry.exporting.peers import PeerReader, with_peers
-from telemetry.exporting.readers import Reading
+from telemetry.exporting.polling.peers import PeerReader, with_peers
+from telemetry.exporting.polling.readers import Reading
+from telemetry.exporting.state.board import Board
+from telemetry.exporting.state.journal import Journal
 from telemetry.judging.records import Record
 from telemetry.scrape.configuration import scrape_configs
 from telemetry.shared.clock import SystemClock

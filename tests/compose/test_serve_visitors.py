@@ -7,8 +7,8 @@ from contextlib import ExitStack
 import requests
 from msgspec.structs import replace
 
-from compose.local.settings import LocalSettings
-from compose.local.tls import files_of, make_certificates
+from compose.lab.local.settings import LocalSettings
+from compose.lab.local.tls import files_of, make_certificates
 from compose.serve.chronicle import KEPT_SECONDS, Chronicle
 from compose.serve.plan import Options, read_plan
 from compose.settings.file import parse_settings

@@ -4,7 +4,7 @@ import pytest
 import yaml
 
 from compose.alertmanager.notified import Routing
-from compose.builder.generate import MERGED_FILE, merged_alertmanager
+from compose.install.builder.generate import MERGED_FILE, merged_alertmanager
 from compose.settings.file import parse_settings
 from tests.tools import find_or_explain
 

@@ -3,10 +3,10 @@
 import pytest
 import yaml
 
-from alert_rules.promql import is_selector
+from alert_rules.queries.promql import is_selector
 from compose.alertmanager.maintenance import Where, plan_agent
-from compose.builder.generate import artefacts
 from compose.commands.build import notes
+from compose.install.builder.generate import artefacts
 from compose.settings.file import parse_settings
 from compose.settings.yaml_reader import SettingsError
 from tests.alert_rules.asking import group_order

@@ -11,9 +11,9 @@ from click.testing import CliRunner
 from rich.console import Console
 
 from compose.commands.top import top_command, watch
-from compose.top.facts import Bodies, leads_since, servers_of
-from compose.top.gather import NobodyAnswered, look
-from compose.top.view import screen, spoken
+from compose.inspection.top.facts import Bodies, leads_since, servers_of
+from compose.inspection.top.gather import NobodyAnswered, look
+from compose.inspection.top.view import screen, spoken
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.nomad.bodies import go_seconds
 from telemetry.shared.clock import SystemClock

@@ -6,7 +6,7 @@ import random
 import pytest
 import yaml
 
-from compose.builder.yaml_lists import as_written, lost_comments, node_of, text_at, with_list
+from compose.settings.yaml_lists import as_written, lost_comments, node_of, text_at, with_list
 from compose.settings.yaml_loader import load_nodes
 
 

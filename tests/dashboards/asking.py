@@ -11,9 +11,9 @@ from dataclasses import dataclass, field
 
 import requests
 
-from alert_rules.dialect import SHIPPED_SELECTORS, Dialect
-from alert_rules.promql import resolve
-from alert_rules.recording.series import KNOWN
+from alert_rules.queries.dialect import SHIPPED_SELECTORS, Dialect
+from alert_rules.queries.promql import resolve
+from alert_rules.queries.series import KNOWN
 from dashboards.panel import Dashboard, Panel, PanelKind, Row, substituted
 from telemetry.catalogue.metric import Presence, Role
 

@@ -18,7 +18,7 @@ import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 
-from alert_rules.promql import resolve
+from alert_rules.queries.promql import resolve
 from dashboards.panel import substituted
 from dashboards.render import DASHBOARDS
 from tests.alert_rules.timeline import SHIPPED

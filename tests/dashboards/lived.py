@@ -13,10 +13,10 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from agent.errors import OutriderError
-from compose.drill.jobs import FAIL
-from compose.drill.jobs import job as failing_job
-from compose.local.cluster import LocalCluster
-from compose.local.settings import server_config
+from compose.lab.drill.jobs import FAIL
+from compose.lab.drill.jobs import job as failing_job
+from compose.lab.local.cluster import LocalCluster
+from compose.lab.local.settings import server_config
 from telemetry.apis.nomad_api import ApiFailure
 from telemetry.apis.prometheus_api import Prometheus, PrometheusFailure
 from telemetry.shared.clock import SystemClock

@@ -5,7 +5,7 @@ import json
 from contextlib import contextmanager
 from pathlib import Path
 
-from alert_rules.promql import resolve
+from alert_rules.queries.promql import resolve
 from dashboards.panel import substituted
 from dashboards.render import DASHBOARDS
 from telemetry.apis.prometheus_api import Prometheus

@@ -12,7 +12,7 @@ import uuid
 from contextlib import contextmanager
 from pathlib import Path
 
-from compose.drill.jobs import FAIL, SECOND, SLEEP, batch_job, job, with_group, with_job
+from compose.lab.drill.jobs import FAIL, SECOND, SLEEP, batch_job, job, with_group, with_job
 from dashboards.preview.model import read_folder
 from telemetry.apis.nomad_api import ApiSettings, NomadApi
 from telemetry.apis.prometheus_api import Prometheus

@@ -14,7 +14,7 @@ import tempfile
 import threading
 from pathlib import Path
 
-from compose.drill.jobs import FAIL, Jobs, job, unplaceable_job
+from compose.lab.drill.jobs import FAIL, Jobs, job, unplaceable_job
 from dashboards.preview.model import read_folder
 from dashboards.preview.server import Preview, PreviewServer
 from telemetry.apis.nomad_api import ApiSettings

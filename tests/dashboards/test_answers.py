@@ -5,7 +5,7 @@ import json
 import pytest
 import yaml
 
-from alert_rules.settings import Choice, ExpectedRegion, RuleSettings
+from alert_rules.choices.settings import Choice, ExpectedRegion, RuleSettings
 from dashboards.clients_work import CLIENTS_WORK
 from dashboards.cluster_overview import CLUSTER_OVERVIEW
 from dashboards.job import JOB

@@ -2,7 +2,7 @@
 
 import pytest
 
-from alert_rules.recording.series import KNOWN
+from alert_rules.queries.series import KNOWN
 from dashboards.cluster_overview import CLUSTER_OVERVIEW
 from dashboards.job import JOB
 from dashboards.jobs import JOBS

@@ -2,8 +2,8 @@
 
 import json
 
-from alert_rules import views
-from alert_rules.settings import ExpectedRegion, RuleSettings
+from alert_rules.choices.settings import ExpectedRegion, RuleSettings
+from alert_rules.texts import views
 from dashboards.lint import lint
 from dashboards.panel import Color, Dashboard, Panel, PanelKind, Row, Series
 from dashboards.preview.asking import ask

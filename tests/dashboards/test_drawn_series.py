@@ -6,8 +6,8 @@ import subprocess
 import pytest
 import requests
 
-from alert_rules.promql import resolve
-from alert_rules.recording.series import KNOWN
+from alert_rules.queries.promql import resolve
+from alert_rules.queries.series import KNOWN
 from dashboards.clients_work import CLIENTS_WORK
 from dashboards.cluster_overview import CLUSTER_OVERVIEW
 from dashboards.fleet import FLEET

@@ -12,7 +12,7 @@ from urllib.parse import parse_qs, urlsplit
 
 import pytest
 
-from alert_rules.settings import SHIPPED
+from alert_rules.choices.settings import SHIPPED
 from dashboards.preview.asking import ask
 from dashboards.preview.model import read_board
 from dashboards.preview.times import Range

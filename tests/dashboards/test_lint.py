@@ -5,7 +5,7 @@ import json
 
 import pytest
 
-from alert_rules.settings import ExpectedRegion, Links, RuleSettings
+from alert_rules.choices.settings import ExpectedRegion, Links, RuleSettings
 from dashboards.lint import lint
 from dashboards.render import dashboard_files
 

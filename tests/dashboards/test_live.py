@@ -6,7 +6,7 @@ import time
 import pytest
 import requests
 
-from compose.drill.jobs import job, unplaceable_job
+from compose.lab.drill.jobs import job, unplaceable_job
 from dashboards.preview.model import read_folder
 from dashboards.render import DASHBOARDS
 from tests.conftest import ROOT

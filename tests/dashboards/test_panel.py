@@ -2,10 +2,10 @@ import pytest
 
 from alert_rules.alerts.agents import CERTIFICATE_ALMOST_EXPIRED, CERTIFICATE_EXPIRING
 from alert_rules.alerts.raft import COMMIT_SLOW, FLAPPING
-from alert_rules.promql import QueryError
-from alert_rules.settings import Choice as AlertChoice
-from alert_rules.settings import ExpectedRegion, RuleSettings
-from alert_rules.views import View
+from alert_rules.choices.settings import Choice as AlertChoice
+from alert_rules.choices.settings import ExpectedRegion, RuleSettings
+from alert_rules.queries.promql import QueryError
+from alert_rules.texts.views import View
 from dashboards.panel import (
     Choice,
     Color,

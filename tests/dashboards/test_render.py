@@ -8,10 +8,10 @@ import pytest
 import yaml
 
 from alert_rules.alerts import BY_NAME
-from alert_rules.panel_numbers import PANEL_NUMBERS
-from alert_rules.promql import resolve
+from alert_rules.choices.settings import Choice, ExpectedRegion, Links, RuleSettings, Times
+from alert_rules.queries.promql import resolve
 from alert_rules.rule_set import rule_set
-from alert_rules.settings import Choice, ExpectedRegion, Links, RuleSettings, Times
+from alert_rules.texts.panel_numbers import PANEL_NUMBERS
 from compose.tools import Tool, ToolError, find_tool
 from dashboards.panel import substituted
 from dashboards.preview.fields import series_of

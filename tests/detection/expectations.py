@@ -4,8 +4,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum
 
+from alert_rules.choices.settings import Times
 from alert_rules.rule_set import RuleSet
-from alert_rules.settings import Times
 
 STEP_SECONDS = 1.0
 """Recordings tell to the second when something was; a promise is kept to the second."""

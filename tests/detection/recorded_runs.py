@@ -13,10 +13,10 @@ from pathlib import Path
 import msgspec
 
 from alert_rules.rule_set import rule_set
-from compose.drill.judge import Observed, Trace, judge, promised
-from compose.drill.markdown import board_markdown
-from compose.drill.matrix import find
-from compose.drill.scoreboard import Run, from_json, overall, to_json
+from compose.lab.drill.judge import Observed, Trace, judge, promised
+from compose.lab.drill.markdown import board_markdown
+from compose.lab.drill.matrix import find
+from compose.lab.drill.scoreboard import Run, from_json, overall, to_json
 from tests.alert_rules.timeline import SHIPPED, settings
 from tests.detection.expectations import BACKGROUND
 from tests.detection.recordings import Recording, load

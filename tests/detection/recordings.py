@@ -21,8 +21,8 @@ from functools import cached_property
 from itertools import groupby, pairwise
 from pathlib import Path
 
-from alert_rules.promql import resolve
-from alert_rules.recording.series import KNOWN
+from alert_rules.queries.promql import resolve
+from alert_rules.queries.series import KNOWN
 from alert_rules.rule_set import rule_set
 from telemetry.catalogue.metric import Role, Unit
 from telemetry.scrape.configuration import JOB_ALERTMANAGER, JOB_CLIENTS, JOB_PROMETHEUS, JOB_SERVERS

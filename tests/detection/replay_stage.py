@@ -19,8 +19,8 @@ from typing import Any
 import yaml
 
 from alert_rules.alertmanager import WATCHDOG
-from alert_rules.settings import Times
-from compose.builder import generate
+from alert_rules.choices.settings import Times
+from compose.install.builder import generate
 from compose.settings.file import Settings, parse_settings
 from telemetry.scrape.duration import format_duration
 from tests.detection.expectations import Heard

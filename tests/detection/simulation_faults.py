@@ -9,8 +9,8 @@ from dataclasses import dataclass
 from random import Random
 
 from agent.leader.heartbeats import HeartbeatSettings
-from alert_rules import budget
-from alert_rules.settings import Times
+from alert_rules.choices.settings import Times
+from alert_rules.model import budget
 from tests.sim.cluster_world import ClusterWorld
 
 Script = Callable[[ClusterWorld, Random], Iterator[float]]

@@ -8,8 +8,8 @@ import re
 from dataclasses import dataclass, field
 
 from alert_rules.alertmanager import alertmanager_config
+from alert_rules.choices.settings import NOTIFYING, RuleSettings
 from alert_rules.rule_set import rule_set
-from alert_rules.settings import NOTIFYING, RuleSettings
 
 _MATCHER = re.compile(r'(?P<label>\w+)\s*(?P<operation>=~|!~|!=|=)\s*"(?P<value>.*)"')
 

@@ -16,8 +16,8 @@ from random import Random
 
 from alert_rules.alertmanager import WATCHDOG
 from alert_rules.alerts.raft import FOLLOWERS_SLOW
+from alert_rules.choices.settings import Choice, ExpectedRegion, RuleSettings
 from alert_rules.rule_set import rule_files
-from alert_rules.settings import Choice, ExpectedRegion, RuleSettings
 from telemetry.scrape.configuration import JOB_ALERTMANAGER, JOB_CLIENTS, JOB_PROMETHEUS, JOB_SERVERS
 from telemetry.scrape.duration import format_duration, parse_duration
 from tests.alert_rules.asking import group_order

@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from random import Random
 
-from alert_rules.settings import Times
+from alert_rules.choices.settings import Times
 from tests.detection.simulation_faults import Fault
 from tests.sim.cluster_world import ClusterWorld, Pace
 from tests.sim.scrapes import GRID_SECONDS, Outcome, Scrapes

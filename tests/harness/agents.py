@@ -11,7 +11,7 @@ from pathlib import Path
 
 import requests
 
-from compose.local.settings import default_agent_command
+from compose.lab.local.settings import default_agent_command
 from tests.harness.ports import free_ports
 from tests.harness.waiting import wait_until
 

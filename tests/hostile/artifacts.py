@@ -25,7 +25,7 @@ import psutil
 import requests
 
 from agent.shared.mounts import remove_tree
-from compose.local.settings import default_agent_command
+from compose.lab.local.settings import default_agent_command
 from tests.harness.agents import ADVERTISE, Agent, Ports, batch_job, server_agents
 from tests.harness.cluster import running
 from tests.harness.waiting import wait_until

@@ -2,9 +2,9 @@
 
 from pathlib import Path
 
+from alert_rules.choices.settings import SHIPPED, ExpectedRegion, RuleSettings
 from alert_rules.output import rules_page
 from alert_rules.output.alerts_page import document
-from alert_rules.settings import SHIPPED, ExpectedRegion, RuleSettings
 
 PAGE = Path(__file__).parents[2] / "docs/reference/alerts.md"
 

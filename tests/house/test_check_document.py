@@ -1,11 +1,11 @@
 """The page of checks is what the checks say."""
 
-from compose.check.checks import CHECKS, PAGE, page
+from compose.inspection.check.checks import CHECKS, PAGE, page
 
 
 def test_the_page_of_checks_is_current():
-    """docs/reference/checks.md is what the checks say; `python -m compose.check.checks` writes it."""
-    assert page() == PAGE.read_text(encoding="utf-8"), "stale: run python -m compose.check.checks"
+    """docs/reference/checks.md is what the checks say; `python -m compose.inspection.check.checks` writes it."""
+    assert page() == PAGE.read_text(encoding="utf-8"), "stale: run python -m compose.inspection.check.checks"
 
 
 def test_no_two_checks_have_one_name():

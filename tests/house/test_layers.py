@@ -17,7 +17,7 @@ def test_the_suite_imports_without_the_agents_packages():
     blocked = "import sys\nfor name in ('grpc', 'pysyncobj', 'aiohttp', 'cryptography', 'psutil', 'immutables'): sys.modules[name] = None\n"
     code = (
         blocked
-        + "import compose.cli, alert_rules, dashboards.render, telemetry.apis.nomad_api, compose.builder.generate\n"
+        + "import compose.cli, alert_rules, dashboards.render, telemetry.apis.nomad_api, compose.install.builder.generate\n"
     )
     code += "from click.testing import CliRunner\n"
     code += (

@@ -13,7 +13,7 @@ import pytest
 
 from compose.settings.file import parse_settings
 from compose.settings.yaml_reader import Section
-from telemetry.exporting import owner
+from telemetry.jobs import owner
 from tests.house import commands_page
 
 ROOT = Path(__file__).parents[2]

@@ -27,7 +27,7 @@ def test_commands_use_the_one_writer_and_the_one_loader(pattern, allowed):
         for package in ("agent/cli", "telemetry", "alert_rules", "dashboards", "compose")
         for path in (ROOT / package).rglob("*.py")
         if path.name not in allowed
-        and path.relative_to(ROOT).parts[1] != "drill"
+        and "drill" not in path.relative_to(ROOT).parts
         and re.search(pattern, path.read_text())
     }
 

@@ -12,7 +12,7 @@ import pytest
 import yaml
 from outrider import api
 
-from compose.local.config import recall
+from compose.lab.local.config import recall
 from tests.releases.surface import THEIRS, builds, details, merged, surface
 
 pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")

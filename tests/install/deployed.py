@@ -18,9 +18,9 @@ from pathlib import Path
 import psutil
 import requests
 
-from compose.drill import jobs
-from compose.drill.observe import RecordTail
-from compose.local.tls import api_of
+from compose.lab.drill import jobs
+from compose.lab.drill.observe import RecordTail
+from compose.lab.local.tls import api_of
 from compose.settings.file import load_settings
 from telemetry.apis.nomad_api import ApiFailure, NomadApi
 from telemetry.shared.nomad_version import is_older

@@ -8,9 +8,9 @@ import argparse
 import tempfile
 from pathlib import Path
 
-from compose.drill.observe import RecordTail
-from compose.local.settings import LocalRole
-from compose.local.tls import api_of
+from compose.lab.drill.observe import RecordTail
+from compose.lab.local.settings import LocalRole
+from compose.lab.local.tls import api_of
 from tests.harness.waiting import wait_until
 from tests.install.stage import (
     Operator,

@@ -19,8 +19,8 @@ from pathlib import Path
 
 from packaging.requirements import Requirement
 
-from compose.drill.jobs import anywhere
-from compose.local.processes import ProcessTable
+from compose.lab.drill.jobs import anywhere
+from compose.lab.local.processes import ProcessTable
 from telemetry.apis.nomad_api import ApiFailure, ApiSettings
 from telemetry.shared.clock import SystemClock
 from tests import tools

@@ -11,7 +11,7 @@ import uuid
 from contextlib import suppress
 from pathlib import Path
 
-from compose.local.tls import api_of
+from compose.lab.local.tls import api_of
 from tests.harness.cluster import local_settings, watched
 from tests.harness.waiting import wait_until
 from tests.integration.test_check import OF_THE_MACHINE

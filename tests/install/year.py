@@ -17,9 +17,9 @@ from pathlib import Path
 
 import requests
 
-from compose.deploy.document import Document
-from compose.drill import jobs
-from compose.local.receiver import read_records
+from compose.install.builder.document import Document
+from compose.lab.drill import jobs
+from compose.lab.local.receiver import read_records
 from telemetry.shared.nomad_version import is_older
 from tests import tools
 from tests.harness.monitoring import run_alertmanager, run_prometheus

@@ -5,7 +5,7 @@ import re
 import urllib.request
 from datetime import UTC, datetime, timedelta
 
-from alert_rules.dialect import INCIDENT
+from alert_rules.queries.dialect import INCIDENT
 
 _DIRECT = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 

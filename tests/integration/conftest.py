@@ -7,7 +7,7 @@ import subprocess
 import pytest
 import requests
 
-from compose.local.settings import default_agent_command
+from compose.lab.local.settings import default_agent_command
 from tests.harness.cluster import FAST, local_settings, watched
 from tests.harness.waiting import wait_until
 

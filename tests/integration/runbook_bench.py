@@ -14,10 +14,10 @@ from pathlib import Path
 import requests
 import yaml
 
+from alert_rules.model.rule_types import plain
 from alert_rules.rule_set import rule_set
-from alert_rules.rule_types import plain
-from compose.builder.generate import build
-from compose.drill.disks import Disks
+from compose.install.builder.generate import build
+from compose.lab.drill.disks import Disks
 from compose.settings.file import load_settings
 from compose.tools import Tool, find_tool
 from tests.harness.cluster import FAST, behind_relays, local_settings, watched

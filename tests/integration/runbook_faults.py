@@ -11,7 +11,7 @@ from typing import Any
 import psutil
 import yaml
 
-from compose.local.links import Cut
+from compose.lab.local.links import Cut
 from telemetry.shared.clock import SystemClock
 from tests.certificates import AUTHORITY_DAYS, DAY_SECONDS, Authority
 from tests.harness.agents import ADVERTISE, Agent, Ports

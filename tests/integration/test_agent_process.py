@@ -10,7 +10,7 @@ import psutil
 import pytest
 import requests
 
-from compose.local.cluster import tasks_below
+from compose.lab.local.cluster import tasks_below
 from tests.clocks import Stopwatch
 from tests.figures import record
 from tests.harness.agents import ADVERTISE, STARTED, Agent, Ports, batch_job, dev_agent, leader_of, server_agents

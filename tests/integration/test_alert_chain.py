@@ -4,8 +4,8 @@ import subprocess
 
 import pytest
 
-from compose.builder import generate
-from compose.local.settings import default_agent_command
+from compose.install.builder import generate
+from compose.lab.local.settings import default_agent_command
 from compose.settings.file import parse_settings
 from tests.harness.monitoring import run_alertmanager
 from tests.harness.ports import free_ports

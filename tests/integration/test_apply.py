@@ -9,12 +9,12 @@ import requests
 from click.testing import CliRunner
 
 from compose.alertmanager.api import Alertmanagers
-from compose.builder.apply import BACKUP, NotApplied, apply
-from compose.builder.merged import PROMETHEUS, Merged
-from compose.check.check import looked_at
-from compose.check.outdated import OUTDATED_CHECKS
 from compose.commands.build import build_command
 from compose.commands.check import gathered
+from compose.inspection.check.check import looked_at
+from compose.inspection.check.outdated import OUTDATED_CHECKS
+from compose.install.builder.apply import BACKUP, NotApplied, apply
+from compose.install.builder.merged import PROMETHEUS, Merged
 from compose.settings.file import load_settings
 from telemetry.apis.nomad_api import ApiSettings
 from tests.compose.check.fakes import Answer, serving

@@ -9,7 +9,7 @@ import psutil
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from compose.local.cluster import tasks_below
+from compose.lab.local.cluster import tasks_below
 from telemetry.catalogue import CATALOGUE, Presence, Role, find, outrider
 from tests.harness.waiting import wait_until
 

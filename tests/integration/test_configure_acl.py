@@ -7,7 +7,7 @@ import pytest
 from click.testing import CliRunner
 
 from compose.commands.configure import configure_command
-from compose.local.tls import api_of
+from compose.lab.local.tls import api_of
 from compose.settings.file import load_settings
 from telemetry.apis.nomad_api import NomadApi
 from tests.harness.cluster import local_settings, watched

@@ -8,9 +8,9 @@ from dataclasses import replace
 
 import pytest
 
-from compose.drill.observe import RecordTail
-from compose.local.settings import LocalRole, default_agent_command
-from compose.local.tls import api_of, credential_flags
+from compose.lab.drill.observe import RecordTail
+from compose.lab.local.settings import LocalRole, default_agent_command
+from compose.lab.local.tls import api_of, credential_flags
 from compose.serve.files import policy_text
 from compose.settings.serve import DEFAULT_ADDRESS
 from telemetry.apis.nomad_api import NomadApi

@@ -13,14 +13,14 @@ from click.testing import CliRunner
 
 from compose.commands.check import check_group
 from compose.commands.discovery import discovery_group
-from compose.drill.churn import Churn
-from compose.drill.fault import Setup
-from compose.drill.jobs import job
-from compose.drill.matrix import find
-from compose.drill.observe import active_alerts
-from compose.drill.ports import BLOCK
-from compose.drill.scoreboard import from_json
-from compose.local.settings import default_agent_command
+from compose.lab.drill.churn import Churn
+from compose.lab.drill.fault import Setup
+from compose.lab.drill.jobs import job
+from compose.lab.drill.matrix import find
+from compose.lab.drill.observe import active_alerts
+from compose.lab.drill.ports import BLOCK
+from compose.lab.drill.scoreboard import from_json
+from compose.lab.local.settings import default_agent_command
 from telemetry.shared.clock import SystemClock
 from tests.figures import record
 from tests.harness.cluster import drill_stage

@@ -6,7 +6,7 @@ import pytest
 import requests
 from prometheus_client.parser import text_string_to_metric_families
 
-from compose.local.settings import default_agent_command
+from compose.lab.local.settings import default_agent_command
 from telemetry.catalogue import exporter, outrider
 from tests.harness.agents import dev_agent
 from tests.harness.cluster import running

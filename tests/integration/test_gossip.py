@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from compose.local.settings import default_agent_command
+from compose.lab.local.settings import default_agent_command
 from tests.clocks import Stopwatch
 from tests.harness.agents import ADVERTISE, Agent, Ports, server_agents
 from tests.harness.cluster import running, start_all

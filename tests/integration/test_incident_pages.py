@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 import requests
 
-from compose.drill.jobs import NOT_DEPLOYED, job, with_group, with_job, with_task
+from compose.lab.drill.jobs import NOT_DEPLOYED, job, with_group, with_job, with_task
 from compose.serve.files import policy_text
 from compose.serve.plan import Options, read_plan
 from compose.serve.server import Server

@@ -12,7 +12,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 import yaml
 
-from compose.builder import generate
+from compose.install.builder import generate
 from compose.settings.file import parse_settings
 from tests.alert_rules.asking import rules_in
 from tests.harness.monitoring import run_alertmanager, run_prometheus

@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from alert_rules.alertmanager.routes import START_DELAY
-from compose.builder import generate
+from compose.install.builder import generate
 from compose.settings.file import parse_settings
 from compose.tools import has_start_delay
 from tests.harness.monitoring import run_alertmanager

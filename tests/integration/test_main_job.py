@@ -11,7 +11,7 @@ import time
 
 import pytest
 
-from compose.local.links import Cut
+from compose.lab.local.links import Cut
 from tests.figures import record
 from tests.harness.cluster import FAST, behind_relays, local_settings, watched
 from tests.harness.waiting import wait_until

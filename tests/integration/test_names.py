@@ -25,10 +25,10 @@ from agent.cli.session import World
 from agent.shared import logs
 from alert_rules.alertmanager.integrations import receiver_entry
 from alert_rules.alertmanager.templates import message_templates
-from alert_rules.receivers import Discord, Email, Opsgenie, PagerDuty, Slack, Telegram
+from alert_rules.choices.receivers import Discord, Email, Opsgenie, PagerDuty, Slack, Telegram
+from alert_rules.choices.settings import SHIPPED, Links, Receiver
 from alert_rules.rule_set import rule_set
 from alert_rules.runbooks import Subject, parse_runbook, runbook_page
-from alert_rules.settings import SHIPPED, Links, Receiver
 from compose.cli import outrider
 from dashboards.job import JOB
 from dashboards.preview.model import read_board
@@ -36,7 +36,7 @@ from dashboards.preview.server import Preview, answered
 from dashboards.render import DASHBOARDS, render
 from telemetry.apis.prometheus_api import Prometheus
 from telemetry.catalogue import exporter, workload
-from telemetry.exporting.owner import owner_of
+from telemetry.jobs.owner import owner_of
 from telemetry.shared.clock import ManualClock, SystemClock
 from telemetry.shared.finding import Finding, Weight
 from tests.agent.cli.conftest import Recordings, listening, recorded_body

@@ -9,7 +9,7 @@ import subprocess
 import pytest
 import requests
 
-from compose.local.settings import default_agent_command
+from compose.lab.local.settings import default_agent_command
 from tests.figures import record
 from tests.harness.agents import client_of, leader_of, server_agents
 from tests.harness.cluster import running

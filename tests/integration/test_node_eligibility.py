@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from compose.local.settings import default_agent_command
+from compose.lab.local.settings import default_agent_command
 from tests.figures import record
 from tests.harness.agents import dev_agent
 from tests.harness.cluster import running

@@ -8,7 +8,7 @@ import pytest
 import yaml
 
 from alert_rules.rule_set import rule_set
-from compose.builder import generate
+from compose.install.builder import generate
 from compose.settings.file import parse_settings
 from tests.harness.monitoring import run_alertmanager
 from tests.harness.ports import free_ports

@@ -6,10 +6,10 @@ import pytest
 from click.testing import CliRunner
 
 from compose.commands.drill import drill_command
-from compose.drill.ports import BLOCK
-from compose.drill.randomized.judge import judge
-from compose.drill.randomized.record import Record
-from compose.local.cluster import tasks_below
+from compose.lab.drill.ports import BLOCK
+from compose.lab.drill.randomized.judge import judge
+from compose.lab.drill.randomized.record import Record
+from compose.lab.local.cluster import tasks_below
 from tests.figures import record
 from tests.harness.ports import free_ports
 from tests.tools import newest_nomad

@@ -2,7 +2,7 @@
 
 import pytest
 
-from compose.drill.jobs import job
+from compose.lab.drill.jobs import job
 from telemetry.shared.clock import SystemClock
 from tests.figures import record
 from tests.harness.cluster import drill_stage

@@ -8,8 +8,8 @@ from datetime import UTC, datetime
 import pytest
 
 from alert_rules.rule_set import rule_set
-from compose.builder import generate
-from compose.local.settings import default_agent_command
+from compose.install.builder import generate
+from compose.lab.local.settings import default_agent_command
 from compose.settings.file import parse_settings
 from tests.harness.monitoring import run_alertmanager
 from tests.harness.ports import free_ports

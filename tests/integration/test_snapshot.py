@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 
-from compose.local.settings import default_agent_command
+from compose.lab.local.settings import default_agent_command
 from tests.harness.agents import batch_job, leader_of, server_agents
 from tests.harness.cluster import running
 from tests.harness.waiting import wait_until

@@ -11,7 +11,7 @@ import subprocess
 import pytest
 import requests
 
-from compose.local.settings import default_agent_command
+from compose.lab.local.settings import default_agent_command
 from telemetry.catalogue import Role, metrics_of
 from telemetry.catalogue.comparison import AgentState, compare, seen_names
 from telemetry.shared.scraped import read_exposition

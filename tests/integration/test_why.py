@@ -8,7 +8,7 @@ import requests
 from click.testing import CliRunner
 
 from compose.commands.why import why_command
-from compose.drill.jobs import job, with_group, with_job
+from compose.lab.drill.jobs import job, with_group, with_job
 from compose.serve.files import policy_text
 from compose.serve.plan import Options, read_plan
 from compose.serve.server import Server

@@ -5,7 +5,7 @@ import time
 from dataclasses import dataclass
 from pathlib import Path
 
-from compose.local.receiver import read_records
+from compose.lab.local.receiver import read_records
 from tests.harness.waiting import POLL_SECONDS
 
 WATCHDOG = "Watchdog"

@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from compose.local.settings import default_agent_command
+from compose.lab.local.settings import default_agent_command
 from telemetry.catalogue import client as catalogue
 from tests.harness.agents import client_of, server_agents
 from tests.harness.cluster import running

@@ -20,17 +20,17 @@ from agent.consensus.wal_format import Vote
 from agent.errors import Unreachable
 from agent.rpc.methods import STATUS_PING
 from agent.scheduler.placement import GroupAsk, Placer
-from alert_rules.dialect import Dialect
-from alert_rules.settings import SHIPPED
-from compose.check.facts import Facts, PrometheusFacts
-from compose.local.settings import LocalSettings
+from alert_rules.choices.settings import SHIPPED
+from alert_rules.queries.dialect import Dialect
+from compose.inspection.check.facts import Facts, PrometheusFacts
+from compose.lab.local.settings import LocalSettings
 from dashboards.former.links import SUCCESSORS
 from dashboards.lint import lint
 from dashboards.panel import Panel, Series
 from dashboards.render import DASHBOARDS, document_of
 from telemetry.catalogue import raft
-from telemetry.exporting.groups import Group, Standing
-from telemetry.exporting.runs import FailedRun, Run, Runs
+from telemetry.jobs.groups import Group, Standing
+from telemetry.jobs.runs import FailedRun, Run, Runs
 from telemetry.shared.clock import ManualClock, SystemClock
 from tests.agent.scheduler.test_process import World, job
 

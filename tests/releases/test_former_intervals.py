@@ -7,8 +7,8 @@ import yaml
 from click.testing import CliRunner
 from outrider import api
 
-from compose.builder.fitness import form_warnings, refusal
 from compose.commands.build import build_command
+from compose.install.builder.fitness import form_warnings, refusal
 from compose.settings.file import parse_settings
 
 SERVERS = 'cluster: demo\nservers: [{name: a, address: "10.0.0.1:4646"}]\n'

@@ -24,17 +24,17 @@ from pathlib import Path
 
 import msgspec
 
-from compose.drill.host import chroot_files
-from compose.drill.nomad import version_of
-from compose.drill.pause import Pause
-from compose.drill.randomized import jobspec
-from compose.drill.randomized.plan import draw
-from compose.drill.randomized.record import CLIENTS, PRESTART, SIDECAR, Kind, Step
-from compose.drill.randomized.run import abilities_of
-from compose.drill.randomized.stage import EXPORTER, Stage, StageSettings
-from compose.drill.randomized.steps import Steps
-from compose.drill.randomized.witness import Witness
-from compose.local.settings import default_agent_command
+from compose.lab.drill.host import chroot_files
+from compose.lab.drill.nomad import version_of
+from compose.lab.drill.pause import Pause
+from compose.lab.drill.randomized import jobspec
+from compose.lab.drill.randomized.plan import draw
+from compose.lab.drill.randomized.record import CLIENTS, PRESTART, SIDECAR, Kind, Step
+from compose.lab.drill.randomized.run import abilities_of
+from compose.lab.drill.randomized.stage import EXPORTER, Stage, StageSettings
+from compose.lab.drill.randomized.steps import Steps
+from compose.lab.drill.randomized.witness import Witness
+from compose.lab.local.settings import default_agent_command
 from compose.tools import TOOLS_FOLDER
 from telemetry.shared.clock import SystemClock
 

@@ -5,12 +5,12 @@ import random
 import pytest
 from msgspec.structs import replace
 
-from compose.why.answer import screen
-from compose.why.changes import changes_of
-from compose.why.evidence import Evidence
-from compose.why.job import explain
-from telemetry.exporting.group_series import cause_of
-from telemetry.exporting.groups import Group
+from compose.inspection.why.answer import screen
+from compose.inspection.why.changes import changes_of
+from compose.inspection.why.evidence import Evidence
+from compose.inspection.why.job import explain
+from telemetry.jobs.group_series import cause_of
+from telemetry.jobs.groups import Group
 from telemetry.nomad.bodies import Node
 from telemetry.nomad.job_bodies import CheckResult, Evaluation, Reschedules, Task, TaskLifecycle, Transition
 from tests.why.bodies import NOW, allocation, crash, diff, event, task, unplaced, version

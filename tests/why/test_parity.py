@@ -10,13 +10,13 @@ import pytest
 
 from alert_rules.alerts import BY_NAME
 from compose.alertmanager.firing import Firing
-from compose.check.agents import AGENT_CHECKS
-from compose.check.check import looked_at
-from compose.check.facts import Expected, Facts
-from compose.check.gather import ask_region
-from compose.check.region import REGION_CHECKS
-from compose.why.cluster import explain_cluster
-from compose.why.gather import Gatherer
+from compose.inspection.check.agents import AGENT_CHECKS
+from compose.inspection.check.check import looked_at
+from compose.inspection.check.facts import Expected, Facts
+from compose.inspection.check.gather import ask_region
+from compose.inspection.check.region import REGION_CHECKS
+from compose.inspection.why.cluster import explain_cluster
+from compose.inspection.why.gather import Gatherer
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.judging import alerts, conditions
 from telemetry.nomad.reader import Reader

@@ -6,7 +6,7 @@ import pytest
 from click.testing import CliRunner
 
 from compose.commands.why import why_command
-from compose.why.history import HistorySource
+from compose.inspection.why.history import HistorySource
 from telemetry.apis.nomad_api import ApiSettings
 from tests.telemetry.exporting.fake_nomad import FakeNomad
 from tests.why.bodies import recorded, show
@@ -33,7 +33,7 @@ def other():
 @pytest.fixture
 def why(nomad, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr("compose.why.gather.PLAN_SECONDS", 60.0)
+    monkeypatch.setattr("compose.inspection.why.gather.PLAN_SECONDS", 60.0)
 
     def run(*words):
         environment = {"NOMAD_ADDR": nomad.url, "NOMAD_TOKEN": "mine", "NOMAD_NAMESPACE": "", "OUTRIDER_HISTORY": ""}
@@ -180,7 +180,7 @@ def test_the_token_goes_only_to_a_history_that_the_caller_named(nomad, other, wh
 
 def test_the_token_is_not_sent_unencrypted_without_a_word(other, monkeypatch):
     """With TLS to Nomad it is not sent unless the caller allows that; without, the answer says so."""
-    monkeypatch.setattr("compose.why.history.is_loopback", lambda _: False)
+    monkeypatch.setattr("compose.inspection.why.history.is_loopback", lambda _: False)
     other.answers["/history"] = EMPTY_HISTORY
 
     def notes(scheme, **more):

@@ -16,13 +16,13 @@ from typing import Any, Literal
 
 import promql_parser
 
-from alert_rules.dialect import CLUSTER, INCIDENT
+from alert_rules.choices.settings import RuleSettings
 from alert_rules.output.yaml_files import GENERATED, to_yaml
-from alert_rules.promql import QueryError, resolve
-from alert_rules.settings import RuleSettings
-from alert_rules.views import View, dashboard_link
-from compose.builder import generate
-from compose.builder.fitness import form_warnings, refusal
+from alert_rules.queries.dialect import CLUSTER, INCIDENT
+from alert_rules.queries.promql import QueryError, resolve
+from alert_rules.texts.views import View, dashboard_link
+from compose.install.builder import generate
+from compose.install.builder.fitness import form_warnings, refusal
 from compose.settings import file as settings_file
 from compose.settings.file import Settings
 from compose.settings.yaml_reader import SettingsError

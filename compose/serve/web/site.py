@@ -11,11 +11,11 @@ from urllib.parse import urlencode
 from jinja2 import Environment, PackageLoader, StrictUndefined
 
 from alert_rules.alerts import BY_NAME
+from compose.inspection.why.answer import clock_time, moment, span
 from compose.serve.plan import chosen_by
 from compose.serve.service import Service
 from compose.serve.web.views import RegionView
 from compose.serve.web.visitors import SESSION_SECONDS, Sessions
-from compose.why.answer import clock_time, moment, span
 from telemetry.apis.tokens import can_be_sent
 
 HTML = "text/html; charset=utf-8"

@@ -6,16 +6,16 @@ from functools import cached_property
 from urllib.parse import quote, urlencode
 
 from alert_rules.alerts import BY_NAME as SPECS
-from alert_rules.recording.series import subject_of
-from alert_rules.views import dashboard_address
+from alert_rules.queries.series import subject_of
+from alert_rules.texts.views import dashboard_address
+from compose.inspection.why.answer import Answer
+from compose.inspection.why.gather import CannotExplain, Gatherer
+from compose.inspection.why.job import explain
 from compose.serve.chronicle import Incident, Submission
 from compose.serve.history import KeptHistory
 from compose.serve.plan import Key
 from compose.serve.service import Service
 from compose.serve.web.visitors import Rights
-from compose.why.answer import Answer
-from compose.why.gather import CannotExplain, Gatherer
-from compose.why.job import explain
 from telemetry.judging.alerts import BY_NAME, JOB_DOWN
 from telemetry.judging.causes import counted
 from telemetry.judging.records import Record

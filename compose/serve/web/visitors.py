@@ -6,8 +6,8 @@ from dataclasses import replace
 
 from compose.serve.history import token_type
 from telemetry.apis.nomad_api import ApiFailure
-from telemetry.exporting.settings import ExporterSettings
-from telemetry.exporting.source import Source
+from telemetry.exporting.state.settings import ExporterSettings
+from telemetry.exporting.state.source import Source
 from telemetry.judging.alerts import BROKER_PAUSED, CSI_UNHEALTHY, DRAIN_STUCK, SECRETS_UNAVAILABLE
 from telemetry.judging.records import Record
 from telemetry.nomad.refusals import is_refusal

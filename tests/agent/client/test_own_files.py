@@ -18,8 +18,8 @@ from agent.config.schema import ArtifactLimits
 from agent.model.job import SECOND_NS, Resources, RestartPolicy
 from agent.model.records import HostVolume, VolumeState
 from agent.shared import mounts
-from compose.local.cluster import LocalCluster
-from compose.local.settings import LocalSettings
+from compose.lab.local.cluster import LocalCluster
+from compose.lab.local.settings import LocalSettings
 from tests.agent.client.leader import LOGGER, Leader, allocation, client, eventually, serving, settings_for
 
 SLEEP = {"command": "/bin/sleep", "args": ["60"]}

@@ -1,7 +1,7 @@
 """Cases of the one rule over the records of `outrider serve`, for each alert, and of the hand-overs to the fall-back."""
 
 from alert_rules.alerts import BY_NAME
-from alert_rules.recording.series import BY_METRICS, subject_of
+from alert_rules.queries.series import BY_METRICS, subject_of
 from telemetry.judging import alerts
 from tests.alert_rules.case import Case, fires
 from tests.alert_rules.case_series import NOT_NEW, led, up

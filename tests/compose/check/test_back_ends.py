@@ -8,10 +8,10 @@ from urllib.parse import urlsplit
 import pytest
 from click.testing import CliRunner
 
-from alert_rules.backend import Kind
-from compose.check.needed import series_of_agents, written_rules
+from alert_rules.choices.backend import Kind
 from compose.commands.runbook import runbook_command
 from compose.commands.top import top_command
+from compose.inspection.check.needed import series_of_agents, written_rules
 from compose.settings.file import load_settings
 from telemetry.shared.clock import SystemClock
 from tests.compose.check.fakes import Answer, serving

@@ -6,8 +6,8 @@ from contextlib import ExitStack
 import pytest
 from click.testing import CliRunner
 
-from compose.check.gather import ask_agent
 from compose.commands.check import check_group, compared
+from compose.inspection.check.gather import ask_agent
 from telemetry.apis.nomad_api import ApiSettings
 from tests.compose.check.fakes import Answer, agent_paths, exposition, serving
 

@@ -8,9 +8,9 @@ from urllib.parse import urlsplit
 import pytest
 from click.testing import CliRunner
 
-from compose.check.gather import ask_region
-from compose.check.needed import series_of_agents, written_rules
 from compose.commands.check import check_group
+from compose.inspection.check.gather import ask_region
+from compose.inspection.check.needed import series_of_agents, written_rules
 from compose.settings.file import load_settings
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.shared.clock import SystemClock

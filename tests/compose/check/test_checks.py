@@ -4,11 +4,11 @@ from dataclasses import replace
 
 import pytest
 
-from alert_rules.dialect import SELECTORS_WITH_BOTH, SHIPPED_SELECTORS
-from compose.check.check import Check, looked_at
-from compose.check.checks import CHECKS
-from compose.check.facts import JobFacts, LoadedRule
-from compose.check.region import SIZES, typical
+from alert_rules.queries.dialect import SELECTORS_WITH_BOTH, SHIPPED_SELECTORS
+from compose.inspection.check.check import Check, looked_at
+from compose.inspection.check.checks import CHECKS
+from compose.inspection.check.facts import JobFacts, LoadedRule
+from compose.inspection.check.region import SIZES, typical
 from telemetry.apis.certificate import Validity
 from telemetry.catalogue import raft
 from telemetry.nomad.bodies import go_seconds

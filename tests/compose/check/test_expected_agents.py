@@ -1,6 +1,6 @@
 """Whom a check asks, by outrider.yaml."""
 
-from compose.check.expected_agents import agents_of
+from compose.inspection.check.expected_agents import agents_of
 from compose.settings.file import load_settings
 from telemetry.catalogue.metric import Role
 

@@ -4,12 +4,12 @@ from dataclasses import replace
 
 import pytest
 
-from alert_rules.settings import Choice
-from compose.check.alerts import verdicts
-from compose.check.check import looked_at
-from compose.check.checks import CHECKS
-from compose.check.exporters import EXPORTER_CHECKS
-from compose.check.facts import LoadedRule
+from alert_rules.choices.settings import Choice
+from compose.inspection.check.alerts import verdicts
+from compose.inspection.check.check import looked_at
+from compose.inspection.check.checks import CHECKS
+from compose.inspection.check.exporters import EXPORTER_CHECKS
+from compose.inspection.check.facts import LoadedRule
 from telemetry.apis.prometheus_api import Result
 from telemetry.catalogue import workload
 from telemetry.catalogue.exporter import SOURCE_DENIED

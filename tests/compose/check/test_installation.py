@@ -8,12 +8,12 @@ import pytest
 
 from compose.alertmanager.api import Alertmanagers
 from compose.alertmanager.notified import Routing
-from compose.check import report
-from compose.check.check import looked_at
-from compose.check.checks import CHECKS
-from compose.check.facts import AgentFacts, AlertmanagerFacts, Facts, JobFacts, PrometheusFacts, ScrapeTarget
-from compose.check.gather import ask_prometheus, last_requests
-from compose.check.remedies import in_a_job
+from compose.inspection.check import report
+from compose.inspection.check.check import looked_at
+from compose.inspection.check.checks import CHECKS
+from compose.inspection.check.facts import AgentFacts, AlertmanagerFacts, Facts, JobFacts, PrometheusFacts, ScrapeTarget
+from compose.inspection.check.gather import ask_prometheus, last_requests
+from compose.inspection.check.remedies import in_a_job
 from telemetry.apis.certificate import Validity
 from telemetry.apis.prometheus_api import Result
 from telemetry.catalogue.workload import BLIND

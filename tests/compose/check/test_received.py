@@ -4,10 +4,10 @@ from dataclasses import replace
 
 import pytest
 
-from alert_rules.dialect import SHIPPED_SELECTORS
-from compose.check.alerts import verdicts
-from compose.check.check import looked_at
-from compose.check.checks import CHECKS
+from alert_rules.queries.dialect import SHIPPED_SELECTORS
+from compose.inspection.check.alerts import verdicts
+from compose.inspection.check.check import looked_at
+from compose.inspection.check.checks import CHECKS
 from telemetry.shared.finding import Weight
 from tests.compose.check.test_checks import slower
 from tests.compose.check.world import healthy, with_prometheus, with_samples, with_target

@@ -2,7 +2,7 @@
 
 import pytest
 
-from compose.check.relabel import name_after
+from compose.inspection.check.relabel import name_after
 
 NAME = ["__name__"]
 

@@ -3,7 +3,7 @@
 import pytest
 
 from alert_rules.alerts import SPECS
-from compose.check.silent import silent_alerts
+from compose.inspection.check.silent import silent_alerts
 from tests.compose.check.world import healthy, target, with_body, with_prometheus
 
 OF_JOBS = {spec.alert for spec in SPECS if spec.is_owned} - {"NomadJobOutOfMemory"}

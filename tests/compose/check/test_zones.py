@@ -2,8 +2,8 @@
 
 import pytest
 
-from compose.check.check import looked_at
-from compose.check.checks import CHECKS
+from compose.inspection.check.check import looked_at
+from compose.inspection.check.checks import CHECKS
 from tests.compose.check.world import healthy, target, with_body, with_target
 
 

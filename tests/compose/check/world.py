@@ -3,9 +3,9 @@
 import json
 from dataclasses import replace
 
-from alert_rules.settings import ExpectedRegion, RuleSettings
+from alert_rules.choices.settings import ExpectedRegion, RuleSettings
 from compose.alertmanager.notified import Routing
-from compose.check.facts import (
+from compose.inspection.check.facts import (
     AgentFacts,
     AlertmanagerFacts,
     Expected,
@@ -15,7 +15,13 @@ from compose.check.facts import (
     RegionFacts,
     ScrapeTarget,
 )
-from compose.check.needed import needed_series, rule_names, series_of_agents, shortest_window_seconds, written_rules
+from compose.inspection.check.needed import (
+    needed_series,
+    rule_names,
+    series_of_agents,
+    shortest_window_seconds,
+    written_rules,
+)
 from telemetry.shared.scraped import read_exposition
 from tests.compose.check.fakes import GOLDEN, golden
 

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from compose.configure import ask_nomad
+from compose.install.configure import ask_nomad
 from telemetry.apis.nomad_api import ApiSettings
 from tests.compose.check.fakes import Answer, agent_paths, golden, serving
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from compose.configure.renewal import NotOurs, command_in, first, renewed, without_fingerprints
+from compose.install.configure.renewal import NotOurs, command_in, first, renewed, without_fingerprints
 
 COMMAND = "outrider configure --nomad http://10.0.0.11:4646"
 FOUND = {

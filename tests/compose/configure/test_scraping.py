@@ -2,9 +2,9 @@
 
 import pytest
 
-from compose.check.facts import ScrapeTarget
-from compose.configure.found import ConfigureError, FoundCluster, FoundRegion, Server
-from compose.configure.scraping import scraping_of
+from compose.inspection.check.facts import ScrapeTarget
+from compose.install.configure.found import ConfigureError, FoundCluster, FoundRegion, Server
+from compose.install.configure.scraping import scraping_of
 
 SERVERS = tuple(Server(name=f"s{n}", address=f"10.0.0.1{n}:4646", datacenter="dc1") for n in (1, 2, 3))
 CLUSTER = FoundCluster(

@@ -8,11 +8,11 @@ import pytest
 from agent.client.template.parser import Parser
 from agent.client.template.render import render
 from agent.jobspec.parser import parse_job
-from compose.builder.nomad_templates import literal
-from compose.deploy import carried
-from compose.deploy.document import Document
-from compose.deploy.hcl import Block, Lines
-from compose.deploy.job import job_files
+from compose.install.builder import carried
+from compose.install.builder.document import Document
+from compose.install.builder.hcl import Block, Lines
+from compose.install.builder.job import job_files
+from compose.install.builder.nomad_templates import literal
 from compose.settings.file import parse_settings
 from compose.settings.yaml_loader import load_values
 from compose.settings.yaml_reader import SettingsError

@@ -11,10 +11,10 @@ from click.testing import CliRunner
 
 from compose.commands import deploy as command
 from compose.commands.deploy import deploy_group
-from compose.deploy import deployment, rollout
-from compose.deploy.cluster import Cluster
-from compose.deploy.errors import DeployError
-from compose.deploy.steps import OPERATORS_VARIABLE, OWN_VARIABLE, Planner
+from compose.install.deploy import deployment, rollout
+from compose.install.deploy.cluster import Cluster
+from compose.install.deploy.errors import DeployError
+from compose.install.deploy.steps import OPERATORS_VARIABLE, OWN_VARIABLE, Planner
 from compose.settings.file import parse_settings
 from telemetry.shared.clock import ManualClock
 from tests.certificates import Authority

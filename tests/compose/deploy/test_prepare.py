@@ -12,11 +12,12 @@ from pathlib import Path
 
 import pytest
 
-from compose.builder.generate import artefacts
-from compose.deploy import carried, catching_up, deployment, guard
-from compose.deploy.errors import DeployError
-from compose.deploy.prepare import Task, configuration, prepare
-from compose.deploy.reloading import Follower
+from compose.install.builder import carried
+from compose.install.builder.generate import artefacts
+from compose.install.deploy import catching_up, deployment, guard
+from compose.install.deploy.errors import DeployError
+from compose.install.deploy.prepare import Task, configuration, prepare
+from compose.install.deploy.reloading import Follower
 from compose.settings.deploy import DeploySettings
 from compose.settings.file import parse_settings
 from compose.settings.yaml_loader import load_values

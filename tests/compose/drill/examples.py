@@ -1,7 +1,7 @@
 """A scoreboard with one run of every kind, the same at each call."""
 
-from compose.drill.judge import Judgement, Line, Trace, Verdict
-from compose.drill.scoreboard import FORMAT, Intervals, Run, Scoreboard, Versions, Waiting, overall
+from compose.lab.drill.judge import Judgement, Line, Trace, Verdict
+from compose.lab.drill.scoreboard import FORMAT, Intervals, Run, Scoreboard, Versions, Waiting, overall
 
 BEGAN = 1_795_608_000.0  # 2026-11-25 12:00 UTC
 

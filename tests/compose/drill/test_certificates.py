@@ -12,14 +12,14 @@ import pytest
 from cryptography import x509
 
 from alert_rules.alerts.agents import CERTIFICATE_ALMOST_EXPIRED, CERTIFICATE_EXPIRING
-from compose.drill.certificates import Certificates
-from compose.drill.fault import Setup
-from compose.drill.local_stage import LocalStage, StageSettings
-from compose.drill.matrix import find
-from compose.drill.pause import Pause
-from compose.drill.runner import times_of
-from compose.local.cluster import LocalError
-from compose.local.tls import CERTIFICATE_SECONDS, files_of, make_certificates
+from compose.lab.drill.certificates import Certificates
+from compose.lab.drill.fault import Setup
+from compose.lab.drill.local_stage import LocalStage, StageSettings
+from compose.lab.drill.matrix import find
+from compose.lab.drill.pause import Pause
+from compose.lab.drill.runner import times_of
+from compose.lab.local.cluster import LocalError
+from compose.lab.local.tls import CERTIFICATE_SECONDS, files_of, make_certificates
 from telemetry.shared.clock import ManualClock, SystemClock
 from tests.harness.cluster import local_settings
 

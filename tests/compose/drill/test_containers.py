@@ -5,11 +5,11 @@ import pytest
 import yaml
 
 from compose.commands.drill import drill_command
-from compose.drill.containers import CLIENTS, SERVERS, check_docker, override
-from compose.drill.fault import Unable
-from compose.drill.matrix import FAULTS
-from compose.drill.scoreboard import from_json
-from compose.local.settings import default_agent_command
+from compose.lab.drill.containers import CLIENTS, SERVERS, check_docker, override
+from compose.lab.drill.fault import Unable
+from compose.lab.drill.matrix import FAULTS
+from compose.lab.drill.scoreboard import from_json
+from compose.lab.local.settings import default_agent_command
 from tests.figures import record
 
 CORE = ("kill-leader", "kill-majority", "kill-all", "pause-leader", "pause-majority", "unplug-leader")

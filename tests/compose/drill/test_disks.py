@@ -5,11 +5,11 @@ from types import SimpleNamespace
 
 import pytest
 
-from compose.drill.actions import SlowDisk
-from compose.drill.disks import Disks
-from compose.drill.fault import LEADER
-from compose.drill.local_stage import LocalStage
-from compose.local.cluster import LocalError
+from compose.lab.drill.actions import SlowDisk
+from compose.lab.drill.disks import Disks
+from compose.lab.drill.fault import LEADER
+from compose.lab.drill.local_stage import LocalStage
+from compose.lab.local.cluster import LocalError
 from telemetry.apis.nomad_api import ApiError
 from tests.harness.waiting import wait_until
 

@@ -1,8 +1,8 @@
 import pytest
 
+from alert_rules.choices.settings import ExpectedRegion, RuleSettings, Times
 from alert_rules.rule_set import rule_set
-from alert_rules.settings import ExpectedRegion, RuleSettings, Times
-from compose.drill.judge import (
+from compose.lab.drill.judge import (
     MACHINE_SECONDS,
     Arrival,
     Expected,

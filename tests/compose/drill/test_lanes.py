@@ -4,16 +4,16 @@ from types import SimpleNamespace
 
 import pytest
 
-from alert_rules.settings import Times
-from compose.drill.churn import AWAY_SECONDS, ELECTIONS_MAX, Churn, ChurnPlan, ChurnResult, Deed, summary
-from compose.drill.drill import Drill, DrillSettings, Queue, jobs_of, skipped
-from compose.drill.fault import Setup, Unable
-from compose.drill.judge import Verdict
-from compose.drill.matrix import FAULTS, find
-from compose.drill.pause import Pause, Stopped
-from compose.drill.ports import BLOCK, NoPorts, PortBlocks
-from compose.drill.watching import _without
-from compose.local.cluster import LocalError
+from alert_rules.choices.settings import Times
+from compose.lab.drill.churn import AWAY_SECONDS, ELECTIONS_MAX, Churn, ChurnPlan, ChurnResult, Deed, summary
+from compose.lab.drill.drill import Drill, DrillSettings, Queue, jobs_of, skipped
+from compose.lab.drill.fault import Setup, Unable
+from compose.lab.drill.judge import Verdict
+from compose.lab.drill.matrix import FAULTS, find
+from compose.lab.drill.pause import Pause, Stopped
+from compose.lab.drill.ports import BLOCK, NoPorts, PortBlocks
+from compose.lab.drill.watching import _without
+from compose.lab.local.cluster import LocalError
 from telemetry.shared.clock import ManualClock
 from tests.harness.ports import free_ports
 

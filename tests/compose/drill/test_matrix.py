@@ -6,7 +6,7 @@ import pytest
 
 from alert_rules.alerts import BY_NAME
 from compose.commands.drill import listing
-from compose.drill.fault import (
+from compose.lab.drill.fault import (
     ALL_SERVERS,
     LEADER,
     MAJORITY,
@@ -18,7 +18,7 @@ from compose.drill.fault import (
     Share,
     Who,
 )
-from compose.drill.matrix import FAULTS, find
+from compose.lab.drill.matrix import FAULTS, find
 
 
 def test_names_are_unique_and_short():

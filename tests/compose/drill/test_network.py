@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 
-from compose.drill.network import Network
-from compose.drill.ports import BLOCK
-from compose.local.links import Cut
-from compose.local.settings import LocalSettings
+from compose.lab.drill.network import Network
+from compose.lab.drill.ports import BLOCK
+from compose.lab.local.links import Cut
+from compose.lab.local.settings import LocalSettings
 from tests.harness.ports import free_ports
 
 pytestmark = pytest.mark.slow

@@ -1,7 +1,7 @@
 import pytest
 
-from compose.drill.fault import Unable
-from compose.drill.nomad import check_can, version_of
+from compose.lab.drill.fault import Unable
+from compose.lab.drill.nomad import check_can, version_of
 
 
 def program(folder, said):

@@ -7,9 +7,9 @@ import msgspec
 import pytest
 
 from compose.commands.drill import exit_code
-from compose.drill import html, markdown, text
-from compose.drill.judge import Verdict
-from compose.drill.scoreboard import Scoreboard, from_json, joined, overall, quantile, spreads, to_json
+from compose.lab.drill import html, markdown, text
+from compose.lab.drill.judge import Verdict
+from compose.lab.drill.scoreboard import Scoreboard, from_json, joined, overall, quantile, spreads, to_json
 from tests.compose.drill import examples
 
 VOID = {"meta", "br", "wbr"}
@@ -177,7 +177,7 @@ def test_every_field_of_the_json_is_described():
                 if issubclass(found, msgspec.Struct):
                     yield from fields(found)
 
-    modules = [__import__(f"compose.drill.{name}", fromlist=["x"]) for name in ("judge", "scoreboard")]
+    modules = [__import__(f"compose.lab.drill.{name}", fromlist=["x"]) for name in ("judge", "scoreboard")]
     kinds = [value for module in modules for value in vars(module).values() if isinstance(value, type)]
     assert set(fields(Scoreboard)) == described
 

@@ -2,10 +2,10 @@ import random
 
 import pytest
 
-from alert_rules.settings import Times
-from compose.drill.actions import NoSchedulers
-from compose.drill.local_stage import LocalStage, StageSettings
-from compose.drill.pause import Pause
+from alert_rules.choices.settings import Times
+from compose.lab.drill.actions import NoSchedulers
+from compose.lab.drill.local_stage import LocalStage, StageSettings
+from compose.lab.drill.pause import Pause
 from telemetry.shared.clock import ManualClock
 
 

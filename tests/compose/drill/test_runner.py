@@ -7,13 +7,13 @@ from pathlib import Path
 
 import pytest
 
-from alert_rules.settings import ExpectedRegion, RuleSettings
-from compose.drill.fault import Fault, Setup, Unable, one
-from compose.drill.judge import Verdict
-from compose.drill.observe import ActiveAlert, Traces
-from compose.drill.runner import FaultRunner, Unquiet
-from compose.local.cluster import LocalError
-from compose.local.receiver import Alert, Notification, Record
+from alert_rules.choices.settings import ExpectedRegion, RuleSettings
+from compose.lab.drill.fault import Fault, Setup, Unable, one
+from compose.lab.drill.judge import Verdict
+from compose.lab.drill.observe import ActiveAlert, Traces
+from compose.lab.drill.runner import FaultRunner, Unquiet
+from compose.lab.local.cluster import LocalError
+from compose.lab.local.receiver import Alert, Notification, Record
 from telemetry.shared.clock import ManualClock
 
 STEP_SECONDS = 0.5

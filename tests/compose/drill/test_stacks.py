@@ -9,22 +9,22 @@ import yaml
 from click.testing import CliRunner
 from msgspec.structs import replace
 
-from alert_rules.settings import ExpectedRegion, RuleSettings, Times
+from alert_rules.choices.settings import ExpectedRegion, RuleSettings, Times
 from compose.commands.drill import drill_command
-from compose.drill.fault import one
-from compose.drill.judge import Verdict
-from compose.drill.ports import BLOCK
-from compose.drill.randomized.judge import judge
-from compose.drill.randomized.record import OPERATORS
-from compose.drill.randomized.run import of_stack
-from compose.drill.randomized.stage import mailbox
-from compose.drill.randomized.violations import Promise
-from compose.drill.runner import FaultRunner
-from compose.drill.stacks.layout import MONITORING, PORTS, STORAGE, Layout, scraper_of
-from compose.drill.stacks.running import layouts, watched_by
-from compose.drill.stacks.table import STACKS
-from compose.local.receiver import Alert, Notification, Record
-from compose.local.settings import LocalSettings
+from compose.lab.drill.fault import one
+from compose.lab.drill.judge import Verdict
+from compose.lab.drill.ports import BLOCK
+from compose.lab.drill.randomized.judge import judge
+from compose.lab.drill.randomized.record import OPERATORS
+from compose.lab.drill.randomized.run import of_stack
+from compose.lab.drill.randomized.stage import mailbox
+from compose.lab.drill.randomized.violations import Promise
+from compose.lab.drill.runner import FaultRunner
+from compose.lab.drill.stacks.layout import MONITORING, PORTS, STORAGE, Layout, scraper_of
+from compose.lab.drill.stacks.running import layouts, watched_by
+from compose.lab.drill.stacks.table import STACKS
+from compose.lab.local.receiver import Alert, Notification, Record
+from compose.lab.local.settings import LocalSettings
 from telemetry.shared.clock import ManualClock
 from tests.compose.drill.randomized.test_promises import life, over, page, record
 from tests.compose.drill.test_runner import LOST, PAGE, Played, PlayedStage, fault

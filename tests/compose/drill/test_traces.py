@@ -2,8 +2,8 @@ from datetime import UTC, datetime
 
 import msgspec
 
-from compose.drill.observe import ActiveAlert, RecordTail, Traces
-from compose.local.receiver import Alert, Notification, Record
+from compose.lab.drill.observe import ActiveAlert, RecordTail, Traces
+from compose.lab.local.receiver import Alert, Notification, Record
 
 BEGAN = 1_000.0
 

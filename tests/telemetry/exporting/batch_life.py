@@ -4,8 +4,8 @@ from datetime import UTC, datetime
 
 import msgspec
 
-from telemetry.exporting.owner import Owner
-from telemetry.exporting.runs import Runs
+from telemetry.jobs.owner import Owner
+from telemetry.jobs.runs import Runs
 from telemetry.nomad import job_bodies as bodies
 
 START = 1_800_000_000.0  # 08:00 UTC

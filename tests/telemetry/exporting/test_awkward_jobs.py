@@ -7,9 +7,9 @@ from urllib.parse import quote
 import pytest
 
 from telemetry.catalogue import workload
-from telemetry.exporting.check_readers import NomadChecksReader
-from telemetry.exporting.job_reader import JobsReader
-from telemetry.exporting.rota import Rota
+from telemetry.exporting.polling.check_readers import NomadChecksReader
+from telemetry.exporting.polling.job_reader import JobsReader
+from telemetry.exporting.polling.rota import Rota
 from telemetry.judging.alerts import JOB_DOWN
 from tests.harness.waiting import wait_until
 from tests.telemetry.exporting.test_job_reader import (
@@ -54,8 +54,8 @@ def submit(nomad, name, content, *, is_streamed):
 @pytest.mark.parametrize("seed", range(20))
 def test_an_ordinary_job_pages_in_time_beside_awkward_ones(nomad, world, reader, monkeypatch, seed):
     """Each awkward job is watched or counted as skipped. Every job begins a page of the list."""
-    monkeypatch.setattr("telemetry.exporting.job_table.GROUPS_MAX", 50)
-    monkeypatch.setattr("telemetry.exporting.job_lists.PAGE_ITEMS", 1)
+    monkeypatch.setattr("telemetry.jobs.job_table.GROUPS_MAX", 50)
+    monkeypatch.setattr("telemetry.exporting.polling.job_lists.PAGE_ITEMS", 1)
     rng, is_streamed = random.Random(seed), bool(seed % 2)
     nomad.lists["/v1/namespaces"].append({"Name": "team"})
     if is_streamed:
@@ -105,7 +105,7 @@ def test_a_large_namespace_does_not_delay_the_reads_of_a_small_one():
 @pytest.mark.parametrize(("limit", "is_behind"), [(500, False), (1, True)])
 def test_checks_that_are_read_too_late_are_reported(nomad, monkeypatch, limit, is_behind):
     """A healthy group costs one read in a round, and its allocations take turns."""
-    monkeypatch.setattr("telemetry.exporting.job_reader.WAIT_SECONDS", 0.0)
+    monkeypatch.setattr("telemetry.exporting.polling.job_reader.WAIT_SECONDS", 0.0)
     with_checks(nomad, 30)
     world = World(nomad, checks_per_second=limit, timeout_seconds=30)
     world.poll()
@@ -123,7 +123,7 @@ def test_checks_that_are_read_too_late_are_reported(nomad, monkeypatch, limit, i
 
 
 def test_an_allocation_that_arrives_while_the_lists_are_read_is_not_collected(nomad, world, reader, monkeypatch):
-    monkeypatch.setattr("telemetry.exporting.job_lists.PAGE_ITEMS", 1)
+    monkeypatch.setattr("telemetry.exporting.polling.job_lists.PAGE_ITEMS", 1)
     reader.step()
     line = json.dumps({"Events": [{"Type": "X", "Index": 9, "Payload": {"Allocation": ALLOCATION | {"ID": "new"}}}]})
     lines = iter([[], [line.encode()]])

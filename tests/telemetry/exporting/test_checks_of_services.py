@@ -5,8 +5,8 @@ from contextlib import closing
 import pytest
 
 from telemetry.catalogue import workload as series
-from telemetry.exporting.check_readers import CATALOG_SECONDS, CatalogReader
-from telemetry.exporting.workload import Workload
+from telemetry.exporting.polling.check_readers import CATALOG_SECONDS, CatalogReader
+from telemetry.jobs.workload import Workload
 from telemetry.nomad import job_bodies as bodies
 from tests.telemetry.exporting.fake_nomad import FakeNomad
 from tests.telemetry.exporting.simulated_group import START

@@ -6,10 +6,10 @@ from contextlib import closing
 import pytest
 
 from telemetry.catalogue import conditions, exporter, workload
-from telemetry.exporting.conditions import DRAINS_MAX, KEPT_SECONDS, ConditionsReader
-from telemetry.exporting.credentials import CredentialsReader
-from telemetry.exporting.memory import decoded, encoded
-from telemetry.exporting.source import Source
+from telemetry.exporting.polling.conditions import DRAINS_MAX, KEPT_SECONDS, ConditionsReader
+from telemetry.exporting.polling.credentials import CredentialsReader
+from telemetry.exporting.state.memory import decoded, encoded
+from telemetry.exporting.state.source import Source
 from telemetry.nomad.job_bodies import Allocation, Event, Payload, Task, TaskEvent, TaskGroup, TaskState
 from tests.telemetry.exporting.fake_nomad import FakeNomad
 from tests.telemetry.exporting.workload_life import START, Life, moment

@@ -7,8 +7,8 @@ from random import Random
 import pytest
 
 from telemetry.apis.nomad_api import ApiFailure
-from telemetry.exporting.consul import Check, ConsulChecks, results_of
-from telemetry.exporting.settings import ConsulSettings
+from telemetry.exporting.polling.consul import Check, ConsulChecks, results_of
+from telemetry.exporting.state.settings import ConsulSettings
 from telemetry.nomad.bodies import BodyError
 from telemetry.scrape.access import Access
 from tests.telemetry.exporting.fake_nomad import FakeNomad

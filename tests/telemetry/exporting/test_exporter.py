@@ -11,7 +11,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from telemetry.catalogue import exporter, find, outrider
 from telemetry.exporting.exporter import CONNECTIONS_MAX, Exporter
-from telemetry.exporting.settings import ExporterSettings
+from telemetry.exporting.state.settings import ExporterSettings
 from telemetry.scrape.description import Target
 from telemetry.shared.clock import SystemClock
 from tests.harness.waiting import wait_until

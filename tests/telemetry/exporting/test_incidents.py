@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from telemetry.exporting.memory import Memory, decoded, encoded
+from telemetry.exporting.state.memory import Memory, decoded, encoded
 from telemetry.judging.alerts import CRASH_LOOPING, JOB_DOWN
 from telemetry.judging.causes import Cause, CauseKind, Signs, cause_in
 from telemetry.judging.ledger import Ledger

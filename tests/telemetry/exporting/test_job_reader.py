@@ -5,10 +5,10 @@ import json
 import pytest
 
 from telemetry.catalogue import exporter, workload
-from telemetry.exporting.check_readers import NomadChecksReader
-from telemetry.exporting.job_reader import JobsReader
-from telemetry.exporting.sight import Blindness, Sight
-from telemetry.exporting.workload import Workload
+from telemetry.exporting.polling.check_readers import NomadChecksReader
+from telemetry.exporting.polling.job_reader import JobsReader
+from telemetry.jobs.sight import Blindness, Sight
+from telemetry.jobs.workload import Workload
 from tests.harness.waiting import wait_until
 from tests.telemetry.exporting.fake_nomad import FakeNomad
 from tests.telemetry.exporting.world import World
@@ -58,8 +58,8 @@ def world(nomad):
 @pytest.fixture
 def reader(world, monkeypatch):
     """What reads its jobs."""
-    monkeypatch.setattr("telemetry.exporting.job_reader.WAIT_SECONDS", 0.02)
-    monkeypatch.setattr("telemetry.exporting.workload.WARM_UP_SECONDS", 0.0)
+    monkeypatch.setattr("telemetry.exporting.polling.job_reader.WAIT_SECONDS", 0.02)
+    monkeypatch.setattr("telemetry.jobs.workload.WARM_UP_SECONDS", 0.0)
     made = JobsReader(world.settings, world.reading)
     yield made
     made.close()
@@ -160,7 +160,7 @@ def test_a_stopped_job_is_watched_only_if_a_revert_stopped_it(nomad, world, read
 
 def test_a_server_that_hangs_is_blindness(nomad, world, monkeypatch):
     """A probe notices it long before the silence of the stream does; the last counts stay."""
-    monkeypatch.setattr("telemetry.exporting.job_reader.PROBE_TIMEOUT_SECONDS", 1.0)
+    monkeypatch.setattr("telemetry.exporting.polling.job_reader.PROBE_TIMEOUT_SECONDS", 1.0)
     reader = JobsReader(world.settings, world.reading)
     reader.step()
     nomad.hangs = True
@@ -254,7 +254,7 @@ def test_a_namespace_that_the_token_loses_is_blindness(nomad, world, reader):
 @pytest.mark.parametrize(("refused", "partial"), [({"*"}, {(): 1.0}), ({"*", "default"}, {})])
 def test_a_stream_that_is_refused_in_silence_is_replaced_by_lists(nomad, world, reader, monkeypatch, refused, partial):
     """If the stream of one namespace opens, another namespace is denied; if none does, the server has no streams."""
-    monkeypatch.setattr("telemetry.exporting.event_stream.OPEN_SECONDS", 0.7)
+    monkeypatch.setattr("telemetry.exporting.polling.event_stream.OPEN_SECONDS", 0.7)
     nomad.streams_silently = refused.__contains__
     reader.step()
     nomad.lists["/v1/allocations"] = []

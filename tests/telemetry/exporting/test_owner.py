@@ -2,7 +2,7 @@
 
 import pytest
 
-from telemetry.exporting.owner import Default, Owner, owner_of, problems
+from telemetry.jobs.owner import Default, Owner, owner_of, problems
 
 
 def test_the_job_goes_before_defaults_and_later_defaults_before_earlier():

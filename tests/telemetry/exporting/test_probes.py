@@ -5,7 +5,7 @@ import json
 import pytest
 
 from telemetry.catalogue import verdicts
-from telemetry.exporting.probes import ClientsProbe, ServerProbe, ZonesProbe
+from telemetry.exporting.polling.probes import ClientsProbe, ServerProbe, ZonesProbe
 from tests.telemetry.exporting.fake_nomad import FakeNomad
 
 LEADER, HEALTH = "/v1/status/leader", "/v1/agent/health"

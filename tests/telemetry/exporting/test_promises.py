@@ -11,10 +11,10 @@ import pytest
 
 from telemetry.catalogue import workload as series
 from telemetry.catalogue.verdicts import ALERT, ALERT_JUDGED
-from telemetry.exporting.deployments import versions_as_intended
-from telemetry.exporting.memory import Memory, decoded, encoded
-from telemetry.exporting.sight import Blindness, Sight
-from telemetry.exporting.workload import Workload
+from telemetry.exporting.state.memory import Memory, decoded, encoded
+from telemetry.jobs.deployments import versions_as_intended
+from telemetry.jobs.sight import Blindness, Sight
+from telemetry.jobs.workload import Workload
 from telemetry.judging.ledger import Ledger
 from tests.telemetry.exporting.simulated_group import DEADLINE, NEVER, START, SimulatedGroup
 

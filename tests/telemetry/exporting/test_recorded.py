@@ -13,8 +13,8 @@ import pytest
 
 from telemetry.apis.nomad_api import ApiSettings, NomadApi
 from telemetry.catalogue import exporter, outrider
-from telemetry.exporting.readers import PAGE_ITEMS
-from telemetry.exporting.source import LISTS, Source
+from telemetry.exporting.polling.readers import PAGE_ITEMS
+from telemetry.exporting.state.source import LISTS, Source
 from telemetry.nomad import bodies
 from tests.telemetry.exporting.recorded import RecordedNomad, answer
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from telemetry.exporting.region_clock import RegionClock
+from telemetry.exporting.state.region_clock import RegionClock
 from telemetry.shared.clock import ManualClock
 
 

@@ -5,9 +5,9 @@ import gc
 import pytest
 
 from telemetry.catalogue import workload as series
-from telemetry.exporting.owner import Owner
-from telemetry.exporting.runs import Run, Runs
-from telemetry.exporting.workload import Workload
+from telemetry.jobs.owner import Owner
+from telemetry.jobs.runs import Run, Runs
+from telemetry.jobs.workload import Workload
 from telemetry.nomad.job_bodies import Event, Parameters, Payload, Schedule, TaskEvent, TaskState
 from tests.telemetry.exporting.batch_life import HOURLY, HOURLY_ALONE, START, Batch, moment, said
 

@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from telemetry.catalogue import workload as series
-from telemetry.exporting.workload import Workload
+from telemetry.jobs.workload import Workload
 from telemetry.nomad import job_bodies as bodies
 from tests.telemetry.exporting.simulated_group import DEADLINE, NEVER, START, SimulatedGroup
 from tests.telemetry.exporting.test_promises import KEY, Watcher

@@ -5,10 +5,10 @@ from datetime import UTC, datetime
 import pytest
 from msgspec.structs import replace
 
-from compose.why.evidence import Evidence
-from compose.why.job import explain
-from telemetry.exporting.memory import Memory, decoded, encoded
-from telemetry.exporting.workload import Workload
+from compose.inspection.why.evidence import Evidence
+from compose.inspection.why.job import explain
+from telemetry.exporting.state.memory import Memory, decoded, encoded
+from telemetry.jobs.workload import Workload
 from telemetry.judging.ledger import Ledger
 from telemetry.nomad import job_bodies as bodies
 from telemetry.nomad.diagnosis import Kind

@@ -6,9 +6,9 @@ import pytest
 from msgspec.structs import replace
 
 from telemetry.catalogue import workload as series
-from telemetry.exporting.memory import read_memory
-from telemetry.exporting.state_file import StateWriter
-from telemetry.exporting.workload import Workload
+from telemetry.exporting.polling.state_file import StateWriter
+from telemetry.exporting.state.memory import read_memory
+from telemetry.jobs.workload import Workload
 from tests.telemetry.exporting.fake_nomad import FakeNomad
 from tests.telemetry.exporting.simulated_group import NEVER
 from tests.telemetry.exporting.test_serving import Stage

@@ -7,9 +7,9 @@ import pytest
 
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.catalogue import conditions
-from telemetry.exporting.owner import owner_of
-from telemetry.exporting.settings import SyntheticJob
-from telemetry.exporting.synthetic_job import ABANDONED_SECONDS, INTERVAL_SECONDS, Step, SyntheticJobRunner
+from telemetry.exporting.polling.synthetic_job import ABANDONED_SECONDS, INTERVAL_SECONDS, Step, SyntheticJobRunner
+from telemetry.exporting.state.settings import SyntheticJob
+from telemetry.jobs.owner import owner_of
 from tests.telemetry.exporting.fake_nomad import FakeNomad
 
 STARTED = {"test": {"StartedAt": "2026-01-01T00:00:00Z", "Events": [{"Type": "Terminated", "DisplayMessage": "Exit"}]}}

@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from telemetry.catalogue import workload
-from telemetry.exporting.owner import Default
-from telemetry.exporting.workload import GROUPS_MAX, Workload
+from telemetry.jobs.owner import Default
+from telemetry.jobs.workload import GROUPS_MAX, Workload
 from telemetry.nomad.job_bodies import (
     NANOSECONDS,
     Allocation,

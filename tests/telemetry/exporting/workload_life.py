@@ -3,7 +3,7 @@
 from datetime import UTC, datetime
 
 from telemetry.catalogue.workload import PAGED
-from telemetry.exporting.workload import Workload
+from telemetry.jobs.workload import Workload
 from telemetry.nomad.job_bodies import (
     Allocation,
     AllocationHealth,

@@ -4,10 +4,10 @@ from dataclasses import replace
 
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.catalogue import exporter
-from telemetry.exporting.board import Board
-from telemetry.exporting.journal import Journal
-from telemetry.exporting.readers import AutopilotReader, ListsReader, Reading, ServerReader
-from telemetry.exporting.settings import ExporterSettings
+from telemetry.exporting.polling.readers import AutopilotReader, ListsReader, Reading, ServerReader
+from telemetry.exporting.state.board import Board
+from telemetry.exporting.state.journal import Journal
+from telemetry.exporting.state.settings import ExporterSettings
 from telemetry.shared.clock import ManualClock
 
 PATIENCE_SECONDS = 30.0

@@ -1,8 +1,8 @@
 """The judges of servers and clients, fed second by second."""
 
 from telemetry.catalogue import verdicts
-from telemetry.exporting.memory import Memory, decoded, encoded
-from telemetry.exporting.verdict_series import VerdictSeries
+from telemetry.exporting.state.memory import Memory, decoded, encoded
+from telemetry.exporting.state.verdict_series import VerdictSeries
 from telemetry.judging.clients import Clients
 from telemetry.judging.ledger import Ledger
 from telemetry.judging.servers import Answer, Evidence, Servers

@@ -10,10 +10,10 @@ from typing import Any
 
 import psutil
 
-from compose.check.gather import ask_agent
 from compose.commands.check import compared
-from compose.local.cluster import LocalCluster
-from compose.local.settings import LocalAgent, LocalRole
+from compose.inspection.check.gather import ask_agent
+from compose.lab.local.cluster import LocalCluster
+from compose.lab.local.settings import LocalAgent, LocalRole
 from telemetry.apis.nomad_api import ApiFailure, ApiSettings, NomadApi
 from telemetry.catalogue.comparison import AgentState, Difference, Problem, compare, seen_names
 from telemetry.catalogue.metric import Role

@@ -7,7 +7,7 @@ from subprocess import DEVNULL, Popen
 from typing import Any
 
 from agent.errors import RequestRefused
-from compose.local.settings import default_agent_command
+from compose.lab.local.settings import default_agent_command
 from telemetry.apis.nomad_api import ApiFailure, ApiSettings, NomadApi
 from telemetry.catalogue import Role, client
 from tests.harness.ports import free_ports

@@ -3,10 +3,10 @@
 import pytest
 from msgspec.structs import replace
 
-from compose.drill.randomized.cluster_truth import ManyClients
-from compose.drill.randomized.judge import judge
-from compose.drill.randomized.record import CRITICAL, SERVES, WARNING, Host, Kind, Listing, Notice
-from compose.drill.randomized.violations import Promise
+from compose.lab.drill.randomized.cluster_truth import ManyClients
+from compose.lab.drill.randomized.judge import judge
+from compose.lab.drill.randomized.record import CRITICAL, SERVES, WARNING, Host, Kind, Listing, Notice
+from compose.lab.drill.randomized.violations import Promise
 from tests.compose.drill.randomized.test_promises import (
     END,
     FALSE,

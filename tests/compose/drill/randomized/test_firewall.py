@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from compose.drill.randomized.firewall import Caller, own_network
+from compose.lab.drill.randomized.firewall import Caller, own_network
 
 
 def connects(port, launcher=()):

@@ -2,9 +2,9 @@
 
 import pytest
 
-from compose.drill.randomized.plan import LATE_NAMESPACE, Abilities, draw
-from compose.drill.randomized.record import CUTS, MIXED, PARTS, PRIMARY, TEAM, Kind
-from compose.drill.randomized.run import abilities_of
+from compose.lab.drill.randomized.plan import LATE_NAMESPACE, Abilities, draw
+from compose.lab.drill.randomized.record import CUTS, MIXED, PARTS, PRIMARY, TEAM, Kind
+from compose.lab.drill.randomized.run import abilities_of
 
 HALF_AN_HOUR = 1_800
 

@@ -8,8 +8,8 @@ from click.testing import CliRunner
 from msgspec.structs import replace
 
 from compose.commands.drill import drill_command
-from compose.drill.randomized.judge import Fate, judge
-from compose.drill.randomized.record import (
+from compose.lab.drill.randomized.judge import Fate, judge
+from compose.lab.drill.randomized.record import (
     OPERATORS,
     OWNERS,
     PRIMARY,
@@ -25,7 +25,7 @@ from compose.drill.randomized.record import (
     Message,
     Record,
 )
-from compose.drill.randomized.violations import Promise
+from compose.lab.drill.randomized.violations import Promise
 
 END = 600
 WEB = Job(namespace="prod", name='a&"b', groups=(Group(name="frontend"),))

@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from compose.drill.randomized.record import (
+from compose.lab.drill.randomized.record import (
     OPERATORS,
     Act,
     Cascade,
@@ -16,8 +16,8 @@ from compose.drill.randomized.record import (
     Record,
     Story,
 )
-from compose.drill.randomized.story_judge import judge_story
-from compose.drill.randomized.story_plans import draw_story
+from compose.lab.drill.randomized.story_judge import judge_story
+from compose.lab.drill.randomized.story_plans import draw_story
 
 LINK = "Open the incident <http://s/incident?incident=0123abcd|Incident>"
 FIRST = Message(140, OPERATORS, "CRITICAL: Zone b is down: 1 job", f"prod/web {LINK}")

@@ -1,0 +1,1 @@
+"""What an operator chooses about rules and notifications."""

@@ -1,0 +1,1 @@
+"""The types of alerts and rules, and their promised times."""

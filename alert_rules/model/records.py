@@ -1,0 +1,165 @@
+"""The one rule for every alert that `outrider serve` decides: a record is open unless a newer judgement lacks it.
+
+Some of these alerts have a fall-back on Nomad's own metrics, for the time in which no process judges them.
+"""
+
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass
+
+from alert_rules.model.budget import Context, Onset
+from alert_rules.model.groups import Group
+from alert_rules.model.rule_types import Recorded
+from alert_rules.queries.dialect import ABOUT, INCIDENT, TOGETHER
+from alert_rules.queries.matchers import quoted
+from alert_rules.queries.series import BY_METRICS, DISPROVED, FALLBACK, labels_of, subject_of
+from telemetry.catalogue.workload import OWNER
+from telemetry.judging.alerts import Alert
+from telemetry.scrape.duration import format_duration
+
+WHY = "A record of `outrider serve` is open unless a newer judgement lacks it."
+
+_SEPARATOR = " / "
+"""No argument contains it: Nomad allows no space in the ID of a job, and no slash in the name of a task."""
+_NAME = '(index $labels "__name__")'
+
+WITH_CAUSE = f'{{{{ with reReplaceAll "(?s)^.*?{_SEPARATOR}|\\t.*" "" {_NAME} | reReplaceAll "[^.]$" "$0." }}}}'
+WITH_ARGUMENT = f'{{{{ with reReplaceAll "(?s){_SEPARATOR}.*" "" {_NAME} }}}}'
+"""Begin a block of a description in which `.` is the cause or the argument of the record.
+
+Both travel in `__name__`. It is the only label that a template sees and that both Prometheus and vmalert drop from the alert.
+A cause that was cut off gets its full stop, because notifications find the first command behind one.
+"""
+CAUSE = WITH_CAUSE + "{{ . }}{{ end }}"
+AFFECTED = f'{{{{ reReplaceAll "^[^\\t]*\\t?" "" {_NAME} }}}}'
+"""The jobs that a shared incident affected at its start. They follow the cause after a tab."""
+
+
+def cause_or(otherwise: str) -> str:
+    """Return the template of the record's cause. The fall-back has none, and says *otherwise*."""
+    return WITH_CAUSE + "{{ . }}{{ else }}" + otherwise + "{{ end }}"
+
+
+def with_argument(text: str) -> str:
+    """Return the template of *text* with the record's argument for `{{ . }}`; of nothing if the record has none."""
+    return WITH_ARGUMENT + text + "{{ end }}"
+
+
+def judged(alert: Alert, within: str) -> str:
+    """Return PromQL for the processes that have judged *alert* *within* a range."""
+    return f'present_over_time(outrider_alert_judged_seconds{{alert="{alert.name}"}}[{within}])'
+
+
+def open_records(alert: Alert) -> str:
+    """Return PromQL for the open records of *alert*, with all their labels.
+
+    The last line keeps a record that its process still confirms. Its samples may be held up in remote write, or the
+    clock of another process may be ahead.
+    """
+    record = f'outrider_alert{{alert="{alert.name}"}}'
+    last = f'last_over_time(outrider_alert_judged_seconds{{alert="{alert.name}"}}[$memory] offset $overlap)'
+    if alert in DISPROVED:
+        last += f" or last_over_time({DISPROVED[alert].name}[$memory])"
+    return f"""(
+      last_over_time({record}[$memory])
+      >= on (cluster, region) group_left () (max by (cluster, region) ({last}) or 0 * outrider:servers_expected)
+      or ({record} and idelta({record}[$window]) > 0)
+    )"""
+
+
+def record_rule(alert: Alert, defaults: Mapping[str, str]) -> str:
+    """Return PromQL with one series for each open incident of *alert*.
+
+    The owner's labels get their *defaults* before `topk`: two series with equal final labels would fail the whole rule.
+    """
+    records, identity = open_records(alert), [*labels_of(alert), INCIDENT]
+    if "datacenter" in identity:
+        # Two processes may differ only in these labels, so they are merged before the labels are overwritten.
+        records = f"max without (instance, datacenter) {records}"
+    for theirs, ours in (("agent", "instance"), ("zone", "datacenter")):
+        if ours in identity:
+            records = f'label_replace({records}, "{ours}", "$1", "{theirs}", "(.*)")'
+    identity += [TOGETHER, ABOUT] if alert.can_share else []
+    if "job" in alert.subject:
+        identity += OWNER
+        # This copy keeps two records of one process apart until `max`, if only one of them names a default.
+        records = f'label_join({records}, "chosen", "/", "team", "severity", "runbook")'
+        for name in OWNER:
+            if name in defaults and "{{" not in defaults[name]:  # only the ruler can fill in a template
+                value = quoted(defaults[name]).replace("$", r"\x24\x24")
+                records = f'label_replace({records}, "{name}", "{value}", "{name}", "")'
+    return carrying(records, ", ".join(identity), "argument", "cause")
+
+
+def carrying(expr: str, identity: str, *labels: str) -> str:
+    """Return PromQL for the greatest series of *expr* for each *identity*, with the values of *labels* as its name."""
+    sources = ", ".join(f'"{label}"' for label in labels)
+    named = f'label_join({expr}, "__name__", "{_SEPARATOR}", {sources})'
+    return f"topk without (__name__) (1, max by ({identity}, __name__) ({named}))"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Fallback:
+    """How Nomad's own metrics report an alert: once *condition* has lasted for the alert's `for`, and *wait_seconds*."""
+
+    condition: str
+    why: str
+    onset: Onset | Callable[[Context], Onset]
+    steps: tuple[Recorded, ...] = ()
+    """Series that only this fall-back needs. They may use the alert's numbers."""
+    wait_seconds: float = 0.0
+    opens: str = ""
+    """Clauses with `and` or `unless` that only the start must pass."""
+    yields_to: tuple[Alert, str] | None = None
+    """Another alert, and PromQL for the regions whose outage that alert reports. It has no effect if that alert is off."""
+    stays: str = ""
+    """What keeps it open although the condition is false."""
+
+    def recorded(self, alert: Alert, group: Group, hold_seconds: float, *, yields: bool) -> Iterator[Recorded]:
+        """Yield the rules behind the fall-back. Their series end with a 0, because a staleness marker can get lost."""
+        subject, condition = ", ".join(labels_of(alert)), BY_METRICS[alert]
+
+        def flag(expr: str, name: str) -> str:
+            zero = f"({name} == 1)" if alert.subject else "outrider:servers_expected"
+            return f"group by ({subject}) ({expr}) or 0 * {zero}"
+
+        yield from self.steps
+        yield Recorded(condition, group, flag(self.condition, condition.name), self.why)
+        if state := FALLBACK.get(alert):
+            other = f"unless on (cluster, region) ({self.yields_to[1]})" if self.yields_to and yields else ""
+            stays = [f"{condition.name} == 1", *([self.stays] if self.stays else [])]
+            expr = f"""
+            (
+              ({self._held(alert, hold_seconds)} {self.opens} {other})
+              or (
+                last_over_time({state.name}[1h]) == 1
+                unless (present_over_time({state.name}[$overlap]) unless on ({subject}) ({" or ".join(stays)}))
+              )
+            )
+            unless on (cluster, region) {self._judged(alert)}
+            """
+            why = "After a restart of Prometheus it stays 1 for one evaluation, so that its end is notified."
+            yield Recorded(state, group, flag(expr, state.name), why)
+        if disproved := DISPROVED.get(alert):
+            expr = "timestamp(outrider:leader_signals) - $window_seconds and outrider:leader_signals > 0"
+            yield Recorded(disproved, Group.ELECTIONS, f"{expr} unless on (cluster, region) {self._judged(alert)}")
+
+    def operand(self, alert: Alert, hold_seconds: float) -> str:
+        """Return what follows the records in the alert's expression. `group` drops the name, which would pass for a cause."""
+        subject, labels = ", ".join(subject_of(alert)), ", ".join(labels_of(alert))
+        due = f"{FALLBACK[alert].name} == 1" if alert in FALLBACK else self._held(alert, hold_seconds)
+        return f" or on ({subject}) group by ({labels}) ({due} unless on (cluster, region) {self._judged(alert)})"
+
+    def _held(self, alert: Alert, hold_seconds: float) -> str:
+        name, seconds = BY_METRICS[alert].name, hold_seconds + self.wait_seconds
+        if not seconds:
+            return f"{name} == 1"
+        hold = format_duration(seconds)
+        return f"{name} == 1 and {name} offset {hold} == 1 unless min_over_time({name}[{hold}]) == 0"
+
+    def _judged(self, alert: Alert) -> str:
+        """The pages take over at once, because `serve` may die in the same outage. The others wait for its restart."""
+        if not self.stays:
+            return judged(alert, "90s")
+        # While remote write stalls, the series has neither new samples nor a staleness marker.
+        series = f'outrider_alert_judged_seconds{{alert="{alert.name}"}}'
+        return f"(count_over_time({series}[$bridge]) or ({series} and {judged(alert, '$bridge')}))"

@@ -1,0 +1,253 @@
+"""Alert and recording rules as values that cannot be built wrong: construction parses and resolves their PromQL."""
+
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Any
+
+from alert_rules.choices.settings import Links, Severity, Times
+from alert_rules.model import budget
+from alert_rules.model.budget import Onset
+from alert_rules.model.groups import Group
+from alert_rules.queries.dialect import INCIDENT, Dialect
+from alert_rules.queries.printing import printed
+from alert_rules.queries.promql import Query, QueryError, resolve
+from alert_rules.texts.owners import chosen_labels, chosen_runbook
+from alert_rules.texts.quoting import with_quoted_values
+from alert_rules.texts.views import CLUSTER, View, dashboard_link, panel_annotations
+from telemetry.catalogue.metric import Metric, Unit
+from telemetry.scrape.duration import format_duration
+
+_LABEL_IN_TEMPLATE = re.compile(r"\$labels\.([a-zA-Z_][a-zA-Z0-9_]*)")
+_IN_LINKS = (
+    "cluster", "region", "instance", "namespace", "exported_job", "task_group", "task", "plugin", "node_id", "node_pool",
+    "datacenter",
+)  # fmt: skip
+"""The labels that a link to a runbook carries, where the alert has them."""
+OURS = Dialect()
+
+
+class RuleError(ValueError):
+    """A rule that cannot be right; the message names it and says why."""
+
+
+@dataclass(frozen=True, slots=True)
+class Part:
+    """A part of an alert's expression that has a name. The rule file records it directly above the alert, with *why*.
+
+    A restarted Prometheus keeps the last sample of a series for five minutes. So a part must exist in every evaluation,
+    or vanish only together with its inputs: record a value or 0 and 1, and keep the threshold in the alert.
+    """
+
+    name: str
+    expr: str
+    why: str
+
+    @property
+    def series(self) -> str:
+        """The name of the recorded series."""
+        return f"outrider:{self.name}"
+
+    @property
+    def text(self) -> str:
+        """The part as it stands in the whole expression."""
+        return f"({' '.join(self.expr.split())})"
+
+    def document(self, dialect: Dialect = OURS) -> dict[str, Any]:
+        """Return the rule that records the part."""
+        return {"record": self.series, "expr": printed(dialect.expression(self.expr))}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AlertRule:
+    """One alert.
+
+    *unit* is that of the value, which the description shows. *hold_seconds* becomes `for`, *keep_firing_seconds*
+    becomes `keep_firing_for`. *onset* says what makes the expression true, for the promise; *stated_seconds* is how
+    long the condition has to last by what the summary says. *condition*, if given, is the part of *expr* that
+    decides its labels and unit. A notification leads to *panel* of *dashboard*. Raises RuleError when the expression does not resolve, has another unit, or lacks a label that
+    a text or an inhibition uses.
+    """
+
+    alert: str
+    expr: str
+    severity: Severity
+    summary: str
+    description: str
+    onset: Onset
+    group: Group = Group.MONITORING
+    why: str = ""
+    """The comment above the rule."""
+    hold_seconds: float = 0.0
+    keep_firing_seconds: float = 0.0
+    stated_seconds: float = 0.0
+    unit: Unit = Unit.COUNT
+    condition: str = ""
+    parts: tuple[Part, ...] = ()
+    """The parts of *expr* that have a name. A part may hold earlier ones."""
+    labels: Mapping[str, str] = field(default_factory=dict)
+    dashboard: View = CLUSTER
+    panel: str = ""
+    is_owned: bool = False
+    """Whether the owner of a job may choose severity, team and runbook."""
+    is_about_serve: bool = False
+    """Whether it fires while `outrider serve` is down, so that a link to the runbooks there would be dead."""
+    is_judged: bool = False
+    """Whether `outrider serve` decides it. The rule then has no `for`, because the expression is true only after the hold."""
+    affected: str = ""
+    """The template of the annotation `affected_jobs`."""
+
+    def __post_init__(self) -> None:
+        query = _resolved(self.alert, self.condition or self.expr)
+        if self.condition:
+            _resolved(self.alert, self.expr)
+        if query.shape.unit is not None and query.shape.unit is not self.unit:
+            raise RuleError(
+                f"{self.alert}: its value is in {query.shape.unit.value!r}, and the rule says {self.unit.value!r}"
+            )
+        # The rule's own labels are not there when Prometheus fills in the texts.
+        labels = query.shape.labels
+        for text in (self.summary, self.description):
+            for label in _LABEL_IN_TEMPLATE.findall(text):
+                if label not in labels:
+                    raise RuleError(
+                        f"{self.alert}: a text uses $labels.{label}, which the expression does not surely have"
+                    )
+
+    @property
+    def query(self) -> Query:
+        """The whole expression, parsed and resolved."""
+        return resolve(self.expr)
+
+    @property
+    def surely_labelled(self) -> frozenset[str]:
+        """Labels that every notification of this alert has."""
+        return resolve(self.condition or self.expr).shape.labels | {"alertname", "severity"} | set(self.labels)
+
+    def named(self) -> tuple[list[Part], str]:
+        """Return the parts that the expression has, and the expression, each with names in place of its parts."""
+        parts: list[Part] = []
+        expr = self.expr
+        for part in reversed([part for part in self.parts if part.text in self.expr]):
+            parts = [part, *(replace(later, expr=later.expr.replace(part.text, part.series)) for later in parts)]
+            expr = expr.replace(part.text, part.series)
+        return parts, expr
+
+    def promised_seconds(self, times: Times) -> float:
+        """Return the time from the fault to the notification at most, beyond the condition the summary states."""
+        return budget.promised_seconds(self.onset, self.hold_seconds, times) - self.stated_seconds
+
+    def document(self, links: Links, dialect: Dialect = OURS) -> dict[str, Any]:
+        """Return the rule for a rule file, with its whole expression."""
+        document: dict[str, Any] = {"alert": self.alert, "expr": printed(dialect.expression(self.expr))}
+        if self.hold_seconds and not self.is_judged:
+            document["for"] = format_duration(self.hold_seconds)
+        if self.keep_firing_seconds:
+            document["keep_firing_for"] = format_duration(self.keep_firing_seconds)
+        document["labels"] = {"severity": self.severity.value}
+        document["labels"] |= self.labels
+        runbook = self._runbook(links, dialect)
+        if self.is_owned:
+            document["labels"], runbook = chosen_labels(document["labels"]), chosen_runbook(runbook)
+        dashboard = links.dashboard_url and dashboard_link(
+            self.dashboard, links.dashboard_url, self.surely_labelled, dialect, self.panel
+        )
+        description = " ".join(dialect.text(self.description).split())
+        document["annotations"] = {
+            "summary": dialect.text(self.summary),
+            "description": with_quoted_values(description, trusted=dialect.grouping(("cluster", "region"))),
+            **({"affected_jobs": self.affected} if self.affected else {}),
+            **({"incident_url": page} if (page := self._incident(links, dialect)) else {}),
+            "runbook_url": runbook,
+            **({"dashboard": dashboard} if dashboard else {}),
+            **panel_annotations(self.dashboard, links.dashboard_url, self.panel),
+        }
+        return document
+
+    def _runbook(self, links: Links, dialect: Dialect) -> str:
+        """Return the template of the runbook's address."""
+        if not links.runbook_takes_labels:
+            return f"{links.runbook_base_url}/{self.alert}.md"
+        if self.is_about_serve:
+            return f"{Links().runbook_base_url}/{self.alert}.md"
+        return f"{links.runbook_base_url}/{self.alert}.md?{self._query(dialect, _IN_LINKS)}".removesuffix("?")
+
+    def _incident(self, links: Links, dialect: Dialect) -> str:
+        """Return the template of the address of the incident's page; nothing if there is none."""
+        if not links.serve_url or self.is_about_serve or self.severity is Severity.NONE:
+            return ""
+        names = [name for name in (*_IN_LINKS, INCIDENT) if name != "task_group"]
+        return f"{links.serve_url}/incident?alert={self.alert}&{self._query(dialect, names)}".removesuffix("&")
+
+    def _query(self, dialect: Dialect, wanted: Sequence[str]) -> str:
+        # Only the expression's labels: those of the rule are not there when Prometheus fills in the template.
+        labels = resolve(self.condition or self.expr).shape.labels
+        # The series of a target may have these two labels, but need not.
+        unsure = {"exported_job", "datacenter"} if "instance" in labels else set()
+        names = [name for name in wanted if name in labels - unsure or (name == INCIDENT and self.is_judged)]
+        return "&".join(
+            f"{name}={{{{ $labels.{dialect.label(name)} | urlquery }}}}" for name in names if dialect.label(name)
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class Recorded:
+    """A recording rule before an operator's settings. *why* follows the series' meaning in the comment above the rule."""
+
+    record: Metric
+    group: Group
+    expr: str
+    why: str = ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RecordingRule:
+    """One recording rule, which writes the series of a catalogue entry.
+
+    One that *is_slow* reads every allocation or client, for what changes slowly: it is evaluated once a minute.
+    Raises RuleError when the expression does not resolve, or yields other labels or another unit than the entry has.
+    """
+
+    record: Metric
+    expr: str
+    group: Group = Group.MONITORING
+    why: str = ""
+    labels: tuple[tuple[str, str], ...] = ()
+    is_slow: bool = False
+
+    def __post_init__(self) -> None:
+        shape = _resolved(self.record.name, self.expr).shape
+        labels = shape.labels | {name for name, _ in self.labels}
+        if labels != frozenset(self.record.labels):
+            raise RuleError(f"{self.record.name}: yields {sorted(labels)}, the catalogue says {self.record.labels}")
+        if shape.unit is not None and shape.unit is not self.record.unit:
+            raise RuleError(
+                f"{self.record.name}: yields {shape.unit.value!r}, the catalogue says {self.record.unit.value!r}"
+            )
+
+    def document(self, dialect: Dialect = OURS) -> dict[str, Any]:
+        """Return the rule as it stands in a rule file."""
+        document: dict[str, Any] = {"record": self.record.name, "expr": printed(dialect.expression(self.expr))}
+        labels = {dialect.label(name): value for name, value in self.labels if dialect.label(name)}
+        if labels:
+            document["labels"] = labels
+        return document
+
+
+def plain(expr: str) -> str:
+    """Return *expr* without the indentation it has in our sources; one line stays one line."""
+    lines = expr.strip("\n").splitlines()
+    indent = min((len(line) - len(line.lstrip()) for line in lines if line.strip()), default=0)
+    return "\n".join(line[indent:].rstrip() for line in lines).strip()
+
+
+def indented(expr: str) -> str:
+    """Return *expr* as it stands inside the brackets of a longer one."""
+    return "\n".join("  " + line for line in plain(expr).splitlines())
+
+
+def _resolved(name: str, expr: str) -> Query:
+    try:
+        return resolve(expr)
+    except QueryError as error:
+        raise RuleError(f"{name}: {error}") from None

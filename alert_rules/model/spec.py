@@ -1,0 +1,310 @@
+"""What an alert is before an operator's settings: its expression with named numbers, and a reason for each default.
+
+`$name` in an expression stands for a number of the alert, or for one of the standard durations below; a summary or a
+description may name numbers, too. `AlertSpec.rule` fills them in.
+"""
+
+import math
+import re
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, replace
+from typing import Any
+
+from alert_rules.choices.settings import Choice, RuleSettings, Severity
+from alert_rules.model import budget, records
+from alert_rules.model.budget import Context as Context  # noqa: PLC0414, a released name
+from alert_rules.model.budget import Onset
+from alert_rules.model.groups import Group
+from alert_rules.model.records import Fallback
+from alert_rules.model.rule_types import AlertRule, Part, RecordingRule, RuleError
+from alert_rules.texts.views import CLUSTER, JOB, Also, On, View
+from telemetry.catalogue.metric import Unit
+from telemetry.judging import alerts as judging
+from telemetry.scrape.duration import format_duration
+from telemetry.shared.nomad_version import OLDEST_NOMAD, is_older
+
+_INDEX_SECONDS = 10.0
+"""How often a real Nomad refreshes the gauges of its log's index."""
+
+OUTAGE = ("NomadQuorumLost", "NomadNoLeader")
+"""What explains nearly everything else about the servers of a region."""
+
+NOT_SCHEDULING = ("NomadKeyringBroken", "NomadEvalBrokerPaused", "NomadNoSchedulerWorkers")
+"""What explains why a region that has a leader places no allocations."""
+
+KEPT_SECONDS = 10.0
+"""A scrape and an evaluation: how long an alert fires on, so that one missing sample does not resolve it."""
+
+_WHY = " `outrider why` shows an overview of the cluster's problems."
+
+_NAME = re.compile(r"\$([a-z][a-z_]*)")
+_OF_TEMPLATES = frozenset({"labels", "value", "externalLabels"})
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Number:
+    """A threshold or a window that an operator may set, with the reason for its default.
+
+    Seconds stand in outrider.yaml as durations. *is_window* says that the expression wants a duration: a range, an
+    offset or a time of day would not take a plain number.
+    """
+
+    name: str
+    default: float
+    unit: Unit
+    why: str
+    least: float = 0.0
+    most: float = math.inf
+    is_window: bool = False
+
+    def written(self, value: float) -> str:
+        """Return *value* as it stands in PromQL."""
+        return format_duration(value) if self.is_window else f"{value:.15g}"
+
+    def shown(self, value: float) -> str:
+        """Return *value* as a person reads it."""
+        match self.unit:
+            case Unit.SECONDS:
+                return format_duration(value)
+            case Unit.RATIO:
+                return f"{value * 100:g} %"
+            case Unit.COUNT | Unit.NONE | Unit.INDEX | Unit.TERM:
+                return f"{value:g}"
+            case _:
+                return f"{value:g} {self.unit.value}"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AlertSpec:
+    """One alert as it ships.
+
+    The rule stands in *group*. *why* is the comment above it: the reason for the form of its expression.
+    An alert that `outrider serve` decides has no *expr*, and may have a *fallback*. Its *onset* is that of `serve`.
+    `$name` in the expression stands for the one of *parts* that is called `name` or `name:ALERT`.
+    The promise includes one evaluation for each step to another group's series. Set *waits_for_other_groups* to False
+    if the fault does not change those series, for example if they only say which server is the leader.
+    *hold_seconds* is the least it is held; the rules lengthen it to what the causes that silence it promise.
+    *hold_is_stated* says that the summary or description states the hold ("for longer than an hour"), so that it is no
+    delay of detection. *counts_events* is accepted for scripts, and has no effect.
+    *expr_with_both* replaces the expression where agents are server and client at once.
+    *oldest_nomad* is the oldest version whose own series let it fire, None where no Nomad says enough by itself;
+    *works_with_exporter* says that with `outrider exporter` it fires on every version.
+    *is_owned* says that it is about a job, whose owner may choose severity, team and runbook.
+    *is_about_serve* says that it fires while `outrider serve` is down, so it does not link to the runbooks there.
+
+    A notification leads to the first of *panels* on *dashboard*. The runbook names them all, in the order in which they
+    are looked at; a title alone is on *dashboard*. Then it names those of *see_also*.
+
+    One fault is one notification: while an alert of *silenced_by* fires in the same region, this one is not notified.
+    The rules let a cause fire earlier and resolve later than its consequences. *same_onset_as* is the cause that
+    waits for the same evidence, so that only the holds tell which of the two comes first. Without
+    *lengthens_holds*, the alerts that this one silences do not wait for it: many clusters can never have it.
+
+    *fault* is the fault of `outrider drill` that proves the alert; *no_fault* says why there is none.
+    """
+
+    alert: str
+    group: Group = Group.MONITORING
+    why: str = ""
+    expr: str = ""
+    parts: tuple[Part, ...] = ()
+    expr_with_both: str = ""
+    fallback: Fallback | None = None
+    severity: Severity
+    summary: str
+    description: str
+    onset: Onset | Callable[[Context], Onset]
+    waits_for_other_groups: bool = True
+    hold_seconds: float = 0.0
+    hold_why: str
+    hold_is_stated: bool = False
+    keep_firing_seconds: float = 0.0
+    counts_events: bool = False
+    unit: Unit = Unit.COUNT
+    numbers: tuple[Number, ...] = ()
+    oldest_nomad: str | None = OLDEST_NOMAD
+    works_with_exporter: bool = False
+    is_owned: bool = False
+    is_about_serve: bool = False
+    dashboard: View = CLUSTER
+    panels: tuple[str | On, ...] = ()
+    see_also: tuple[Also, ...] = ()
+    silenced_by: tuple[str, ...] = ()
+    same_onset_as: str = ""
+    lengthens_holds: bool = True
+    fault: str = ""
+    no_fault: str = ""
+
+    @property
+    def is_about_a_cluster(self) -> bool:
+        """Whether it is about a cluster or its agents: not about a job, Prometheus or Alertmanager."""
+        return "$labels.cluster" in self.summary and "$labels.exported_job" not in self.summary
+
+    @property
+    def own_panels(self) -> tuple[On, ...]:
+        """*panels*, each with its dashboard."""
+        return tuple(each if isinstance(each, On) else On(self.dashboard, each) for each in self.panels)
+
+    @property
+    def all_panels(self) -> tuple[On, ...]:
+        """Every panel that the runbook names, the one to look at first in front."""
+        return (*self.own_panels, *(On(each.dashboard, title) for each in self.see_also for title in each.titles))
+
+    @property
+    def judged(self) -> judging.Alert | None:
+        """The alert as `outrider serve` knows it; None if its expression decides."""
+        return None if self.expr else judging.BY_NAME[self.alert]
+
+    def onset_with(self, settings: RuleSettings, *, has_serve: bool) -> Onset:
+        """Return what has to happen before the alert's `for` begins."""
+        onset = self.onset if has_serve or self.fallback is None else self.fallback.onset
+        numbers = self.chosen(settings.choices.get(self.alert, Choice()))
+        return onset if isinstance(onset, Onset) else onset(Context(settings, numbers))
+
+    def recording(self, settings: RuleSettings, hold_seconds: float) -> list[RecordingRule]:
+        """Return the recording rules of the fall-back."""
+        if self.judged is None or self.fallback is None:
+            return []
+        other, words = self.fallback.yields_to, self._words(settings)
+        yields = other is not None and settings.choices.get(other[0].name, Choice()).enabled
+        return [
+            RecordingRule(
+                record=each.record, group=each.group, expr=substitute(each.expr, words, self.alert), why=each.why
+            )
+            for each in self.fallback.recorded(self.judged, self.group, hold_seconds, yields=yields)
+        ]
+
+    def _words(self, settings: RuleSettings) -> dict[str, str]:
+        values = self.chosen(settings.choices.get(self.alert, Choice()))
+        return standard(settings) | {number.name: number.written(values[number.name]) for number in self.numbers}
+
+    def can_fire(self, version: str, *, has_exporter: bool) -> bool:
+        """Tell whether the alert can fire on a Nomad of *version*."""
+        if has_exporter and self.works_with_exporter:
+            return True
+        return self.oldest_nomad is not None and not is_older(version, self.oldest_nomad)
+
+    def number(self, name: str) -> Number:
+        """Return the number called *name*; raise KeyError when there is none."""
+        for number in self.numbers:
+            if number.name == name:
+                return number
+        raise KeyError(name)
+
+    def chosen(self, choice: Choice) -> dict[str, float]:
+        """Return the value of every number; raise RuleError when one is out of its range."""
+        values = {number.name: choice.numbers.get(number.name, number.default) for number in self.numbers}
+        for number in self.numbers:
+            value = values[number.name]
+            if not number.least <= value <= number.most:
+                raise RuleError(
+                    f"{self.alert}: {number.name} is {number.shown(value)}; "
+                    f"it must be {number.shown(number.least)} to {number.shown(number.most)}"
+                )
+        return values
+
+    def rule(self, settings: RuleSettings, hold_seconds: float) -> AlertRule:
+        """Return the alert as *settings* want it, held for *hold_seconds*."""
+        choice = settings.choices.get(self.alert, Choice())
+        values = self.chosen(choice)
+        words = self._words(settings)
+        parts = []
+        for part in self.parts:
+            parts.append(replace(part, expr=substitute(part.expr, words, self.alert)))
+            words[part.name.partition(":")[0]] = parts[-1].text
+        texts = {number.name: number.shown(values[number.name]) for number in self.numbers}
+        texts |= windows(settings) | {"hold": format_duration(hold_seconds)}
+        expr = self.expr_with_both if self.expr_with_both and settings.has_servers_and_clients else self.expr
+        severity, labels = choice.severity or self.severity, {**settings.alert_labels, **choice.labels}
+        if self.judged:
+            labels = {"role": self.judged.role, **labels} if self.judged.role else labels
+            expr = records.record_rule(self.judged, {"severity": severity.value, **labels})
+            expr += self.fallback.operand(self.judged, hold_seconds) if self.fallback else ""
+        return AlertRule(
+            alert=self.alert,
+            group=self.group,
+            why=records.WHY if self.judged else self.why,
+            is_judged=self.judged is not None,
+            expr=substitute(expr, words, self.alert),
+            parts=tuple(parts),
+            severity=severity,
+            summary=substitute(self.summary, texts, self.alert),
+            description=substitute(self.description, texts, self.alert) + (_WHY if self.is_about_a_cluster else ""),
+            onset=self.onset_with(settings, has_serve=settings.needs_verdicts),
+            hold_seconds=hold_seconds,
+            keep_firing_seconds=self.keep_firing_seconds,
+            stated_seconds=hold_seconds if self.hold_is_stated else 0.0,
+            unit=Unit.UNIX_SECONDS if self.judged else self.unit,
+            labels=labels,
+            dashboard=self.dashboard,
+            panel=self.own_panels[0].title if self.panels else "",
+            is_owned=self.is_owned,
+            is_about_serve=self.is_about_serve,
+            affected=records.AFFECTED if self.judged and self.judged.can_share else "",
+        )
+
+
+def decided(alert: judging.Alert, **fields: Any) -> AlertSpec:
+    """Return the spec of an alert that `outrider serve` decides, with the fields that follow from *alert*."""
+    implied: dict[str, Any] = {} if alert.has_fallback else {"oldest_nomad": None, "works_with_exporter": True}
+    implied |= {"is_owned": True, "dashboard": JOB} if "job" in alert.subject else {}
+    return AlertSpec(alert=alert.name, hold_seconds=alert.hold_seconds, **implied, **fields)
+
+
+def standard(settings: RuleSettings) -> dict[str, str]:
+    """Return what follows from the intervals, windows and counts of the settings, by its name in expressions.
+
+    `$window`: at least four scrapes. `$bridge`: across one that failed. `$scrape` and `$fine`: the interval and a fifth
+    of it. `$index_age`: as old as an index can look. `$restart`: longer than a restart is seen. `$forming`: until a new
+    region has a leader. `$turn`: until what two servers do at once is seen. `$overlap`: until a judgement ends a record.
+    `$memory`: how long a record outlives `serve`. `$drains`: from a drain until the loss of its client is not recent.
+    `$mean`, `$recent` and `$events`: the windows. `$scrape_seconds`, `$window_seconds`, `$gap_seconds` and
+    `$alertmanagers` are plain numbers. `$clusters`: 1 for each cluster.
+    """
+    times = settings.times
+    return {
+        **windows(settings),
+        "alertmanagers": str(settings.alertmanagers),
+        # Not as a label of the rule: the summary could not name it.
+        "clusters": " or ".join(
+            f'label_replace(vector(1), "cluster", "{cluster}", "", "")' for cluster in settings.clusters
+        ),
+        "scrape_seconds": f"{times.scrape_interval_seconds:.15g}",
+        "window": format_duration(budget.window_seconds(times)),
+        "window_seconds": f"{budget.window_seconds(times):.15g}",
+        "bridge": format_duration(budget.bridge_seconds(times)),
+        "scrape": format_duration(times.scrape_interval_seconds),
+        "fine": format_duration(times.scrape_interval_seconds / 5),
+        "index_age": format_duration(_INDEX_SECONDS + 2 * times.scrape_interval_seconds),
+        "restart": format_duration(budget.restart_seconds(times)),
+        "forming": format_duration(budget.FORMING_SECONDS),
+        "overlap": format_duration(budget.overlap_seconds(times)),
+        "memory": format_duration(judging.MEMORY_SECONDS),
+        "drains": format_duration(settings.windows.recent_seconds + budget.LINGER_SECONDS),
+        "gap_seconds": f"{times.gap_seconds:.15g}",
+        "turn": format_duration(budget.turn_seconds(times)),
+    }
+
+
+def windows(settings: RuleSettings) -> dict[str, str]:
+    """Return the windows of the settings by their names."""
+    chosen = settings.windows
+    return {
+        "mean": format_duration(chosen.mean_seconds),
+        "recent": format_duration(chosen.recent_seconds),
+        "events": format_duration(chosen.events_seconds),
+    }
+
+
+def substitute(text: str, words: Mapping[str, str], name: str) -> str:
+    """Return *text* with each `$word` replaced; raise RuleError for one that nobody knows, with *name* as the place."""
+
+    def replace_word(match: re.Match[str]) -> str:
+        word = match[1]
+        if word in words:
+            return words[word]
+        if word in _OF_TEMPLATES:
+            return match[0]
+        raise RuleError(f"{name}: ${word} is no number of it; there are {', '.join(sorted(words))}")
+
+    return _NAME.sub(replace_word, text)

@@ -1,0 +1,1 @@
+"""PromQL and matchers: parsed, checked against the known series, rewritten and printed."""

@@ -1,0 +1,1 @@
+"""The links and the quoting in the annotations of alerts."""

@@ -1,0 +1,167 @@
+"""The options of `outrider configure`: whom to ask, and how. An outrider.yaml that it wrote has those of the last time."""
+
+import contextlib
+import functools
+import os
+import shlex
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from typing import Any
+from urllib.parse import urlsplit
+
+import click
+
+from compose.commands.shared import DEFAULT_FILE, file_option
+from compose.install.configure.renewal import command_in
+from compose.settings.backend import Login
+from compose.settings.topology import read_text
+from telemetry.apis.nomad_api import ApiSettings, from_options, with_overrides
+from telemetry.apis.tokens import can_be_sent
+from telemetry.cli.credentials import taken_credentials, with_credentials
+
+TIMEOUT_SECONDS = 10.0
+_NOT_OURS = frozenset({"NOMAD_REGION", "NOMAD_NAMESPACE"})
+"""Ignored: the region is that of the agent, and the namespace that of the settings, whatever shell asks."""
+_FILES = ("ca_cert", "client_cert", "client_key")
+_OF_NOMAD = (*_FILES, "tls_server_name")
+_WATCHERS = ("prometheus", "alertmanager", "grafana")
+_CHOICES = ("receiver", "create_token")
+_OF_LOGIN = {
+    "tenant": "The Mimir tenant ID, sent in the X-Scope-OrgID header.",
+    "username": "The user for basic authentication.",
+    "password_file": "The file with the password for basic authentication.",
+    "token_file": "The file with a bearer token.",
+    "ca_file": "The CA certificate file for verifying your Prometheus server.",
+}
+"""Fields of `Login`. Each has an option that begins with `--prometheus-`."""
+
+_OPTIONS = (
+    click.option("--nomad", metavar="URL", help="HTTP address of any agent of the cluster. [env: NOMAD_ADDR]"),
+    click.option(
+        "--prometheus",
+        metavar="URL",
+        help="URL of your Prometheus, VictoriaMetrics or Mimir. It does not have to scrape Nomad yet.",
+    ),
+    *(
+        click.option(f"--prometheus-{name.replace('_', '-')}", metavar=name.rpartition("_")[2].upper(), help=text)
+        for name, text in _OF_LOGIN.items()
+    ),
+    click.option(
+        "--alertmanager",
+        metavar="URL",
+        help="URL of your Alertmanager. Outrider uses your Alertmanager's existing receivers.",
+    ),
+    click.option(
+        "--receiver",
+        metavar="NAME",
+        help="The Alertmanager receiver to notify. [default: chosen by your Alertmanager's routes]",
+    ),
+    click.option("--grafana", metavar="URL", help="URL of your Grafana. Notifications link to it."),
+    click.option(
+        "--create-token",
+        metavar="FILE",
+        help="If ACLs are enabled, create a read-only policy and a token for `outrider serve`. The new token "
+        "is saved in FILE. Creating a token needs a management token.",
+    ),
+    file_option(default=DEFAULT_FILE, show_default=True, help="The file to write."),
+)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Asked:
+    """Whom to ask, and how; an empty text for a program that was not named."""
+
+    api: ApiSettings
+    prometheus: str = ""
+    alertmanager: str = ""
+    grafana: str = ""
+    receiver: str = ""
+    create_token: str = ""
+    login: Login = field(default_factory=Login)
+
+    @property
+    def command(self) -> str:
+        """The command that asks the same again; without secrets."""
+        words = ["outrider", "configure", "--nomad", _public(self.api.address)]
+        for name in _OF_NOMAD:
+            words += [f"--{name.replace('_', '-')}", text] if (text := getattr(self.api, name)) else []
+        for name in _WATCHERS:
+            words += [f"--{name}", _public(text)] if (text := getattr(self, name)) else []
+        for name in _CHOICES:
+            words += [f"--{name.replace('_', '-')}", text] if (text := getattr(self, name)) else []
+        for name in _OF_LOGIN:
+            words += [f"--prometheus-{name.replace('_', '-')}", text] if (text := getattr(self.login, name)) else []
+        return shlex.join(words)
+
+
+def asks_around(command: Callable[[Asked, Path], None]) -> Callable[..., None]:
+    """Give *command* the options, as whom to ask and the file to write."""
+
+    @functools.wraps(command)
+    def wrapped(*, file: Path, **options: Any) -> None:
+        known = _remembered(file)
+        if options["prometheus"] and _public(options["prometheus"]) != known.get("prometheus"):
+            # Another address must not get the login of the last one.
+            known = {name: text for name, text in known.items() if not name.startswith("prometheus_")}
+        given = {name: text or known.get(name) for name, text in options.items()}
+        api = replace(chosen_api(given, needs_address=True), timeout_seconds=TIMEOUT_SECONDS)
+        watchers = {name: given.pop(name) or "" for name in (*_WATCHERS, *_CHOICES)}
+        if watchers["receiver"] and not watchers["alertmanager"]:
+            raise click.UsageError("--receiver needs the address of your Alertmanager; add --alertmanager URL")
+        if watchers["create_token"]:
+            watchers["create_token"] = str(Path(watchers["create_token"]).absolute())
+        login = _login({name: given.pop(f"prometheus_{name}") or "" for name in _OF_LOGIN}, watchers["prometheus"])
+        command(Asked(api=api, login=login, **watchers), file)
+
+    return with_credentials(wrapped, *_OPTIONS)
+
+
+def chosen_api(options: dict[str, Any], *, needs_address: bool) -> ApiSettings:
+    """Return the agent, the token and the TLS files that *options* and the environment name. Raises UsageError."""
+    if needs_address and not options["nomad"] and not os.environ.get("NOMAD_ADDR"):
+        raise click.UsageError("give the address of any agent in the cluster, such as --nomad http://10.0.0.11:4646")
+    environment = {name: text for name, text in os.environ.items() if name not in _NOT_OURS}
+    try:
+        api = from_options({**taken_credentials(options), "address": options["nomad"]}, environment)
+    except ValueError as error:
+        raise click.UsageError(str(error)) from None
+    # The files are read later, from another folder.
+    return with_overrides(api, {name: str(Path(path).absolute()) for name in _FILES if (path := getattr(api, name))})
+
+
+def _login(given: Mapping[str, str], prometheus: str) -> Login:
+    """Return the login in the options, with absolute paths. Raises UsageError."""
+    login = Login(
+        **{
+            name: str(Path(text).absolute()) if text and name.endswith("_file") else text
+            for name, text in given.items()
+        }
+    )
+    if login != Login() and not prometheus:
+        raise click.UsageError("the --prometheus-* options work only together with --prometheus URL")
+    if bool(login.username) != bool(login.password_file):
+        raise click.UsageError("give both --prometheus-username and --prometheus-password-file, or neither")
+    if login.username and login.token_file:
+        raise click.UsageError(
+            "--prometheus-username and --prometheus-token-file cannot be combined; give only one of them"
+        )
+    if not can_be_sent(login.tenant):
+        raise click.UsageError(f"--prometheus-tenant is {login.tenant!r}; write it in ASCII, without spaces")
+    return login
+
+
+def _remembered(file: Path) -> Mapping[str, str]:
+    """Return the options in the command that wrote *file*."""
+    words: list[str] = []
+    with contextlib.suppress(ValueError):
+        words = shlex.split(command_in(read_text(file)))[2:]
+    return {
+        option.removeprefix("--").replace("-", "_"): text for option, text in zip(words[::2], words[1::2], strict=False)
+    }
+
+
+def _public(url: str) -> str:
+    """Return *url* without the password that it may hold."""
+    user = urlsplit(url).netloc.rpartition("@")[0]
+    return url.replace(f"{user}@", "", 1) if user else url

@@ -1,0 +1,161 @@
+"""For every alert whether it can fire here, and if not why: from its expression and what the rules receive."""
+
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+
+from alert_rules.choices.backend import Kind
+from alert_rules.choices.settings import RuleSettings
+from alert_rules.model.rule_types import AlertRule
+from alert_rules.queries.dialect import CLIENT_ROLE, EXPORTER_ROLE, ONLY_CLIENT_ROLE
+from alert_rules.reach import Reach
+from alert_rules.rule_set import rule_set
+from compose.inspection.check.check import some
+from compose.inspection.check.exporters import exporters_of
+from compose.inspection.check.facts import AgentFacts, Facts, PrometheusFacts
+from compose.inspection.check.received import lost_series
+from compose.inspection.check.silent import has_exporter, silent_alerts
+from compose.inspection.check.targets import answering, selector_of, takes
+from telemetry.catalogue import CATALOGUE, Metric, Presence, Role
+from telemetry.catalogue.comparison import is_made_by, is_required
+
+_RULED_OUT = "this alert can never fire with your settings in outrider.yaml"
+_NOT_RECEIVED, _NOT_EXPORTED = "the rules do not receive ", "nothing exports "
+_EXPORTER = "the exporter "
+
+
+@dataclass(frozen=True, slots=True)
+class Verdict:
+    """Whether one alert can fire: *reasons* say why not, none where it works. *limits* say what it misses."""
+
+    alert: str
+    reasons: tuple[str, ...] = ()
+    limits: tuple[str, ...] = ()
+
+    @property
+    def text(self) -> str:
+        """As a line of the table."""
+        if self.reasons:
+            return f"{self.alert:<32} cannot fire: {'; '.join(self.reasons)}"
+        return f"{self.alert:<32} {'limited: ' + '; '.join(self.limits) if self.limits else 'works'}"
+
+
+def verdicts(facts: Facts, settings: RuleSettings) -> Iterator[Verdict]:
+    """Yield one for each alert of *settings*, with all reasons of each Prometheus and region."""
+    asked = answering(facts)
+    needs = {alert: f"needs {each.needs}" for each in silent_alerts(facts) for alert in each.alerts}
+    rules = rule_set(settings)
+    lacks = [
+        _Lacks(prometheus, region, facts)
+        for prometheus in asked
+        for region in [each.name for each in facts.regions] or [""]
+    ]
+    reaches = [Reach(rules, each.reason) for each in lacks]
+    strict = [Reach(rules, each.reason_or_limit) for each in lacks if each.has_gaps]
+    for rule in rules.alerts:
+        reasons: dict[str, None] = {}
+        for prometheus in asked if facts.backend.kind is not Kind.GRAFANA else ():
+            reasons |= dict.fromkeys(_of_rule(rule.alert, prometheus))
+        for reach in reaches:
+            can_fire, lacking = reach.can_fire(rule)
+            if not can_fire:
+                known = needs.get(rule.alert)
+                reasons |= dict.fromkeys([known] if known else lacking or [_RULED_OUT])
+        limits = () if reasons else _limits(rule, strict)
+        yield Verdict(rule.alert, tuple(_together(reasons)) if asked else ("no Prometheus was checked",), limits)
+
+
+def _limits(rule: AlertRule, strict: Iterable[Reach]) -> tuple[str, ...]:
+    """Return the gaps of exporters in the series without which *rule* cannot fire."""
+    reasons = (reason for reach in strict for reason in reach.can_fire(rule)[1])
+    return tuple(dict.fromkeys(reason for reason in reasons if reason.startswith(_EXPORTER)))
+
+
+def _together(reasons: Iterable[str]) -> Iterator[str]:
+    """Yield *reasons*, with the series that lack for the same reason in one."""
+    left = list(reasons)
+    for words in (_NOT_RECEIVED, _NOT_EXPORTED):
+        names = [reason.removeprefix(words) for reason in left if reason.startswith(words)]
+        left = [reason for reason in left if not reason.startswith(words)]
+        if names:
+            yield words + some(names)
+    yield from left
+
+
+def _of_rule(alert: str, prometheus: PrometheusFacts) -> Iterator[str]:
+    """Yield why the rule itself does not work in *prometheus*."""
+    loaded = [rule for rule in prometheus.rules if rule.name == alert]
+    if not loaded:
+        yield f"the alerting rule is not loaded at {prometheus.url}"
+    yield from (f"the rule cannot be evaluated: {rule.error}" for rule in loaded if rule.error)
+
+
+class _Lacks:
+    """Says why a series is not there for the rules in one Prometheus and region."""
+
+    def __init__(self, prometheus: PrometheusFacts, region: str, facts: Facts) -> None:
+        self._prometheus = prometheus
+        self._facts = facts
+        self._agents = [agent for agent in facts.agents if not region or agent.region == region]
+        self._lost = lost_series(prometheus, facts)
+        self._has_exporter = any(has_exporter(each, facts) for each in facts.regions if each.name == region)
+        self._gaps = [each.gaps() for each in exporters_of(prometheus, facts, region) if each.target.health == "up"]
+        """Of each exporter of the region that runs."""
+
+    @property
+    def has_gaps(self) -> bool:
+        """Whether an exporter misses anything."""
+        return any(self._gaps)
+
+    def reason_or_limit(self, name: str, role: str) -> str:
+        """Return the same as `reason`, but take a series that is incomplete as missing."""
+        entry = CATALOGUE.find(name)
+        return self.reason(name, role) or (self._unseen(entry.metric, name, in_part=True) if entry else "")
+
+    def reason(self, name: str, role: str) -> str:
+        """Return why the series *name* of targets with *role* is lacking; "" where it is there, or may come."""
+        if role and not any(takes(self._facts.dialect, role, target) for target in self._prometheus.targets):
+            return self._no_target(role)
+        entry = CATALOGUE.find(name)
+        if entry is None or not entry.metric.exporter & (Role.AGENT | Role.EXPORTER):
+            return ""
+        if name in self._lost:
+            return f"{_NOT_RECEIVED}{name}"
+        if unseen := self._unseen(entry.metric, name, in_part=False):
+            return unseen
+        return "" if self._is_exported(entry.metric, name) else f"{_NOT_EXPORTED}{name}"
+
+    def _unseen(self, metric: Metric, name: str, *, in_part: bool) -> str:
+        """Return why no exporter sees *metric*; "" if one does, or if an agent exports it too."""
+        if not self._gaps or not metric.exporter & Role.EXPORTER or self._is_of_an_agent(metric, name):
+            return ""
+        if self._prometheus.exporter_views_error:
+            return "Outrider could not query Prometheus for the exporter's status"
+        texts = [
+            [gap.text for gap in gaps if metric in gap.metrics and (in_part or gap.is_total)] for gaps in self._gaps
+        ]
+        return _EXPORTER + ", and ".join(texts[0]) if all(texts) else ""
+
+    def _no_target(self, role: str) -> str:
+        if role == EXPORTER_ROLE:
+            return "Prometheus does not scrape `outrider serve`"
+        if role in {CLIENT_ROLE, ONLY_CLIENT_ROLE} and not self._facts.clients:
+            return "there are no clients"
+        return f"no target matches {selector_of(role, self._facts.dialect)}"
+
+    def _is_exported(self, metric: Metric, name: str) -> bool:
+        """Say whether an agent or exporter exports *metric*, or will after an event."""
+        if self._has_exporter and metric.exporter & Role.EXPORTER:
+            return True
+        return self._is_of_an_agent(metric, name)
+
+    def _is_of_an_agent(self, metric: Metric, name: str) -> bool:
+        return any(_may_export(agent, metric, name) for agent in self._agents if agent.roles & metric.exporter)
+
+
+def _may_export(agent: AgentFacts, metric: Metric, name: str) -> bool:
+    """Say whether *agent* exports the series *name*, or may once it leads or an event comes."""
+    state = agent.state()
+    if not is_made_by(metric, state):
+        return False
+    is_lasting = metric.present is Presence.WHEN_CONFIGURED or is_required(metric, state)
+    return agent.scrape is None or not is_lasting or name in agent.scrape.names

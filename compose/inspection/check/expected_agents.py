@@ -1,0 +1,102 @@
+"""Which agents a check asks, and how many servers there should be: from outrider.yaml and from Prometheus."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
+
+from alert_rules.queries.dialect import CLUSTER, INSTANCE, REGION, ROLE, Dialect
+from compose.inspection.check.facts import Configured, Expected, PrometheusFacts, ScrapeTarget
+from compose.inspection.check.targets import agents_among, roles_of
+from compose.settings.topology import read_text
+from telemetry.catalogue.metric import Role
+from telemetry.scrape.description import SERVER_AND_CLIENT, AgentRole, ClusterDescription, Discovery
+
+_ROLES = {AgentRole.SERVER: Role.SERVER, AgentRole.CLIENT: Role.CLIENT}
+"""An exporter is no agent: it is not asked."""
+_WORDS = {word.value: role for word, role in _ROLES.items()} | {SERVER_AND_CLIENT: Role.AGENT}
+"""What the label `role` of a target says."""
+
+
+def agents_of(
+    description: ClusterDescription, file: Path, watchers: Sequence[PrometheusFacts], dialect: Dialect | None = None
+) -> tuple[Configured, ...]:
+    """Return the agents that *file* lists and, where they are found in another way, those that *watchers* found besides.
+
+    *dialect* says how the targets are labelled, None for our own labels.
+    """
+    listed = tuple(_listed(description, file))
+    if description.discovery is Discovery.STATIC:
+        return listed
+    # Once each, as both of a pair have found them; what is listed stands under its own name.
+    found = {each.address: each for each in _found(description, watchers, dialect or Dialect())} | {
+        each.address: each for each in listed
+    }
+    return tuple(found.values())
+
+
+def expected_of(description: ClusterDescription, file: Path) -> dict[str, Expected]:
+    """Return for each region how many servers *file* expects."""
+    text = read_text(file).splitlines()
+    return {
+        f"{region.cluster or description.cluster}/{region.name}": Expected(
+            region.expected_servers,
+            f"{file}:{_line_of(region.servers[0].address, text)}"
+            if region.servers
+            else f"{file}, region {region.name}",
+        )
+        for region in description.regions
+    }
+
+
+def _listed(description: ClusterDescription, file: Path) -> Iterator[Configured]:
+    text = read_text(file).splitlines()
+    for region in description.regions:
+        for word, role in _ROLES.items():
+            for target in region.scraped(word):
+                yield Configured(
+                    name=target.name,
+                    address=target.address,
+                    role=Role.AGENT if target in region.servers_and_clients else role,
+                    place=f"{file}:{_line_of(target.address, text)}",
+                    region=f"{region.cluster or description.cluster}/{region.name}",
+                    server_name=description.access.server_name_of(word.value, region.name),
+                )
+
+
+def _found(
+    description: ClusterDescription, watchers: Sequence[PrometheusFacts], dialect: Dialect
+) -> Iterator[Configured]:
+    for prometheus in watchers:
+        for target in agents_among(prometheus, description.clusters, dialect):
+            role = _WORDS.get(target.labels.get(ROLE, "")) or roles_of(target, dialect)
+            cluster, region = (_label_value(target, name, dialect) for name in (CLUSTER, REGION))
+            if role and cluster and (address := target.address):
+                yield Configured(
+                    name=target.labels.get(dialect.label(INSTANCE), address),
+                    address=address,
+                    role=role,
+                    place=f"found by {prometheus.url}",
+                    region=f"{cluster}/{region}",
+                    server_name=description.access.server_name_of(_certified(role), region),
+                )
+
+
+def _label_value(target: ScrapeTarget, name: str, dialect: Dialect) -> str:
+    """Return the cluster or region of *target*; where no label says it, there is only one."""
+    label = dialect.label(name)
+    labels: Mapping[str, str] = target.labels if label else dialect.literals
+    return labels.get(label or name, "")
+
+
+def _certified(role: Role) -> str:
+    """Return the role in the certificate of an agent: that of a server where it is both."""
+    return AgentRole.SERVER.value if Role.SERVER in role else AgentRole.CLIENT.value
+
+
+def _line_of(address: str, text: Sequence[str]) -> int:
+    lines = enumerate(text, start=1)
+    return next((number for number, line in lines if address in line and not line.startswith("#")), 1)
+
+
+def regions_with_exporter(description: ClusterDescription) -> tuple[str, ...]:
+    """Return the regions for which *description* lists an exporter, as CLUSTER/REGION."""
+    return tuple(f"{each.cluster or description.cluster}/{each.name}" for each in description.regions if each.exporters)

@@ -1,0 +1,292 @@
+"""Asks agents and Prometheus over HTTP, and keeps what they said; judges nothing."""
+
+from collections import Counter
+from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from functools import cache
+from itertools import pairwise
+from typing import Any
+
+from msgspec import to_builtins
+
+from alert_rules.choices.backend import Kind
+from alert_rules.choices.settings import WATCHDOG
+from compose.alertmanager.api import AlertmanagerError, Alertmanagers
+from compose.alertmanager.notified import read_routing
+from compose.api_access import named
+from compose.inspection.check.arriving import alertmanagers_of, kind_of, listed_targets, targets_of
+from compose.inspection.check.exporters import VIEW_QUERY
+from compose.inspection.check.facts import (
+    AgentFacts,
+    AlertmanagerFacts,
+    LoadedRule,
+    PrometheusFacts,
+    RegionFacts,
+    ScrapeTarget,
+)
+from compose.inspection.check.needed import SeriesQueries
+from compose.settings.yaml_loader import YamlError, load_values
+from telemetry.apis.certificate import Validity
+from telemetry.apis.nomad_api import ApiFailure, ApiSettings, NomadApi, with_overrides
+from telemetry.apis.prometheus_api import Credentials, Prometheus, PrometheusFailure, Result
+from telemetry.catalogue.metric import Role
+from telemetry.catalogue.workload import SETTING_REFUSED
+from telemetry.exporting.polling.credentials import of_certificate
+from telemetry.nomad.reader import Reader
+from telemetry.nomad.refusals import is_refusal, token_remedy
+from telemetry.shared.clock import Clock, SystemClock
+from telemetry.shared.scraped import NotAnExposition, read_exposition
+
+_AT_ONCE_MAX = 16
+_REQUESTS = "alertmanager_notification_requests"
+_LOOKS_BACK = ((900.0, 5.0), (86_400.0, 60.0))
+"""Ranges and their steps, in seconds."""
+
+
+def ask_agent(
+    address: str, api: ApiSettings, clock: Clock | None = None, place: str = "", group: str = ""
+) -> AgentFacts:
+    """Return what the agent at *address*, a URL, says; what it refuses is said in the facts, never raised."""
+    clock = clock or SystemClock()
+    found: dict[str, Any] = {"place": place or address, "address": address, "group": group}
+    with NomadApi(with_overrides(api, {"address": address}), clock=clock) as session:
+        found["asked_at"] = clock.wall()
+        before = clock.monotonic()
+        try:
+            answer = session.get("/v1/agent/self")
+        except ApiFailure as error:
+            found["self_error"] = _describe_error(error, api, "agent:read")
+        else:
+            found |= {"body": answer.value or {}, "served_at": answer.served_at}
+        found["took_seconds"] = clock.monotonic() - before
+        try:
+            found["scrape"] = read_exposition(session.get_text("/v1/metrics", {"format": "prometheus"}))
+        except (ApiFailure, NotAnExposition) as error:
+            found["scrape_error"] = str(error)
+    facts = AgentFacts(**found)
+    return facts if place or not facts.body else AgentFacts(**{**found, "place": f"{facts.name} ({address})"})
+
+
+@dataclass(frozen=True, slots=True)
+class Wanted:
+    """An agent that is to be asked: its URL, how findings name it, the region that the settings put it in.
+
+    *server_name* is the name that its certificate must have; empty for its address.
+    """
+
+    address: str
+    place: str = ""
+    group: str = ""
+    server_name: str = ""
+
+
+def ask_agents(wanted: Sequence[Wanted], api: ApiSettings, clock: Clock | None = None) -> tuple[AgentFacts, ...]:
+    """Return what each agent says, in the order given; several are asked at a time, as one that hangs costs seconds."""
+    if not wanted:
+        return ()
+    with ThreadPoolExecutor(max_workers=min(_AT_ONCE_MAX, len(wanted)), thread_name_prefix="check") as threads:
+        return tuple(
+            threads.map(
+                lambda each: ask_agent(each.address, named(api, each.server_name), clock, each.place, each.group),
+                wanted,
+            )
+        )
+
+
+def with_disks(agent: AgentFacts, api: ApiSettings) -> AgentFacts:
+    """Add the disks of a Nomad server. It shows them only with ACLs or `enable_debug`."""
+    if Role.SERVER in agent.roles and not agent.is_outrider:
+        with suppress(ApiFailure), NomadApi(with_overrides(api, {"address": agent.address})) as session:
+            return replace(agent, disks=(session.get("/v1/agent/host").value or {}).get("Disk") or {})
+    return agent
+
+
+def ask_region(name: str, address: str, api: ApiSettings) -> RegionFacts:
+    """Return what the agent at *address* says of its region, called *name*; what it refuses is left empty, with the reason."""
+    reader = Reader(replace(api, address=address))
+    leader = reader.optional("leader", "", "/v1/status/leader", str) or ""
+    gossip, nodes, health = reader.agents(with_health=bool(leader))
+    errors = (f"{each.path} of {address}: {_describe_error(each.error, api, each.right)}" for each in reader.unread)
+    return RegionFacts(
+        name=name,
+        members=tuple(to_builtins(gossip.servers() if gossip else ())),
+        autopilot=to_builtins(health or {}),
+        nodes=tuple(to_builtins(nodes or ())),
+        leader=leader,
+        errors=tuple(sorted(errors)),
+    )
+
+
+def _describe_error(error: ApiFailure, api: ApiSettings, rule: str) -> str:
+    """Return what went wrong, and for a token that is not allowed it which *rule* of a policy it lacks."""
+    return f"{error}; {token_remedy(api, f'a token with {rule}')}" if is_refusal(error) else str(error)
+
+
+def ask_prometheus(
+    url: str,
+    clock: Clock | None = None,
+    series: SeriesQueries | None = None,
+    credentials: Credentials | None = None,
+    ruler: str = "",
+) -> PrometheusFacts:
+    """Return what the Prometheus at *url* says; an error is said in the facts, never raised.
+
+    *series* ask for what the rules receive. *ruler* is the URL that lists the rules, if *url* does not.
+    """
+    try:
+        client = Prometheus(url, credentials=credentials)
+    except ValueError as error:
+        return PrometheusFacts(url=url, error=str(error))
+    clock = clock or SystemClock()
+    try:
+        clock_seconds = _clock_seconds(client, clock)
+        now = clock.wall() + clock_seconds
+        listed = listed_targets(client)
+        ended = _ended_before_start(client, now) if listed else lambda _: False
+        return PrometheusFacts(
+            url=client.shown,
+            kind=kind_of(client),
+            targets=targets_of(client, [ScrapeTarget.from_body(body) for body in listed or ()], now),
+            lists_targets=listed is not None,
+            head_series=_head_series(client),
+            clock_seconds=clock_seconds,
+            **_rules(Prometheus(ruler, credentials=credentials) if ruler else client),
+            **_relabelling(client.read),
+            **_exporter_views(client, now, ended),
+            **_undelivered(client, now),
+            **(_series(client, series, now, ended) if series else {}),
+        )
+    except PrometheusFailure as error:
+        return PrometheusFacts(url=client.shown, error=str(error))
+    except (ValueError, LookupError, TypeError, AttributeError) as error:
+        return PrometheusFacts(url=client.shown, error=f"the response is not from the Prometheus API: {error!r}")
+
+
+def _clock_seconds(client: Prometheus, clock: Clock) -> float:
+    """Return how far the clock of *client* is ahead of ours at least: a slow answer must not look like a wrong clock."""
+    before = clock.wall()
+    data = client.read("query", {"query": "time()"})
+    # VictoriaMetrics answers with a vector. Its value is 30 s old, and its timestamp is cut to a second.
+    moment = float(data["result"][0]["value"][0]) + 0.5 if data["resultType"] == "vector" else float(data["result"][1])
+    return moment - min(max(moment, before), clock.wall())
+
+
+def _head_series(client: Prometheus) -> int | None:
+    """Return how many series Prometheus holds in memory; None for other back ends."""
+    try:
+        return int(client.read("status/tsdb")["headStats"]["numSeries"])
+    except (PrometheusFailure, KeyError):
+        return None
+
+
+def _rules(ruler: Prometheus) -> dict[str, Any]:
+    """Return the loaded rules and the number of Alertmanagers, or why the rules are unknown."""
+    try:
+        groups = ruler.read("rules")["groups"] or ()
+    except PrometheusFailure as error:
+        return {"rules_error": str(error)}
+    urls = alertmanagers_of(ruler)
+    # Without vmalert behind it, VictoriaMetrics lists neither rules nor notifiers.
+    is_unasked = not groups and kind_of(ruler) is Kind.VICTORIAMETRICS
+    return {
+        "rules": tuple(LoadedRule.from_body(rule, group) for group in groups for rule in group["rules"]),
+        "alertmanagers": None if urls is None or is_unasked else len(urls),
+    }
+
+
+def _series(client: Prometheus, queries: SeriesQueries, now: float, ended: Callable[[Result], bool]) -> dict[str, Any]:
+    """Return the series that the rules receive; nothing where Prometheus refuses such a question."""
+    try:
+        received, strays = (client.query(query, now) for query in (queries.received, queries.strays))
+    except PrometheusFailure:
+        return {}
+    return {
+        "job_problems": _job_problems(client, now, ended),
+        "received": {each.labels["__name__"]: int(each.last) for each in received},
+        "strays": {each.labels["__name__"]: each.labels for each in strays},
+    }
+
+
+def _ended_before_start(client: Prometheus, now: float) -> Callable[[Result], bool]:
+    """Return the test for a series that is missing in its target's last scrape. A restart marks no series as stale."""
+
+    def key(series: Result) -> frozenset[tuple[str, str]]:
+        return frozenset(pair for pair in series.labels.items() if pair[0] != "__name__")
+
+    @cache
+    def ended(name: str) -> set[frozenset[tuple[str, str]]]:
+        target = "(job, instance, cluster, region)"
+        query = f"timestamp({name}) < on {target} group_left () min by {target} (timestamp(up))"
+        return {key(each) for each in client.query(query, now) if "__name__" not in each.labels}
+
+    return lambda series: "__name__" in series.labels and key(series) in ended(series.labels["__name__"])
+
+
+def _undelivered(client: Prometheus, now: float) -> dict[str, Any]:
+    """Return the types of receivers whose last requests all failed, or why they are unknown."""
+    query = f'{{__name__=~"{_REQUESTS}(_failed)?_total"}}'
+    try:
+        ranges = [client.query_range(query, now - seconds, now, step) for seconds, step in _LOOKS_BACK]
+    except PrometheusFailure as error:
+        return {"undelivered_error": str(error)}
+    last = last_requests(ranges[1]) | last_requests(ranges[0])
+    return {"undelivered": {kind: now - at for kind, (at, has_failed) in last.items() if has_failed}}
+
+
+def last_requests(counters: Sequence[Result]) -> dict[str, tuple[float, bool]]:
+    """Return for each type of receiver when Alertmanager last sent requests, and whether all of those failed."""
+    sent, failed = Counter[tuple[float, str]](), Counter[tuple[float, str]]()
+    for series in counters:
+        counted = failed if "_failed_" in series.labels["__name__"] else sent
+        for (_, before), (at, value) in pairwise(series.points):
+            counted[at, series.labels.get("integration", "")] += int(value - before if value >= before else value)
+    return {kind: (at, failed[at, kind] >= count) for (at, kind), count in sorted(sent.items()) if count}
+
+
+def _exporter_views(client: Prometheus, now: float, ended: Callable[[Result], bool]) -> dict[str, Any]:
+    try:
+        return {"exporter_views": tuple(each for each in client.query(VIEW_QUERY, now) if not ended(each))}
+    except PrometheusFailure as error:
+        return {"exporter_views_error": str(error)}
+
+
+def _job_problems(client: Prometheus, now: float, ended: Callable[[Result], bool]) -> tuple[tuple[str, str, str], ...]:
+    """Return what exporters say of settings in the `meta` of jobs, each once."""
+    names = ("namespace", "exported_job", "problem")
+    found = {
+        tuple(each.labels.get(name, "") for name in names)
+        for each in client.query(SETTING_REFUSED.name, now)
+        if not ended(each)
+    }
+    return tuple(sorted((namespace, job, problem) for namespace, job, problem in found if problem))
+
+
+def _relabelling(ask: Callable[..., Any]) -> dict[str, Any]:
+    """Return the metric_relabel_configs of each scrape job, or why they are unknown; nothing where they are not shown."""
+    try:
+        jobs = load_values(ask("status/config")["yaml"])["scrape_configs"] or ()
+        return {"relabelling": {job["job_name"]: job.get("metric_relabel_configs") or () for job in jobs}}
+    except YamlError as error:
+        return {"relabelling_error": f"the configuration cannot be read: {error}"}
+    except (PrometheusFailure, KeyError, TypeError):
+        return {}
+
+
+def ask_alertmanager(url: str, credentials: Credentials | None = None) -> AlertmanagerFacts:
+    """Return what the Alertmanager at *url* has loaded; an error is said in the facts, never raised."""
+    try:
+        facts = AlertmanagerFacts(url=url, routing=read_routing(Alertmanagers([url], credentials).status()))
+    except YamlError as error:
+        return AlertmanagerFacts(url=url, error=f"the configuration cannot be read: {error}")
+    except (AlertmanagerError, ValueError) as error:
+        return AlertmanagerFacts(url=url, error=str(error))
+    with suppress(AlertmanagerError, ValueError, LookupError, TypeError):
+        return replace(facts, validity_seconds=Alertmanagers([url], credentials).validity_seconds(WATCHDOG))
+    return facts
+
+
+def validities(*paths: str) -> dict[str, Validity]:
+    """Return for how long each certificate is valid. One that cannot be read may be on Prometheus's machine."""
+    return {path: found for path in filter(None, paths) if (found := of_certificate(path, SystemClock().wall()))}

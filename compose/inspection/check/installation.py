@@ -1,0 +1,96 @@
+"""Checks of the installation itself: its job, its certificate, and whether notifications leave it."""
+
+from collections.abc import Iterator, Sequence
+
+from alert_rules.choices.settings import WATCHDOG, Severity
+from compose.inspection.check.check import Check, Seen
+from compose.inspection.check.facts import Facts, JobFacts
+from telemetry.scrape.duration import format_duration
+from telemetry.shared.finding import Weight
+
+NO_SWITCH = "no dead man's switch gets the alert Watchdog, so nobody is notified if the monitoring stops"
+
+
+def lacks_switch(facts: Facts) -> bool:
+    """Return whether the loaded routes send our Watchdog to nobody."""
+    routings = [each.routing for each in facts.alertmanagers if each.routing]
+    beats = [{**labels, "alertname": WATCHDOG, "severity": Severity.NONE.value} for labels in facts.pages]
+    return bool(routings and beats) and not any(each.notified(beat) for each in routings for beat in beats)
+
+
+def _job(facts: Facts) -> Sequence[JobFacts]:
+    return [facts.job] if facts.job else []
+
+
+def _copies(job: JobFacts, facts: Facts) -> Iterator[Seen]:
+    if job.error:
+        yield Seen(Weight.WARNING, "job outrider", f"the job cannot be read: {job.error}")
+    for client, node in job.missing.items():
+        seen, remedy = f"the monitoring does not run on client {client}", ""
+        if node is None or node.Status != "ready":
+            seen, remedy = (
+                f"{seen}, which is down",
+                "Start the client, or move the job with `outrider deploy --client`.",
+            )
+        elif not node.takes_work:
+            seen, remedy = f"{seen}, which is drained", f"Run `nomad node drain -disable {node.ID[:8]}`."
+        yield Seen(Weight.ERROR, "job outrider", seen, remedy=remedy)
+    yield from (Seen(Weight.ERROR, each.url, each.error) for each in facts.alertmanagers if each.error)
+
+
+def _switch(job: JobFacts, facts: Facts) -> Iterator[Seen]:
+    if job.copies == 1 and lacks_switch(facts):
+        yield Seen(Weight.WARNING, "job outrider", NO_SWITCH)
+
+
+def _delivery(_: object, facts: Facts) -> Iterator[Seen]:
+    answering = [each for each in facts.prometheus if not each.error]
+    for kind, seconds in answering[0].undelivered.items() if answering else ():
+        # The other Prometheus of a pair may have seen a later success.
+        if all(kind in each.undelivered for each in answering):
+            seen = f"the last notification by {kind} failed, about {format_duration(round(seconds))} ago"
+            yield Seen(Weight.ERROR, "Alertmanager", seen)
+
+
+def _certificate(path: str, facts: Facts) -> Iterator[Seen]:
+    if (validity := facts.certificates[path]).is_due:
+        weight = Weight.WARNING if validity.left > 0 else Weight.ERROR
+        yield Seen(weight, path, f"the monitoring's own certificate {validity.text}")
+
+
+INSTALLATION_CHECKS = (
+    Check(
+        name="monitoring-job",
+        what="After `outrider deploy`, the job must run on each of its clients, and each Alertmanager must answer.",
+        why="Without a running copy of the monitoring, nobody is paged.",
+        remedy="See `nomad job status outrider`, then run `outrider deploy`.",
+        subjects=_job,
+        look=_copies,
+    ),
+    Check(
+        name="delivery",
+        what="The last notification of each type, such as Slack, must have been delivered. This check looks back one day.",
+        why="Alerts do not reach a receiver whose webhook or key was revoked.",
+        remedy="Read the reason in Alertmanager's log, and correct the receiver. Then run `outrider alert test`.",
+        subjects=lambda facts: facts.prometheus[:1],
+        look=_delivery,
+    ),
+    Check(
+        name="own-certificate",
+        what="The certificates in `scrape.cert_file` and `deploy.cert_file` should be valid for 14 more days, or for 4 % of a lifetime below 35 days."
+        " This check skips a file that"
+        " cannot be read on this machine.",
+        why="With an expired certificate, the monitoring pages for a healthy cluster, or cannot page at all.",
+        remedy="Renew the certificate.",
+        subjects=lambda facts: tuple(facts.certificates),
+        look=_certificate,
+    ),
+    Check(
+        name="dead-mans-switch",
+        what="A job with one copy should have a dead man's switch. Other installations without a switch get a note.",
+        why="The monitoring cannot report the loss of its own client.",
+        remedy="Run `outrider deploy --dead-mans-switch URL`.",
+        subjects=_job,
+        look=_switch,
+    ),
+)

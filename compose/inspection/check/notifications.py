@@ -1,0 +1,101 @@
+"""Checks of Alertmanager: whether anybody would be notified."""
+
+from collections.abc import Iterator, Sequence
+
+from alert_rules.choices.backend import Kind
+from compose.inspection.check.check import Check, Seen
+from compose.inspection.check.facts import AlertmanagerFacts, Facts
+from telemetry.shared.finding import Weight
+
+_VALIDITY_SECONDS_MIN = 120.0
+"""Longer than a restart of the ruler. Prometheus makes each alert valid for 240 s."""
+_VALID_EVALUATIONS = 4
+"""With its default flags, vmalert makes an alert valid for this many evaluations."""
+_SET_FLAG = "Start vmalert with `-rule.resendDelay=1m`."
+
+
+def _answering(facts: Facts) -> Sequence[AlertmanagerFacts]:
+    return [alertmanager for alertmanager in facts.alertmanagers if alertmanager.routing is not None]
+
+
+def _subjects(facts: Facts) -> Sequence[Facts]:
+    """Return *facts* themselves, once, where a file of settings was read."""
+    return [facts] if facts.settings is not None else []
+
+
+def _receivers(_: Facts, facts: Facts) -> Iterator[Seen]:
+    """Yield the critical alerts that nobody gets: by the loaded configuration, else by what the settings would give."""
+    loaded = _answering(facts)
+    for labels in facts.pages:
+        where = ", ".join(f"{name}={value}" for name, value in labels.items() if name not in {"alertname", "severity"})
+        for alertmanager in loaded:
+            if alertmanager.routing is not None and not alertmanager.routing.notified(labels):
+                yield Seen(
+                    Weight.ERROR,
+                    alertmanager.url,
+                    f"no route sends critical alerts to a receiver (alert labels: {where})",
+                )
+    if not loaded and facts.has_unrouted_pages:
+        yield Seen(Weight.ERROR, "receivers in outrider.yaml", "no receiver gets critical alerts")
+
+
+def _senders(facts: Facts) -> Sequence[str]:
+    return [prometheus.url for prometheus in facts.prometheus if prometheus.alertmanagers is not None]
+
+
+def _sends(url: str, facts: Facts) -> Iterator[Seen]:
+    for prometheus in facts.prometheus:
+        if prometheus.url != url or prometheus.alertmanagers != 0 or facts.backend.kind is Kind.GRAFANA:
+            continue
+        if prometheus.kind is Kind.VICTORIAMETRICS:
+            remedy = "Start vmalert with `-notifier.url=URL`, where URL is the address of your Alertmanager."
+            yield Seen(Weight.ERROR, url, "no Alertmanager is configured in vmalert", remedy=remedy)
+        else:
+            yield Seen(Weight.ERROR, url, "no Alertmanager is configured in this Prometheus")
+
+
+def _expiry(_: Facts, facts: Facts) -> Iterator[Seen]:
+    if facts.backend.kind is not Kind.VICTORIAMETRICS:
+        return
+    known = {each.url: each.validity_seconds for each in facts.alertmanagers if each.validity_seconds is not None}
+    for url, seconds in known.items():
+        if seconds < _VALIDITY_SECONDS_MIN:
+            yield Seen(Weight.WARNING, url, f"an alert expires if vmalert does not resend it within {seconds:.0f} s")
+    interval = facts.settings.times.evaluation_interval_seconds if facts.settings else 0.0
+    if not known and _VALID_EVALUATIONS * interval < _VALIDITY_SECONDS_MIN:
+        yield Seen(
+            Weight.WARNING,
+            "vmalert",
+            "cannot verify the flag `-rule.resendDelay`, because no Alertmanager in outrider.yaml shows the alert Watchdog",
+            remedy=f"{_SET_FLAG} Set `alertmanager` in outrider.yaml to the address of the Alertmanager that receives"
+            " vmalert's alerts.",
+        )
+
+
+NOTIFICATION_CHECKS = (
+    Check(
+        name="receivers",
+        what="Critical alerts must reach a receiver.",
+        why="Without a receiver, nobody is paged when a critical alert fires.",
+        remedy="Add a receiver to outrider.yaml, run `outrider build`, and load alertmanager.yml into Alertmanager.",
+        subjects=_subjects,
+        look=_receivers,
+    ),
+    Check(
+        name="alertmanagers",
+        what="Each Prometheus must send its alerts to an Alertmanager.",
+        why="Without Alertmanager, no notification is sent.",
+        remedy="Add Alertmanager under `alerting` in the Prometheus configuration. See generated/prometheus.yml for an example.",
+        subjects=_senders,
+        look=_sends,
+    ),
+    Check(
+        name="alert-expiry",
+        what="An alert from vmalert should stay valid in Alertmanager for at least two minutes.",
+        why="If vmalert or VictoriaMetrics is down for a short time, the alerts can expire. Alertmanager then wrongly"
+        " reports every firing alert as resolved.",
+        remedy=_SET_FLAG,
+        subjects=_subjects,
+        look=_expiry,
+    ),
+)

@@ -1,0 +1,64 @@
+"""Alerts that cannot fire on the cluster that was looked at, because its Nomad does not export what they need."""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+
+from alert_rules.alerts import SPECS
+from alert_rules.alerts.regions import BETWEEN_REGIONS
+from alert_rules.output.alerts_page import needed_nomad
+from compose.inspection.check.facts import Facts, RegionFacts
+from telemetry.scrape.description import AgentRole
+from telemetry.shared.nomad_version import ordered
+
+
+@dataclass(frozen=True, slots=True)
+class Silent:
+    """What cannot fire in a region: alerts that all lack the same, and what that is."""
+
+    region: str
+    version: str
+    alerts: tuple[str, ...]
+    needs: str
+
+    @property
+    def text(self) -> str:
+        """As a note."""
+        return f"region {self.region}, Nomad {self.version}: {', '.join(self.alerts)} cannot fire without {self.needs}"
+
+
+def silent_alerts(facts: Facts) -> Iterator[Silent]:
+    """Yield the alerts that cannot fire, by region; one new server is enough for an alert to work."""
+    for region in facts.regions:
+        versions = [agent.version for agent in facts.servers_of(region.name) if not agent.is_outrider]
+        version = max(versions, key=ordered, default="")
+        if not version:
+            continue
+        is_helped = has_exporter(region, facts)
+        lacking: dict[str, list[str]] = {}
+        is_federated = any(
+            each.stat("nomad", "known_regions") not in {"", "1"} for each in facts.servers_of(region.name)
+        )
+        for spec in SPECS:
+            if spec in BETWEEN_REGIONS and not is_federated:
+                continue
+            if spec.alert in facts.rules and not spec.can_fire(version, has_exporter=is_helped):
+                lacking.setdefault(needed_nomad(spec), []).append(spec.alert)
+        for needs, alerts in lacking.items():
+            yield Silent(region.name, version, tuple(alerts), needs)
+
+
+def silent_as_json(silent: Sequence[Silent]) -> list[dict[str, str]]:
+    """Return an object for each alert."""
+    return [{"alert": alert, "region": each.region, "needs": each.needs} for each in silent for alert in each.alerts]
+
+
+def has_exporter(region: RegionFacts, facts: Facts) -> bool:
+    """Tell whether a Prometheus scrapes an exporter of *region*; one that does not say whose it is may be."""
+    name = region.name.rpartition("/")[2]
+    return any(
+        target.labels.get("role") == AgentRole.EXPORTER.value
+        and target.health == "up"
+        and target.labels.get("region", name) == name
+        for prometheus in facts.prometheus
+        for target in prometheus.targets
+    )

@@ -1,0 +1,251 @@
+"""Explains the cluster: from the firing alerts, and from what Nomad itself shows."""
+
+import math
+from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, replace
+
+from alert_rules.alerts import BY_NAME
+from alert_rules.model.spec import OUTAGE
+from compose.alertmanager.firing import AlertSources, Firing
+from compose.inspection.why.answer import Answer, command, moment
+from compose.inspection.why.gather import CannotExplain, Gatherer, cannot_read
+from compose.inspection.why.job import explain
+from telemetry.apis.nomad_api import ApiFailure
+from telemetry.exporting.polling.job_lists import ANY_NAMESPACE
+from telemetry.judging.incidents import CAUSE_SECONDS
+from telemetry.nomad.bodies import Gossip, Node, node_counts
+from telemetry.nomad.diagnosis import Kind
+from telemetry.nomad.job_bodies import NANOSECONDS, JobStub
+from telemetry.nomad.reader import Reader
+
+JOBS_MAX = 4
+"""Jobs that are explained."""
+LINES_MAX = 8
+NAMES_MAX = 5
+RECENT_SECONDS = 3_600.0
+OLDER_SECONDS = 300.0
+"""An alert that began this long before the newest incident is not taken for its cause."""
+LIST_SECONDS = 45.0
+"""An overloaded server has needed more than 10 s to list 5,000 jobs."""
+
+_Key = tuple[str, str]
+_OF_CLIENTS = {each.value for each in (Kind.LOST_CLIENT, Kind.NO_ROOM, Kind.CONSTRAINT, Kind.START)}
+_OURS = ("Nomad", "Outrider", "Prometheus", "Alertmanager")
+_NOT_WATCHED = (
+    "This answer is based only on Nomad's API, because Outrider did not read any alerts. Without alerts, Outrider"
+    " cannot see failing health checks or slow servers."
+)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Problem:
+    """Something that is wrong. *answer* has the details, if it is a job."""
+
+    kind: str
+    text: str
+    next: tuple[str, ...]
+    since: float = 0.0
+    answer: Answer | None = None
+
+
+def explain_cluster(reader: Gatherer, sources: AlertSources) -> Answer:
+    """Return the answer about the region. Raises CannotExplain if neither Nomad nor the alerts can be read."""
+    notes: list[str] = []
+    place = ("-region", reader.nomad.api.region) if reader.nomad.api.region else ()
+    try:
+        leader = reader.nomad.leader()
+    except ApiFailure as error:
+        leader = None
+        notes.append(f"Cannot read Nomad: {error}. To ask another agent, add --address URL.")
+    region = reader.nomad.region() if leader is not None else reader.nomad.api.region
+    with ThreadPoolExecutor(JOBS_MAX, thread_name_prefix="why") as threads:
+        asked = threads.submit(
+            sources.read, region, reader.now(), lambda text: notes.append(f"Cannot read the alerts: {text}")
+        )
+        members, nodes, stubs = _lists(reader.nomad, threads, notes) if leader is not None else (None, None, None)
+        alerts = asked.result()
+        if leader is None and alerts is None:
+            raise CannotExplain("\n".join(("cannot query Nomad, and cannot read the alerts", *notes)))
+        ordered = _newest_first([each for each in alerts or () if each.name.startswith(_OURS)])
+        keys = list(dict.fromkeys((*(each.job for each in ordered if each.job), *_suspects(stubs or []))))
+        chosen = keys[:JOBS_MAX] if leader is not None else []
+        jobs = dict(zip(chosen, threads.map(lambda key: _job(reader, key, place, notes), chosen), strict=True))
+    seen = [*_of_servers(leader, members, region, place), *_of_clients(nodes or [], place)]
+    problems = _ranked(ordered, seen, jobs, place)
+    if len(keys) > len(chosen):
+        notes.append(
+            f"Other jobs that may be in trouble: {_some([f'{key[0]}/{key[1]}' for key in keys[len(chosen) :]])}."
+        )
+    if alerts is None:
+        notes.append(f"{_NOT_WATCHED} To include alerts, add --alertmanager URL or --prometheus URL.")
+    is_whole = leader is not None and (alerts is not None or None not in (members, nodes, stubs))
+    answer = _answer(problems, region, reader.now(), is_whole=is_whole and len(keys) == len(chosen))
+    changed = answer.changed or tuple(_submitted(stubs or [], reader.now()))
+    return replace(answer, changed=changed, notes=tuple(dict.fromkeys((*answer.notes, *notes))))
+
+
+def _lists(
+    nomad: Reader, threads: ThreadPoolExecutor, notes: list[str]
+) -> tuple[Gossip | None, list[Node] | None, list[JobStub] | None]:
+    nomad = nomad.within(LIST_SECONDS)
+    agents = threads.submit(nomad.agents, with_health=False)
+    stubs = nomad.optional("jobs", "list-jobs", "/v1/jobs", list[JobStub], {"namespace": "*"})
+    if stubs is not None:
+        # Nomad leaves out the namespaces that a token may not list, and does not say so.
+        unused = {"namespace": ANY_NAMESPACE}
+        nomad.optional("jobs of every namespace", "list-jobs in all of them", "/v1/jobs", list[JobStub], unused)
+    gossip, nodes, _ = agents.result()
+    words = {"members": "servers", "nodes": "clients"}
+    notes += sorted(cannot_read(f"the {words.get(what, what)}", right, error) for what, _, right, error in nomad.unread)
+    return gossip, nodes, stubs
+
+
+def _newest_first(alerts: Sequence[Firing]) -> list[Firing]:
+    """Return the alerts of the newest incident first. A lost leader comes before it, because it stops every repair."""
+    starts = {each.incident or each: each.since for each in sorted(alerts, key=lambda each: -each.since)}
+    newest = max((starts[each.incident or each] for each in alerts if not each.is_inhibited), default=0.0)
+    pages = {each.incident or each for each in alerts if each.is_critical}
+
+    def rank(alert: Firing) -> tuple[float, ...]:
+        start, is_page = starts[alert.incident or alert], (alert.incident or alert) in pages
+        is_older = alert.name not in OUTAGE and newest - start > OLDER_SECONDS
+        # The alerts are listed from the quorum down to the jobs, and each level can be the cause of those below.
+        order = list(BY_NAME).index(alert.name) if alert.name in BY_NAME else len(BY_NAME)
+        age = -start if alert.job or alert.incident or is_older else -math.inf
+        return alert.is_inhibited, is_older, not is_page, age, order
+
+    return sorted(alerts, key=rank)
+
+
+def _suspects(stubs: Sequence[JobStub]) -> Iterator[_Key]:
+    """Yield the jobs whose summary shows trouble: first those with nothing running, and among them the last to change."""
+    found = []
+    for stub in stubs:
+        groups = ((stub.JobSummary and stub.JobSummary.Summary) or {}).values()
+        if stub.Type.endswith("batch"):
+            is_down = any(each.Failed and not each.Running and not each.Complete for each in groups)
+        else:
+            is_down = any(
+                (each.Failed or each.Lost or each.Starting or stub.Type == "system") and not each.Running
+                for each in groups
+            )
+        if not stub.Stop and (is_down or any(each.Queued or each.Starting or each.Unknown for each in groups)):
+            changed = -(stub.JobSummary.ModifyIndex if stub.JobSummary else 0), -stub.SubmitTime
+            found.append((not is_down, changed, stub.Namespace, stub.ParentID or stub.ID))
+    yield from (each[2:] for each in sorted(found))
+
+
+def _job(reader: Gatherer, key: _Key, place: tuple[str, ...], notes: list[str]) -> Answer | None:
+    try:
+        return explain(reader.evidence(*key), reader.stderr, *place[1:])
+    except CannotExplain as error:
+        notes.append(f"Cannot explain job {key[0]}/{key[1]}: {error}")
+        return None
+
+
+def _of_servers(leader: str | None, members: Gossip | None, region: str, place: tuple[str, ...]) -> Iterator[Problem]:
+    failed = [each.Name for each in (members or Gossip()).servers(region) if each.Status == "failed"]
+    gone = f"Failed servers: {_some(failed)}." if failed else ""
+    if leader == "":
+        text = f"The servers have no leader, so Nomad cannot schedule work or accept changes. {gone}".strip()
+        yield Problem(kind="no leader", text=text, next=("outrider runbook NomadQuorumLost",))
+    elif failed:
+        yield Problem(kind="lost server", text=gone, next=(command("nomad", "server", "members", *place),))
+
+
+def _of_clients(nodes: Sequence[Node], place: tuple[str, ...]) -> Iterator[Problem]:
+    counts, status = node_counts(nodes), ("nomad", "node", "status", *place)
+    if lost := sorted(counts.down):
+        text = f"Clients that have stopped sending heartbeats: {_some([name for name, _ in lost])}."
+        yield Problem(kind=Kind.LOST_CLIENT.value, text=text, next=(command(*status, lost[0][1]),))
+    if unhealthy := counts.unhealthy_drivers:
+        text = f"Drivers that cannot run tasks: {_some([f'{driver} on {name}' for name, _, driver, _ in unhealthy])}."
+        yield Problem(kind="unhealthy driver", text=text, next=(command(*status, unhealthy[0][1]),))
+
+
+def _ranked(
+    alerts: Sequence[Firing], seen: list[Problem], jobs: dict[_Key, Answer | None], place: tuple[str, ...]
+) -> list[Problem]:
+    """Return all problems, the most likely cause of the others first."""
+
+    def of_job(key: _Key, answer: Answer, since: float = 0.0) -> Problem:
+        why = command("outrider", "why", "-namespace", key[0], *place, "--", key[1])
+        text = f"{key[0]}/{key[1]}: {answer.cause}"
+        return Problem(kind=answer.kind, text=text, next=(*answer.next, why), since=since, answer=answer)
+
+    troubled = {
+        key: answer
+        for key, answer in jobs.items()
+        if answer and not answer.is_well and not answer.is_over and answer.kind != Kind.STOPPED.value
+    }
+    firing: dict[object, Problem] = {}
+    for alert in alerts:
+        if alert.incident and alert.incident not in firing:
+            own = [each for each in alerts if each.incident == alert.incident]
+            keys = list(dict.fromkeys(each.job for each in own if each.job))
+            details = next((troubled[key] for key in keys if key in troubled), None)
+            text = f"{alert.incident[1]}." + (f" Jobs: {_some(['/'.join(key) for key in keys])}." if keys else "")
+            steps = details.next if details and alert.job else (command("outrider", "runbook", alert.name),)
+            since = min(each.since for each in own)
+            firing[alert.incident] = Problem(kind="incident", text=text, next=steps, since=since, answer=details)
+        elif alert.incident:
+            continue
+        elif alert.job in troubled:
+            firing.setdefault(alert.job, of_job(alert.job, troubled[alert.job], alert.since))
+        elif alert.name not in firing:
+            more = sum(each.name == alert.name and each.job not in troubled for each in alerts) - 1
+            text = alert.summary + (f" Number of other {alert.name} alerts firing: {more}." if more else "")
+            runbook = (command("outrider", "runbook", alert.name),)
+            firing[alert.name] = Problem(kind=alert.name, text=text, next=runbook, since=alert.since)
+    silent = (key for key in troubled if all(key != each.job for each in alerts))
+    others = sorted((of_job(key, troubled[key], troubled[key].since) for key in silent), key=lambda each: -each.since)
+    leaderless = [each for each in seen if each.kind == "no leader"]
+    if firing and not any(each.is_critical and each.job is None for each in alerts):
+        return [*leaderless, *firing.values(), *seen[len(leaderless) :], *others]
+    if not firing and others and others[0].kind not in _OF_CLIENTS:
+        # Nomad's list does not say when a client was lost, and this job failed for another reason.
+        return [*leaderless, others[0], *seen[len(leaderless) :], *others[1:]]
+    return [*firing.values(), *seen, *others]
+
+
+def _answer(problems: list[Problem], region: str, now: float, *, is_whole: bool) -> Answer:
+    name = f'Region "{region}"' if region else "The region"
+    if not problems and is_whole:
+        return Answer(state=f"{name} shows no problem.", is_well=True)
+    if not problems:
+        cause = "Outrider found no problem, but could not read all data. The notes list what is missing."
+        return Answer(state=f"{name} is in an unknown state.", is_well=False, kind=Kind.UNKNOWN.value, cause=cause)
+    first, *others = problems
+    since = f"has been in trouble since {moment(first.since, now)}" if first.since else "is in trouble"
+    older = [each for each in others if 0 < each.since < first.since - CAUSE_SECONDS]
+    also = _lines([each for each in others if each not in older])
+    details = first.answer or Answer(state="", is_well=False)
+    state = f"{name} {since}." if first.answer is None else f"{name} {since}. {details.state}"
+    return replace(
+        details,
+        state=state,
+        kind=first.kind,
+        cause=first.text,
+        also=also,
+        older=_lines(older),
+        next=first.next,
+        since=first.since,
+    )
+
+
+def _lines(problems: list[Problem]) -> tuple[str, ...]:
+    more = [f"and {len(problems) - LINES_MAX} more"] if len(problems) > LINES_MAX else []
+    return (*(f"{each.kind}: {each.text}" for each in problems[:LINES_MAX]), *more)
+
+
+def _submitted(stubs: Sequence[JobStub], now: float) -> Iterator[str]:
+    recent = [each for each in stubs if not each.ParentID and now - each.SubmitTime / NANOSECONDS < RECENT_SECONDS]
+    for each in sorted(recent, key=lambda stub: -stub.SubmitTime)[:3]:
+        verb = "stopped" if each.Stop else "submitted"
+        yield f"Job {each.Namespace}/{each.ID} was {verb} at {moment(each.SubmitTime / NANOSECONDS, now)}."
+
+
+def _some(names: Sequence[str]) -> str:
+    more = len(names) - NAMES_MAX
+    return ", ".join(names[:NAMES_MAX]) + (f" and {more} more" if more > 0 else "")

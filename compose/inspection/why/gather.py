@@ -1,0 +1,282 @@
+"""Reads the evidence about a job from Nomad, with the caller's token.
+
+Every request names one job or allocation, so the time does not grow with the number of jobs. All reads are stale,
+because a cluster without a leader must be explained, too. The only other request is a plan, which changes nothing.
+"""
+
+from collections.abc import Callable, Mapping
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
+from http import HTTPStatus
+from typing import Any, TypeVar
+from urllib.parse import quote
+
+from compose.inspection.why.answer import moment
+from compose.inspection.why.evidence import Evidence
+from compose.inspection.why.history import HistorySource, noted
+from telemetry.apis.nomad_api import ApiError, ApiFailure
+from telemetry.history.records import History, merged
+from telemetry.nomad.bodies import BodyError, Node, typed
+from telemetry.nomad.diagnosis import Kind, faults_of
+from telemetry.nomad.job_bodies import (
+    NANOSECONDS,
+    Allocation,
+    CheckResult,
+    Deployment,
+    Evaluation,
+    GroupSummary,
+    JobStub,
+    JobVersions,
+    PlacementFailure,
+    Plan,
+    Registration,
+    Summaries,
+)
+from telemetry.nomad.reader import Reader, stderr_of
+from telemetry.nomad.refusals import is_refusal
+from telemetry.shared.terminal import printable
+
+TIMEOUT_SECONDS = 10.0
+CLIENT_SECONDS = 3.0
+"""For logs and checks, which a server fetches from a client that may hang."""
+PLAN_SECONDS = 1.0
+"""A plan needs the leader. Without one, Nomad would hold the request for 5 s."""
+CHECKED_MAX = 8
+"""Allocations of one group whose checks are read."""
+THREADS = 8
+
+T = TypeVar("T")
+
+
+class CannotExplain(Exception):
+    """There is nothing to explain from; the message says why, with the remedy."""
+
+
+class Gatherer:
+    """Asks one Nomad, and the history if there is one. Safe to use from several threads."""
+
+    def __init__(self, nomad: Reader, history: HistorySource | None, now: Callable[[], float]) -> None:
+        self.nomad = nomad
+        self.now = now
+        # An outrider.yaml that happens to be in the directory must not decide where the token goes.
+        self._history = history if history and (history.is_named or not nomad.api.token) else None
+        self._to_read_history = (
+            f"add `-f outrider.yaml`. With `-f`, Outrider sends your token to {history.url}"
+            if history
+            else "add --history URL"
+        )
+
+    def evidence(self, namespace: str, name: str) -> Evidence:
+        """Return everything about a job. Raises CannotExplain."""
+        try:
+            with ThreadPoolExecutor(THREADS, thread_name_prefix="why") as threads:
+                return self._evidence(namespace, name, threads)
+        except ApiFailure as error:
+            if not is_refusal(error):
+                raise CannotExplain(f"cannot read the job from Nomad: {error}") from error
+            problem = "Nomad refused your token" if self.nomad.api.token else "Nomad needs a token"
+            raise CannotExplain(
+                f'{problem}; set NOMAD_TOKEN to a valid token that has `read-job` in namespace "{namespace}"'
+            ) from error
+
+    def stderr(self, allocation: Allocation, task: str) -> tuple[str, str]:
+        """Return the end of a task's stderr, or else a note."""
+        nomad = self.nomad.within(CLIENT_SECONDS)
+        try:
+            return nomad.ask(lambda api: stderr_of(api, allocation.Namespace, allocation.ID, task)), ""
+        except ApiFailure as error:
+            return "", cannot_read("the task's stderr", "read-logs", error)
+
+    def _of_job(self, namespace: str, job: str, part: str, kind: type[T], **params: str) -> T | None:
+        return self.nomad.find(f"/v1/job/{quote(job, safe='')}/{part}", kind, {"namespace": namespace, **params})
+
+    def _evidence(self, namespace: str, name: str, threads: ThreadPoolExecutor) -> Evidence:
+        # First, so that a token that Nomad refuses goes nowhere else.
+        found = self._of_job(namespace, name, "versions", JobVersions, diffs="true") or JobVersions()
+        asked = threads.submit(self._kept, namespace, name)
+        job = found.Versions[0] if found.Versions else None
+        is_parent = job is None or job.Periodic is not None or job.ParameterizedJob is not None
+        notes: list[str] = []
+        run, later_runs = self._run(namespace, name, asked.result(), notes) if is_parent else ("", 0)
+        subject = run or name
+        live = threads.submit(self._of_job, namespace, subject, "allocations", list[Allocation])
+        evaluations = threads.submit(self._of_job, namespace, subject, "evaluations", list[Evaluation])
+        deployment = threads.submit(self._of_job, namespace, subject, "deployment", Deployment)
+        summary = self._of_job(namespace, subject, "summary", Summaries) or Summaries()
+        queued = {group: each.Queued for group, each in (summary.Summary or {}).items()}
+        is_waiting = job is not None and not job.Stop and any(queued.values())
+        plan = threads.submit(self._plan, namespace, subject) if is_waiting else None
+        history = asked.result()
+        allocations = {each.ID: each for each in live.result() or ()}
+        kept = [each for each in history.allocations if each.JobID == subject]
+        if job is None and not kept and not history.evaluations:
+            raise CannotExplain(self._no_such_job(namespace, name, history))
+        collected = frozenset(each.ID for each in kept) - allocations.keys()
+        allocations |= {each.ID: merged(each, allocations.get(each.ID, each)) for each in kept}
+        evidence = Evidence(
+            namespace=namespace,
+            name=name,
+            now=self.now(),
+            versions=tuple(found.Versions or ()),
+            diffs=tuple(found.Diffs or ()),
+            run=run,
+            later_runs=later_runs,
+            allocations=tuple(allocations.values()),
+            collected=collected,
+            evaluations=(
+                *(each for each in history.evaluations if each.JobID == subject),
+                *(evaluations.result() or ()),
+            ),
+            deployment=deployment.result(),
+            queued=queued,
+            was_placed=any(each != GroupSummary() for each in (summary.Summary or {}).values()),
+            logs={(each.allocation, each.task): each.text for each in history.logs},
+        )
+        nodes = threads.submit(self._nodes, evidence, notes)
+        checks = self._checks(evidence, threads, notes)
+        if self._history is None and _has_lost_evidence(summary, evidence):
+            notes.append(
+                "Nomad's garbage collector has removed failed allocations of this job. `outrider serve` still has their events. "
+                f"To read the events of the removed allocations, {self._to_read_history}."
+            )
+        planned, problem = plan.result() if plan else ({}, "")
+        notes += _about_old_reason(evidence, planned, problem) if plan else ()
+        evidence = replace(
+            evidence, nodes=nodes.result(), checks=checks, planned=planned, catalog=self._catalog(evidence, notes)
+        )
+        return replace(evidence, notes=tuple(dict.fromkeys((*notes, *history.notes))))
+
+    def _catalog(self, evidence: Evidence, notes: list[str]) -> tuple[Registration, ...] | None:
+        job = evidence.job
+        if job is None or job.Type.endswith("batch") or not any(each.registrations for each in job.TaskGroups or ()):
+            return None
+        path, params = f"/v1/job/{quote(job.ID, safe='')}/services", {"namespace": job.Namespace}
+        found = optional("the catalog", "read-job", notes, lambda: self.nomad.get(path, list[Registration], params))
+        return None if found is None else tuple(found)
+
+    def _plan(self, namespace: str, name: str) -> tuple[dict[str, PlacementFailure | None], str]:
+        """Return what the scheduler would do with the job now, or else a sentence about why that is unknown."""
+        path, params = f"/v1/job/{quote(name, safe='')}", {"namespace": namespace}
+        try:
+            body = {"Job": self.nomad.find(path, dict[str, Any], params)}
+            answer = self.nomad.within(PLAN_SECONDS).ask(lambda api: api.put(f"{path}/plan", body, params))
+            return typed(answer.value, Plan).tried, ""
+        except (ApiFailure, BodyError) as error:
+            if is_refusal(error):
+                return {}, "To see why placement fails now, use a token that has `submit-job`."
+            return {}, f"Cannot ask Nomad why placement fails now: {error}"
+
+    def _kept(self, namespace: str, name: str) -> History:
+        return self._history.read(self.nomad.api, self.nomad.region(), namespace, name) if self._history else noted()
+
+    def _run(self, namespace: str, parent: str, history: History, notes: list[str]) -> tuple[str, int]:
+        """Return the newest run of *parent* that has failed, or else its newest run; and how many have finished since."""
+        params = {"namespace": namespace, "prefix": f"{parent}/"}
+        stubs = optional("the runs", "list-jobs", notes, lambda: self.nomad.find("/v1/jobs", list[JobStub], params))
+        runs = {each.ID: each for each in stubs or () if each.ParentID == parent}
+        began = {each.ID: each.SubmitTime for each in runs.values()}
+        failed = {name for name, stub in runs.items() if _has_failed(stub)}
+        for each in history.allocations:
+            is_final = each.ClientStatus == "failed" and not each.NextAllocation and not each.FollowupEvalID
+            if is_final and each.JobID != parent and each.JobID not in runs:
+                began[each.JobID] = each.CreateTime
+                failed.add(each.JobID)
+        run = max(failed or began, key=lambda name: (began[name], name), default="")
+        return run, sum(
+            each.Status == "dead" and not each.Stop and each.SubmitTime > began[run] for each in runs.values()
+        )
+
+    def _nodes(self, evidence: Evidence, notes: list[str]) -> dict[str, Node] | None:
+        """Return the clients, if the state of one can explain the job."""
+        faults = (fault for each in evidence.allocations for fault in faults_of(each))
+        is_system = evidence.job is not None and evidence.job.Type in {"system", "sysbatch"}
+        runs_nowhere = is_system and not any(each.is_wanted for each in evidence.allocations)
+        if not runs_nowhere and not any(fault.kind in {Kind.LOST_CLIENT, Kind.DRAIN} for fault in faults):
+            return None
+        nodes = optional("the clients", "node:read", notes, lambda: self.nomad.find("/v1/nodes", list[Node]))
+        return None if nodes is None else {each.ID: each for each in nodes}
+
+    def _checks(
+        self, evidence: Evidence, threads: ThreadPoolExecutor, notes: list[str]
+    ) -> dict[str, tuple[CheckResult, ...]]:
+        """Return the results of Nomad's own checks on the newest running allocations of each group."""
+        running = sorted(
+            (each for each in evidence.allocations if each.ClientStatus == "running" and each.is_wanted),
+            key=lambda each: -each.CreateIndex,
+        )
+        chosen: list[Allocation] = []
+        for group in (evidence.job and evidence.job.TaskGroups) or ():
+            own = [each for each in running if each.TaskGroup == group.Name and each.ID not in evidence.collected]
+            in_consul = [each.Name for each in group.checked_services if each.provider == "consul"]
+            if own and in_consul:
+                notes.append(
+                    "`outrider why` does not read Consul's health checks. Look in Consul for failing checks of these"
+                    f" services: {', '.join(in_consul)}."
+                )
+            if len(in_consul) < len(group.checked_services):
+                chosen += own[:CHECKED_MAX]
+
+        def read(allocation: Allocation) -> dict[str, CheckResult] | None:
+            path, params = f"/v1/client/allocation/{allocation.ID}/checks", {"namespace": allocation.Namespace}
+            what, nomad = f'the checks on client "{allocation.NodeName}"', self.nomad.within(CLIENT_SECONDS)
+            return optional(what, "read-job", notes, lambda: nomad.find(path, dict[str, CheckResult], params))
+
+        results = zip(chosen, threads.map(read, chosen), strict=True)
+        return {allocation.ID: tuple(found.values()) for allocation, found in results if found}
+
+    def _no_such_job(self, namespace: str, name: str, history: History) -> str:
+        params = {"namespace": "*", "prefix": name, "per_page": "5"}
+        similar = optional("", "", [], lambda: self.nomad.find("/v1/jobs", list[JobStub], params))
+        text = f'there is no job "{name}" in namespace "{namespace}"'
+        if similar:
+            text += (
+                "; did you mean "
+                + " or ".join(f'"{each.ID}" with --namespace {each.Namespace}' for each in similar[:5])
+                + "?"
+            )
+        elif self._history is None:
+            text += (
+                ". If the job was purged, `outrider serve` may still have a record of its failures. To read the"
+                " job's history, "
+            ) + self._to_read_history
+        return "\n".join(map(printable, (text, *history.notes)))
+
+
+def optional(what: str, right: str, notes: list[str], read: Callable[[], T | None]) -> T | None:
+    """Return what *read* returns. If that fails, add a note."""
+    try:
+        return read()
+    except ApiFailure as error:
+        notes.append(cannot_read(what, right, error))
+        return None
+
+
+def cannot_read(what: str, right: str, error: ApiFailure) -> str:
+    """Return a note that names *what*, and the *right* if that is missing."""
+    name, space, where = right.partition(" ")
+    reason = f"your token does not have `{name}`{space}{where}." if is_refusal(error) else str(error)
+    if isinstance(error, ApiError) and error.status == HTTPStatus.NOT_FOUND:
+        reason = error.body.strip() or reason
+    return f"Cannot read {what}: {reason}"
+
+
+def _about_old_reason(evidence: Evidence, planned: Mapping[str, object], problem: str) -> list[str]:
+    """Return a note if the reason why a group waits comes from an evaluation, which Nomad does not update."""
+    unplanned = {group for group, count in evidence.queued.items() if count and group not in planned}
+    times = [each.CreateTime for each in evidence.evaluations if unplanned.intersection(each.FailedTGAllocs or ())]
+    if not times:
+        return []
+    when = moment(max(times) / NANOSECONDS, evidence.now)
+    return [f"The reason for the placement failure dates from {when} and may be outdated. {problem}".strip()]
+
+
+def _has_failed(run: JobStub) -> bool:
+    groups = ((run.JobSummary and run.JobSummary.Summary) or {}).values()
+    return not run.Stop and any(each.Queued or ((each.Failed or each.Lost) and not each.Complete) for each in groups)
+
+
+def _has_lost_evidence(summary: Summaries, evidence: Evidence) -> bool:
+    """Tell whether the job has had failed allocations, of which Nomad has none left, or only the later ones."""
+    had_some = any(each.Failed or each.Lost for each in (summary.Summary or {}).values())
+    left = [each for each in evidence.allocations if each.ClientStatus in {"failed", "lost"}]
+    return had_some and (not left or evidence.follows_a_gap(min(left, key=lambda each: each.CreateIndex)))

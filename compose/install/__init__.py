@@ -1,0 +1,1 @@
+"""Sets up the monitoring: `configure`, `build` and `deploy`."""

@@ -1,0 +1,253 @@
+"""Puts a merged configuration in the place of the operator's, and has the running program load it.
+
+A file that the program refuses would also keep it from starting, so the old files are then put back.
+"""
+
+import hashlib
+import os
+import re
+import signal
+import threading
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from typing import Any
+
+import requests
+
+from alert_rules.alertmanager.routes import START_DELAY
+from compose.install.builder.merged import ALERTMANAGER, BACKUP, PROMETHEUS, Merged
+from telemetry.apis.answer_time import cause_of
+from telemetry.apis.prometheus_api import Credentials, Prometheus
+from telemetry.shared.clock import SystemClock
+from telemetry.shared.whole_files import File, write_files
+
+RELOAD_SECONDS = 180.0
+"""Alertmanager answers a reload only after its start delay, for which the manual recommends 70 s."""
+ANSWER_SECONDS = 60.0
+SLOW_SECONDS = 3.0
+"""A reload that takes longer is announced."""
+SCRAPED_SECONDS = 30.0
+"""Prometheus takes up new targets within 5 s, and scrapes them within an interval of 15 s at most."""
+_POLL_SECONDS = 0.25
+_SAID_MAX = 400
+_RELOADED = re.compile(r"^prometheus_config_last_reload_(successful|success_timestamp_seconds) (\S+)", re.MULTILINE)
+_CONFIG_FLAG = re.compile(r"\0--config\.file[=\0]([^\0]+)")
+_PROCESSES = {"prometheus": PROMETHEUS, "alertmanager": ALERTMANAGER, "prometheus-aler": ALERTMANAGER}
+"""The last is Debian's name, as the kernel shortens it."""
+
+
+class NotApplied(Exception):
+    """A running program does not have the merged configuration; one sentence with the reason and the remedy."""
+
+
+class _Refused(Exception):
+    """The program read the configuration, and keeps its old one."""
+
+
+def apply(
+    merged: Merged,
+    urls: Sequence[str],
+    on_wait: Callable[[str], object] = lambda _: None,
+    credentials: Credentials | None = None,
+) -> Iterator[str]:
+    """Install *merged*, reload the programs at *urls*, and yield a line for each step. Raises NotApplied, NotWritten.
+
+    *on_wait* is called with the reason while a reload is slow.
+    """
+    login = credentials or Credentials()
+    new = {merged.theirs.parent / name: text for name, text in merged.beside.items()} | {merged.theirs: merged.text}
+    old = {path: path.read_bytes() for path in new if os.access(path, os.R_OK)}
+    if merged.original not in {None, old.get(merged.theirs)}:
+        raise NotApplied(f"{merged.theirs} was edited while this command ran; the edit is kept")
+    kept = list(_backups(merged, old))
+    # The program runs as another user, and new files beside its configuration hold no secrets.
+    mask = os.umask(0o022)
+    try:
+        changed = write_files([*kept, *(File(path, text) for path, text in new.items())])
+    finally:
+        os.umask(mask)
+
+    def restored() -> str:
+        if merged.theirs.read_bytes() != merged.text.encode():
+            return "and the file was not restored, because it was edited meanwhile"
+        write_files(File(path, content) for path, content in old.items())
+        return "so your old file was restored"
+
+    if mount := _missing_mount(merged):
+        raise NotApplied(
+            f"{merged.program} cannot see {', '.join(merged.beside)}, {restored()}. Add this mount to its container: {mount}"
+        )
+    yield f"{'updated' if changed else 'unchanged:'} {merged.theirs}" + "".join(
+        f"; your old file is {each.path}" for each in kept
+    )
+    for number, url in enumerate(urls, start=1):
+        try:
+            with _announcing_wait(merged, url, on_wait):
+                _reload(merged, url, login)
+        except _Refused as error:
+            outcome = restored()
+            for each in urls[:number]:
+                with suppress(_Refused, NotApplied):
+                    _reload(merged, each, login)
+            raise NotApplied(f"{merged.program} at {url} refused {merged.theirs}, {outcome}: {error}") from None
+        if merged.sign not in loaded_text(merged, url, login):
+            raise NotApplied(
+                f"{merged.program} at {url} is not using {merged.theirs}. Copy {merged.theirs} and"
+                f" {', '.join(merged.beside)} to the folder in {merged.program}'s --config.file flag."
+                f" Then reload {merged.program}"
+            )
+        yield f"reloaded {merged.program} at {url}"
+    if merged.program == ALERTMANAGER and _needed(merged) and not _readers(merged):
+        yield (
+            "WARNING: cannot verify that Alertmanager sees the templates, because its process is not visible to this"
+            f" user. In a container, it needs a mount of {', '.join(merged.beside)}. Run `outrider alert test`"
+        )
+
+
+def loaded_text(merged: Merged, url: str, login: Credentials) -> str:
+    """Return what the program at *url* says about its configuration. Raises NotApplied."""
+    status = "/api/v1/status/config" if merged.program == PROMETHEUS else "/api/v2/status"
+    return _ask(merged, "GET", url, status, login).text
+
+
+def wait_for_scrapes(
+    url: str, prefix: str, merged: Merged, credentials: Credentials | None = None, seconds: float = SCRAPED_SECONDS
+) -> list[dict[str, Any]]:
+    """Return the targets of our jobs, which begin with *prefix*, after their next scrape. Raises PrometheusFailure."""
+    prometheus = Prometheus(url, credentials=credentials)
+
+    def ours() -> list[dict[str, Any]]:
+        targets = prometheus.read("targets", {"state": "active"})["activeTargets"]
+        return [each for each in targets if each["scrapePool"].startswith(prefix)]
+
+    def is_scraped() -> bool:
+        targets = ours()
+        return bool(targets) and all(each["health"] != "unknown" and each["lastScrape"] not in old for each in targets)
+
+    old = {each["lastScrape"] for each in ours()}
+    if f"job_name: {prefix}" in merged.text:
+        _wait(is_scraped, seconds)
+    return ours()
+
+
+def _backups(merged: Merged, old: Mapping[Path, bytes]) -> Iterator[File]:
+    """Yield the copies to keep: the file before its first merge, and templates, which the operator may have edited."""
+    if merged.beside and not merged.backup.exists():
+        yield File(merged.backup, old[merged.theirs], secrets_of=merged.theirs)
+    for name, text in merged.beside.items() if merged.program == ALERTMANAGER else ():
+        path = merged.theirs.parent / name
+        if old.get(path, text.encode()) != text.encode():
+            yield File(path.with_name(f"{name}.{hashlib.sha256(old[path]).hexdigest()[:8]}{BACKUP}"), old[path])
+
+
+def _needed(merged: Merged) -> Mapping[str, str]:
+    """Return the files beside *merged* without which pages are lost."""
+    return merged.beside if merged.program == PROMETHEUS or '"outrider.' in merged.text else {}
+
+
+def _missing_mount(merged: Merged) -> str:
+    """Return the mount without which a local process does not see our files. Both programs ignore a missing file."""
+    for inside, seen in _readers(merged).values():
+        for name, text in _needed(merged).items():
+            if not (seen.parent / name).is_file() or (seen.parent / name).read_bytes() != text.encode():
+                top = Path(name).parts[0]
+                return f"{merged.theirs.absolute().parent / top}:{inside.parent / top}:ro"
+    return ""
+
+
+@contextmanager
+def _announcing_wait(merged: Merged, url: str, on_wait: Callable[[str], object]) -> Iterator[None]:
+    line = f"waiting up to {RELOAD_SECONDS:g} s for {merged.program} at {url} to reload"
+    if merged.program != PROMETHEUS:
+        line += f". If Alertmanager has just started, it reloads only after the delay set by {START_DELAY}"
+    timer = threading.Timer(SLOW_SECONDS, on_wait, [line])
+    timer.start()
+    try:
+        yield
+    finally:
+        timer.cancel()
+        timer.join()
+
+
+def _reload(merged: Merged, url: str, login: Credentials) -> None:
+    answer = _ask(merged, "POST", url, "/-/reload", login, RELOAD_SECONDS)
+    excerpt = " ".join(answer.text.split())[:_SAID_MAX]
+    if "failed to reload" in excerpt:
+        raise _Refused(excerpt)
+    if answer.status_code == requests.codes.ok:
+        return
+    # Without --web.enable-lifecycle, which is off by default, only a signal reloads Prometheus.
+    readers = list(_readers(merged)) if merged.program == PROMETHEUS else []
+    if not readers:
+        raise NotApplied(
+            f"{merged.program} at {url} answered the reload request with status {answer.status_code} ({excerpt}); "
+            f"{_by_hand(merged)}"
+        )
+
+    def state() -> dict[str, str]:
+        return dict(_RELOADED.findall(_ask(merged, "GET", url, "/metrics", login).text))
+
+    before = state()
+    for pid in readers:
+        with suppress(ProcessLookupError, PermissionError):
+            os.kill(pid, signal.SIGHUP)
+    if before:
+        _wait(lambda: state() != before, ANSWER_SECONDS)
+    if state().get("successful") == "0":
+        raise _Refused("see Prometheus's log for the reason")
+
+
+def _readers(merged: Merged) -> dict[int, tuple[Path, Path]]:
+    """Return the processes that run with the operator's file and that this user may inspect, also in a container.
+
+    Each has the path by which it reads the file, and the path by which this process gets the same view.
+    """
+    found, usual = {}, Path(merged.name).name
+    for process in Path("/proc").glob("[0-9]*"):
+        with suppress(OSError):
+            if _PROCESSES.get((process / "comm").read_text().strip()) != merged.program:
+                continue
+            named = _CONFIG_FLAG.findall(os.fsdecode((process / "cmdline").read_bytes()))
+            for name in named or (usual, f"/etc/prometheus/{usual}"):  # upstream's default, and Debian's
+                seen = process / ("root" if name.startswith("/") else "cwd") / name.lstrip("/")
+                if seen.exists() and seen.samefile(merged.theirs):
+                    found[int(process.name)] = (process / "cwd").readlink() / name, seen
+    return found
+
+
+def _ask(
+    merged: Merged, method: str, url: str, path: str, login: Credentials, seconds: float = ANSWER_SECONDS
+) -> requests.Response:
+    with login.session() as session:
+        try:
+            return session.request(
+                method,
+                url.rstrip("/") + path,
+                headers=login.headers(),
+                timeout=(ANSWER_SECONDS, seconds),
+                allow_redirects=False,
+            )
+        except requests.ReadTimeout:
+            raise NotApplied(
+                f"{merged.program} at {url} did not answer {path} within {seconds:g} s; see {merged.program}'s log"
+            ) from None
+        except requests.RequestException as error:
+            raise NotApplied(
+                f"cannot connect to {merged.program} at {url} ({cause_of(error)}); start {merged.program},"
+                " or correct its address in the settings"
+            ) from None
+
+
+def _by_hand(merged: Merged) -> str:
+    return (
+        f"{merged.theirs} has been updated. Reload {merged.program} yourself, for example with `systemctl reload"
+        f" {merged.program.lower()}`"
+    )
+
+
+def _wait(is_done: Callable[[], bool], seconds: float) -> None:
+    clock = SystemClock()
+    deadline = clock.monotonic() + seconds
+    while not is_done() and clock.monotonic() < deadline:
+        threading.Event().wait(_POLL_SECONDS)

@@ -1,0 +1,91 @@
+"""Whether the rules can be right on the back end and at the intervals of the settings."""
+
+from collections.abc import Iterator
+
+from alert_rules.alerts.monitoring import RULES_FAILING
+from alert_rules.choices.backend import FAST_SECONDS, RESEND_ADVICE, SLOWEST_SECONDS, Kind
+from alert_rules.choices.settings import RuleSettings
+from alert_rules.rule_set import rule_set
+from compose.settings.file import Settings
+from compose.settings.serve import DEFAULT_ADDRESS
+from telemetry.scrape.duration import format_duration
+
+_ADD_SERVE = f'add `serve: {{address: "{DEFAULT_ADDRESS}"}}` and run `outrider serve`'
+_PAGES = ("NomadQuorumLost", "NomadJobDown")
+
+
+def refusal(settings: Settings) -> str:
+    """Return why the rules would miss outages, with the remedy; empty if they would not."""
+    rules = settings.rules
+    if not rules.needs_verdicts:
+        return ""
+    if rules.times.evaluation_interval_seconds > SLOWEST_SECONDS:
+        return (
+            f"{_interval(rules)}, so the rules would miss outages. Set `evaluation_interval` to"
+            f" {format_duration(SLOWEST_SECONDS)} or less. `evaluation_interval` applies only to Outrider's rule"
+            " groups, so your other rules are not affected."
+        )
+    unserved = [region for region in settings.description.regions if not region.has_exporter]
+    if not unserved:
+        return ""
+    region = unserved[0]
+    reason, otherwise = _reason(rules)
+    return (
+        f"{reason}, so Nomad's own metrics are not enough to detect an outage reliably. The rules need `outrider"
+        f" serve`, which is not configured for region {region.name} of cluster {region.cluster or rules.cluster}. To"
+        f" fix this, {_ADD_SERVE}.{otherwise}"
+    )
+
+
+def form_warnings(rules: RuleSettings) -> Iterator[str]:
+    """Yield a sentence for each setting that has no effect on this back end, or lets the rules miss outages."""
+    if not rules.needs_verdicts and rules.times.evaluation_interval_seconds > FAST_SECONDS:
+        yield _slow_evaluations(rules)
+    kind, choice = rules.backend.kind, rules.choices.get(RULES_FAILING.alert)
+    if kind is not Kind.PROMETHEUS and choice and choice.enabled:
+        yield (
+            f"`rules.{RULES_FAILING.alert}` has no effect, because that alert reads the metrics of Prometheus. Use the"
+            f" alerts that come with {kind.title}."
+        )
+
+
+def form_notes(rules: RuleSettings) -> Iterator[str]:
+    """Yield how soon the rules page, unless the times are the usual ones. Name the flag for vmalert."""
+    if not rules.needs_verdicts:
+        return
+    times = [
+        f"{rule.alert} within {rule.promised_seconds(rules.times):.0f} s"
+        for rule in rule_set(rules).alerts
+        if rule.alert in _PAGES
+    ]
+    promise = f" Time until you are paged: {', '.join(times)}." if times else ""
+    yield f"Outrider built the rules for {rules.backend.kind.title}.{promise} For the limits, see docs/operate/back-ends.md."
+    if rules.backend.kind is Kind.VICTORIAMETRICS:
+        yield RESEND_ADVICE
+
+
+def _interval(rules: RuleSettings) -> str:
+    return f"`evaluation_interval` is {format_duration(rules.times.evaluation_interval_seconds)}"
+
+
+def _slow_evaluations(rules: RuleSettings) -> str:
+    """Return what slow evaluations cost without `serve`, and both remedies."""
+    is_expired = rules.times.evaluation_interval_seconds > SLOWEST_SECONDS
+    expired = " Series can expire between two evaluations, so some alerts may never fire." if is_expired else ""
+    return (
+        f"{_interval(rules)}, so the rules can miss an outage of several minutes, and the promised detection times do"
+        f" not hold.{expired} Set `evaluation_interval` to {FAST_SECONDS:g}s or less; it applies only to Outrider's rule"
+        f" groups. For an interval up to {format_duration(SLOWEST_SECONDS)}, it is enough to have a section `serve`, run"
+        " `outrider serve` and leave `backend.form` unset."
+    )
+
+
+def _reason(rules: RuleSettings) -> tuple[str, str]:
+    """Return the setting that calls for verdicts, and the remedy without `serve` if there is one."""
+    backend = rules.backend
+    if backend.remote_write:
+        return f"{backend.kind.title} receives the metrics by remote write", ""
+    if not backend.is_plain_prometheus:
+        return f"{backend.kind.title} does not guarantee the order in which rules are evaluated", ""
+    faster = f" Alternatively, keep both `scrape_interval` and `evaluation_interval` at {FAST_SECONDS:g}s or less."
+    return f"`scrape_interval` is {format_duration(rules.times.scrape_interval_seconds)}", faster

@@ -1,0 +1,102 @@
+"""Says before a merge is applied which alerts will fire, and which rules of the operator get new series."""
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any
+
+import promql_parser as pp
+
+from alert_rules.alertmanager.fragment import prefix_of
+from alert_rules.choices.settings import PREFIX
+from compose.alertmanager.conditions import Condition
+from compose.install.builder.merged import Merged
+from compose.install.builder.their_jobs import TheirJob
+from compose.settings.file import Settings
+from compose.settings.yaml_lists import items_at
+from compose.settings.yaml_loader import load_nodes
+from telemetry.apis.nomad_api import ApiFailure, ApiSettings, NomadApi
+from telemetry.apis.prometheus_api import Prometheus
+from telemetry.catalogue.verdicts import ALERT, ALERT_JUDGED, SUBJECTS
+from telemetry.shared.address import watcher
+from telemetry.shared.scraped import NotAnExposition, read_exposition
+
+_ANSWER_SECONDS = 5.0
+_OF_EVERY_TARGET = re.compile(r"up|(scrape|go|process|promhttp)_.+|")
+_TARGET_LABELS = ("job", "instance", "cluster", "region", "role")
+_SIGNS = ((pp.MatchOp.Equal, "="), (pp.MatchOp.NotEqual, "!="), (pp.MatchOp.Re, "=~"), (pp.MatchOp.NotRe, "!~"))
+
+
+def firing(settings: Settings) -> Iterator[str]:
+    """Yield a line for each alert that `outrider serve` has open, or why that is unknown."""
+    for region in settings.description.regions:
+        place = {"cluster": region.cluster or settings.cluster, "region": region.name}
+        where, reason = "/".join(place.values()), "`outrider serve` is not in the settings"
+        for target in region.exporters:
+            try:
+                with NomadApi(ApiSettings(address=f"http://{target.address}", timeout_seconds=_ANSWER_SECONDS)) as api:
+                    scrape = read_exposition(api.get_text("/metrics", place))
+            except (ApiFailure, NotAnExposition) as error:
+                reason = f"`outrider serve` does not answer ({error})"
+                continue
+            judged = {each.labels["alert"]: each.value for each in scrape.of(ALERT_JUDGED.name)}
+            found = [each.labels for each in scrape.of(ALERT.name) if each.value >= judged.get(each.labels["alert"], 0)]
+            for labels in found:
+                subject = (f" {name}={labels[name]}" for name in SUBJECTS if labels.get(name))
+                yield f"will fire in {where}: {labels['alert']}{''.join(subject)}"
+            yield f"open alerts of `outrider serve` in {where}: {len(found)}. Alerts from metrics are not forecast"
+            break
+        else:
+            yield f"note: cannot tell which alerts will fire in {where}: {reason}"
+
+
+def their_rules(settings: Settings) -> list[Mapping[str, Any]]:
+    """Return the rules in the running Prometheus that no merge added. Raises PrometheusFailure."""
+    prometheus = Prometheus(watcher(settings.description.prometheus).url, credentials=settings.login.credentials())
+    ours = re.compile(rf"(.*/)?{PREFIX}[^/]+/rules/nomad\.yml")
+    return [
+        rule
+        for group in prometheus.read("rules")["groups"]
+        if not ours.fullmatch(group["file"])
+        for rule in group["rules"]
+    ]
+
+
+def fed(rules: Sequence[Mapping[str, Any]], settings: Settings, merged: Merged) -> Iterator[str]:
+    """Yield a line for each of *rules* that can select series of the scrape jobs that *merged* adds."""
+    jobs = [TheirJob(node) for node in items_at(load_nodes(merged.text), "scrape_configs")]
+    new = [
+        job
+        for job in jobs
+        if job.name.startswith(prefix_of(settings.rules)) and job.name.encode() not in (merged.original or b"")
+    ]
+    for rule in rules if new else ():
+        try:
+            selectors = _selectors(rule["query"])
+        except ValueError as error:
+            yield f"note: cannot tell whether the new targets feed your rule {rule['name']}: {error}"
+            continue
+        if names := [job.name for job in new if any(_selects(each, job) for each in selectors)]:
+            yield f"your rule {rule['name']} (`{rule['query']}`) will also see the targets of {', '.join(names)}"
+
+
+def _selectors(query: str) -> list[pp.VectorSelector]:
+    nodes: list[pp.Expr] = []
+    pp.walk(pp.parse(query), nodes.append)
+    inner = (each.vector_selector if isinstance(each, pp.MatrixSelector) else each for each in nodes)
+    return [each for each in inner if isinstance(each, pp.VectorSelector)]
+
+
+def _selects(selector: pp.VectorSelector, job: TheirJob) -> bool:
+    name, program = selector.name or "", job.name.rpartition("/")[2].partition("-")[0]
+    is_common = _OF_EVERY_TARGET.fullmatch(name)
+    if not is_common and not name.startswith(f"{program}_"):
+        return False
+    for matcher in selector.matchers.matchers:
+        condition = Condition(matcher.name, next(sign for op, sign in _SIGNS if op == matcher.op), matcher.value)
+        values = job.values(matcher.name)
+        if matcher.name not in _TARGET_LABELS:
+            # Our discovery adds no other label, but a metric can have any.
+            values = values - {None} if is_common else {None}
+        if not any(value is None or condition.holds(value) for value in values):
+            return False
+    return True

@@ -1,0 +1,397 @@
+"""From settings to every file that Prometheus, Alertmanager and Grafana read."""
+
+import json
+import re
+import subprocess
+from collections.abc import Callable, Collection, Iterator, Mapping
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Any
+
+from alert_rules.alertmanager import NOBODY, alertmanager_config, receivers_of
+from alert_rules.alertmanager.fragment import (
+    FRAGMENT_FILE,
+    OWN_LABEL,
+    OWN_VALUE,
+    fragment,
+    fragment_comment,
+    mark_of,
+    own_matchers,
+    prefix_of,
+)
+from alert_rules.alertmanager.routes import equal_labels
+from alert_rules.alertmanager.templates import TEMPLATES_FILE, message_templates
+from alert_rules.choices.receivers import Existing
+from alert_rules.choices.settings import NOTIFYING
+from alert_rules.choices.versions import parse_version
+from alert_rules.output.kubernetes import prometheus_rule
+from alert_rules.output.yaml_files import commented, to_yaml
+from alert_rules.rule_set import rule_comments, rule_files, rule_set
+from alert_rules.runbooks import runbook_pages
+from compose.alertmanager.foreign_inhibitions import OurAlert, findings
+from compose.alertmanager.merge import merge, replaced
+from compose.alertmanager.team_routes import team_routes
+from compose.alertmanager.their_routes import named_alerts, with_quiet_hours
+from compose.install.builder.fingerprint import fingerprint, marked
+from compose.install.builder.job import job_files
+from compose.install.builder.merged import ALERTMANAGER, Merged
+from compose.install.builder.nomad_templates import nomad_templates
+from compose.install.builder.own_checks import faults_in
+from compose.install.builder.provisioning import provisioning_files
+from compose.install.builder.scrape_labels import relabelled, renamed, unmet
+from compose.runbooks import subject_of
+from compose.serve.files import serve_files
+from compose.settings.file import Settings
+from compose.settings.topology import read_text
+from compose.settings.yaml_lists import items_at, node_at, text_at
+from compose.settings.yaml_reader import read_nodes
+from compose.tools import Tool, ToolError, find_tool
+from dashboards.render import dashboard_files
+from telemetry.scrape.configuration import (
+    JOB_ALERTMANAGER,
+    JOB_PROMETHEUS,
+    fragment_scrape_configs,
+    prometheus_config,
+    target_files,
+)
+from telemetry.shared.address import watcher
+from telemetry.shared.whole_files import File, write_files
+
+TEST_ALERT = "OutriderTest"
+"""The alert that `outrider alert test` sends, which no rule gives."""
+MERGED_FILE = "merged/alertmanager.yml"
+MERGED_PROMETHEUS_FILE = "merged/prometheus.yml"
+TEMPLATE_CALL = re.compile(r'\{\{\s*template\s+"outrider\.[\w.]+"\s+\.\s*\}\}')
+
+_CHECK_TIMEOUT_SECONDS = 60.0
+_JOBS_COMMENT = (
+    "# Scrape jobs for your existing Prometheus. `outrider build --merge-prometheus YOURS.yml` adds the missing"
+    " jobs.\n"
+    "# You can also copy the jobs by hand. The last two jobs scrape Prometheus and Alertmanager.\n"
+    "# Leave out those two jobs if you already scrape both programs.\n"
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Check:
+    """What one outside checker said of the generated files; *passed* is None when the checker is absent."""
+
+    name: str
+    passed: bool | None
+    output: str
+
+
+def artefacts(settings: Settings) -> dict[str, str]:
+    """Return every file as name relative to the output folder, to content; the same settings give the same bytes."""
+    parts = alertmanager_fragment(settings)
+    files = {
+        "prometheus.yml": to_yaml(_prometheus(settings)),
+        TEMPLATES_FILE: message_templates(settings.rules),
+        FRAGMENT_FILE: to_yaml(parts, fragment_comment(parts)),
+    }
+    if not settings.rules.has_existing_receivers:
+        files["alertmanager.yml"] = to_yaml(
+            marked(alertmanager_config(settings.rules), mark_in(parts)), _pair_comment(settings)
+        )
+    comments = rule_comments(settings.rules)
+    for name, content in rule_files(settings.rules).items():
+        files[name] = commented(to_yaml(content), comments)
+    files |= nomad_templates(files)
+    # For a Prometheus that its Operator runs, and for one whose configuration is somebody else's.
+    files["kubernetes/prometheusrule.yml"] = commented(
+        to_yaml(prometheus_rule(settings.rules, settings.manifest)), comments
+    )
+    scrapes = relabelled(fragment_scrape_configs(settings.description), settings.description, settings.rules.dialect)
+    # Most configurations have jobs with these two names, and Prometheus refuses a name that stands twice.
+    common = (JOB_PROMETHEUS, JOB_ALERTMANAGER)
+    scrapes = [renamed(job, f"outrider-{job['job_name']}") if job["job_name"] in common else job for job in scrapes]
+    files["fragments/scrape_configs.yml"] = to_yaml(
+        {"scrape_configs": scrapes}, unmet(settings.description, settings.rules.dialect) + _JOBS_COMMENT
+    )
+    for name, page in runbook_pages(settings.rules, subject_of(settings, {})).items():
+        files[f"runbooks/{name}.md"] = page
+    files |= dashboard_files(settings.rules) | provisioning_files(settings.description) | serve_files(settings)
+    files |= job_files(settings)
+    for name, targets in target_files(settings.description).items():
+        files[name] = json.dumps(targets, indent=2) + "\n"
+    return dict(sorted(files.items()))
+
+
+def _prometheus(settings: Settings) -> dict[str, Any]:
+    config = prometheus_config(settings.description, ["rules/*.yml"])
+    scrapes = relabelled(config["scrape_configs"], settings.description, settings.rules.dialect)
+    return config | {"scrape_configs": scrapes}
+
+
+def alertmanager_fragment(settings: Settings) -> dict[str, Any]:
+    """Return the parts for an Alertmanager that is there already."""
+    alerts = {rule.alert: "cluster" in rule.surely_labelled for rule in rule_set(settings.rules).alerts}
+    parts = fragment(settings.rules, {**alerts, TEST_ALERT: True})
+    return marked(parts, fingerprint(settings.rules, parts, message_templates(settings.rules)))
+
+
+def mark_in(parts: Mapping[str, Any]) -> str:
+    """Return the fingerprint in *parts*, which `alertmanager_fragment` gave."""
+    return str(parts["time_intervals"][-1]["name"])
+
+
+def merged_alertmanager(settings: Settings, existing: Path, *, to_teams: bool = True) -> dict[str, str]:
+    """Return an operator's own Alertmanager configuration with ours merged in, and the templates to put beside it.
+
+    With *to_teams*, alerts about jobs also take its routes for their teams. Raises SettingsError when *existing* cannot
+    be read or merged with.
+    """
+    text = read_text(existing)
+    rules = settings.rules
+    wanted = [each.channel.receiver for each in rules.receivers if isinstance(each.channel, Existing)]
+    parts = alertmanager_fragment(settings)
+    root = node_at(read_nodes(text, str(existing)), "route")
+    parts["templates"] = [templates := templates_name(existing)]
+    for route in parts.get("routes", []):
+        route["routes"] = [with_quiet_hours(each, root, rules) for each in route["routes"]]
+    of_teams = team_routes(root, rules) if to_teams else []
+    for route in parts.get("routes", [])[:1]:  # The first takes the alerts that name their cluster.
+        route["routes"] += of_teams
+    merged = merge(text, parts, prefix=prefix_of(rules), mark=mark_of(rules), file=str(existing), wanted=wanted)
+    return {MERGED_FILE: merged, f"{Path(MERGED_FILE).parent}/{templates}": message_templates(rules)}
+
+
+def templates_name(existing: Path) -> str:
+    """Return the name of our templates beside *existing*: another one if the operator has a file of the usual name."""
+    usual, other = existing.with_name(TEMPLATES_FILE), "outrider-generated.tmpl"
+    is_taken = usual.exists() and not read_text(usual).startswith("{{/* Generated by `outrider build`")
+    return other if is_taken or existing.with_name(other).exists() else TEMPLATES_FILE
+
+
+def same_names(settings: Settings, place: object, names: Collection[str]) -> tuple[str, ...]:
+    """Return a sentence if our routes cannot tell the operator's alerts with these *names*, seen at *place*, from ours."""
+    if not names or own_matchers(settings.rules) or not settings.rules.receivers:
+        return ()
+    sentence = (
+        f"{place}: you use alert names that Outrider also uses: {', '.join(sorted(names))}. Outrider's routes can take"
+        f" these alerts away from your receivers. Add `alert_labels: {{{OWN_LABEL}: {OWN_VALUE}}}` to outrider.yaml,"
+        " so that they take only Outrider's alerts"
+    )
+    return (sentence,)
+
+
+def alertmanager_merge(settings: Settings, existing: Path, *, to_teams: bool = True) -> Merged:
+    """Return the same with what the operator should know about it."""
+    files = merged_alertmanager(settings, existing, to_teams=to_teams)
+    text, ours = read_text(existing), [rule.alert for rule in rule_set(settings.rules).alerts]
+    shared = same_names(settings, existing, named_alerts(node_at(read_nodes(text, str(existing)), "route"), ours))
+    is_first = prefix_of(settings.rules) not in text
+    return Merged(
+        program=ALERTMANAGER,
+        theirs=existing,
+        text=files[MERGED_FILE],
+        beside={templates_name(existing): message_templates(settings.rules)},
+        sign=mark_in(alertmanager_fragment(settings)).rpartition("/")[2],
+        warnings=(
+            *foreign_inhibitions(settings, existing),
+            *replaced_receivers(settings, existing, files),
+            *shared * (not is_first),
+        ),
+        dangers=shared * is_first,
+    )
+
+
+def replaced_receivers(settings: Settings, existing: Path, merged: Mapping[str, str]) -> Iterator[str]:
+    """Yield a sentence if *merged* lost or changed receivers of an earlier merge, maybe that of another settings file."""
+    rules = settings.rules
+    prefix = prefix_of(rules)
+    if names := replaced(read_text(existing), merged[MERGED_FILE], prefix=prefix):
+        yield (
+            f"{existing}: the merge replaced these receivers, which Outrider added earlier for cluster {rules.cluster}:"
+            f" {', '.join(names)}. Two outrider.yaml files with the same cluster name overwrite each other's receivers."
+            " If two of your files share a cluster name, give each file its own `cluster`, or list both regions in"
+            " one file"
+        )
+
+
+def foreign_inhibitions(settings: Settings, existing: Path) -> Iterator[str]:
+    """Yield a sentence for each inhibition rule in *existing*, an operator's own, that would silence our alerts."""
+    rules = settings.rules
+    ours = [
+        OurAlert(
+            labels={"alertname": rule.alert, "severity": rule.severity.value, **rules.alert_labels, **rule.labels},
+            surely=frozenset(rules.label_names.get(name, name) for name in rule.surely_labelled),
+        )
+        for rule in rule_set(rules).alerts
+        if rule.severity in NOTIFYING
+    ]
+    for found in findings(read_text(existing), ours, equal_labels(rules)):
+        first, *others = found.alerts
+        more = f" and {len(others)} more Outrider alerts" if others else ""
+        if found.label:
+            why = f"the rule's `equal` list also matches two alerts that both lack the label `{found.label}`"
+            remedy = f"""add '{found.label}!=""' to the rule's target_matchers"""
+        else:
+            why = "the rule applies whenever any alert of the same cluster matches its source_matchers"
+            remedy = """add 'alertname!~"Nomad.+|Outrider.+"' to the rule's target_matchers"""
+        yield f"{existing}:{found.line}: this inhibition rule can inhibit {first}{more}: {why}; {remedy}"
+
+
+def unrouted_severities(settings: Settings) -> list[str]:
+    """Return the severities that should notify somebody and, for this cluster, reach no receiver."""
+    rules = settings.rules
+    return [each.value for each in NOTIFYING if receivers_of(rules, TEST_ALERT, each.value) == (NOBODY,)]
+
+
+def build(settings: Settings, out: Path) -> list[Path]:
+    """Write every artefact below *out*, leave unchanged files untouched, and return their paths in sorted order."""
+    return write(artefacts(settings), out)
+
+
+def write(files: dict[str, str], out: Path, existing: Path | None = None, prometheus: Path | None = None) -> list[Path]:
+    """Write all *files* below *out* or none, leave unchanged ones untouched, and return their paths in the order given.
+
+    *existing* and *prometheus* are the operator's configurations, whose secrets the merged files hold. Raises NotWritten.
+    """
+    sources = {MERGED_FILE: existing, MERGED_PROMETHEUS_FILE: prometheus}
+    write_files(File(out / name, text, secrets_of=sources.get(name)) for name, text in files.items())
+    return [out / name for name in files]
+
+
+def stale(settings: Settings, out: Path) -> list[Path]:
+    """Return the artefacts below *out* that are missing or differ from what the settings give."""
+    return [
+        out / name
+        for name, text in artefacts(settings).items()
+        if not (out / name).is_file() or (out / name).read_text(encoding="utf-8", errors="replace") != text
+    ]
+
+
+def check(settings: Settings, out: Path, *, has_merged: bool = False) -> list[Check]:
+    """Run promtool and amtool over the files below *out*, where they are found; *has_merged* says that one is there."""
+    configs = [] if settings.rules.has_existing_receivers else ["alertmanager.yml"]
+    configs += [MERGED_FILE] if has_merged else []
+    too_old = _too_old(settings) if configs else None
+    rules = [str(out / name) for name in rule_files(settings.rules)]
+    return [
+        # The certificates and tokens it names are where Prometheus runs, which need not be here. What else a check of
+        # the syntax alone leaves out are the rules.
+        _explained(
+            _run(Tool.PROMTOOL, "prometheus.yml", "check", "config", "--syntax-only", str(out / "prometheus.yml"))
+        ),
+        _run(Tool.PROMTOOL, "rules", "check", "rules", *rules),
+        *(too_old or _run(Tool.AMTOOL, name, "check-config", str(out / name)) for name in configs),
+    ]
+
+
+def check_rules(file: Path) -> Check:
+    """Run promtool over one rule file, where it is found."""
+    return _run(Tool.PROMTOOL, file.name, "check", "rules", str(file))
+
+
+def check_merged_prometheus(out: Path, theirs: Path) -> Check:
+    """Run promtool over the merged prometheus.yml below *out*. One that refuses *theirs* too cannot judge it."""
+    try:
+        find_tool(Tool.PROMTOOL)
+    except ToolError:
+        return Check(MERGED_PROMETHEUS_FILE, None, "")
+
+    def checked(file: Path) -> Check:
+        return _run(Tool.PROMTOOL, MERGED_PROMETHEUS_FILE, "check", "config", "--syntax-only", str(file))
+
+    return _explained(_of_the_merge(Tool.PROMTOOL, checked, out / MERGED_PROMETHEUS_FILE, theirs))
+
+
+def check_merged_alertmanager(settings: Settings, out: Path, theirs: Path) -> Check:
+    """Run amtool over the merged alertmanager.yml below *out*. One that refuses *theirs* too cannot judge it."""
+
+    def checked(file: Path) -> Check:
+        return _run(Tool.AMTOOL, MERGED_FILE, "check-config", str(file))
+
+    return _too_old(settings) or _of_the_merge(Tool.AMTOOL, checked, out / MERGED_FILE, theirs)
+
+
+def check_templates(merged: Merged, out: Path) -> list[Check]:
+    """Let amtool render each of our texts that *merged* uses, together with the operator's templates."""
+    calls = "".join(sorted(set(TEMPLATE_CALL.findall(merged.text))))
+    [ours] = merged.beside
+    listed = map(text_at, items_at(read_nodes(merged.text, merged.name), "templates"))
+    files = [(out / merged.name if name == ours else merged.theirs).parent / name for name in listed]
+    words = ["template", "render", *(f"--template.glob={file}" for file in files), f"--template.text={calls}"]
+    return [_run(Tool.AMTOOL, ours, *words)] if calls else []
+
+
+def _of_the_merge(tool: Tool, checked: Callable[[Path], Check], merged: Path, theirs: Path) -> Check:
+    result = checked(merged)
+    if result.passed is not False or (original := checked(theirs)).passed is not False:
+        return result
+    reason = " ".join(original.output.partition("FAILED:")[2].split()) or original.output
+    return Check(
+        result.name,
+        None,
+        f"{result.name} was not checked, because {tool.value[0]} already rejects your original file {theirs}: {reason}",
+    )
+
+
+def _explained(result: Check) -> Check:
+    """Return what promtool said, and why, where it does not know a discovery that Prometheus has."""
+    missing = re.search(r"field (\w+_sd_configs) not found", result.output)
+    if missing is None:
+        return result
+    reason = (
+        f"\nthe installed promtool does not support {missing[1]}. Debian's Prometheus package also lacks"
+        f" {missing[1]} and will reject the file. Install the upstream Prometheus, or set `discovery` to http or file"
+    )
+    return replace(result, output=f"{result.output}{reason}")
+
+
+def _too_old(settings: Settings) -> Check | None:
+    """Return why nothing can be checked where amtool is older than the Alertmanager that will read it, else None."""
+    wanted = settings.rules.alertmanager_version
+    try:
+        program = find_tool(Tool.AMTOOL)
+        finished = subprocess.run(
+            [program, "--version"], capture_output=True, text=True, timeout=_CHECK_TIMEOUT_SECONDS, check=False
+        )
+        version = parse_version((finished.stdout + finished.stderr).partition("version ")[2].split("+")[0].split()[0])
+    except (ToolError, ValueError, IndexError):
+        return None
+    if version >= wanted:
+        return None
+    reason = (
+        f"alertmanager.yml was not checked, because {program} (version {version}) is older than your"
+        f" `alertmanager_version` setting ({wanted})"
+    )
+    return Check("alertmanager.yml", None, reason)
+
+
+def _pair_comment(settings: Settings) -> str:
+    """Return what the head of alertmanager.yml says where there are several, empty for a single one."""
+    addresses = settings.description.alertmanagers
+    if len(addresses) < 2:
+        return ""
+    hosts = [watcher(address).address.rpartition(":")[0] for address in addresses]
+    lines = [
+        "All Alertmanagers read this same file. The Alertmanagers gossip to deduplicate notifications and share silences.",
+        "Start each Alertmanager with the addresses of the others:",
+        *(
+            f"  {address}: --cluster.listen-address=0.0.0.0:9094 --cluster.peer-timeout=5s "
+            + " ".join(f"--cluster.peer={peer}:9094" for place, peer in enumerate(hosts) if place != number)
+            for number, address in enumerate(addresses)
+        ),
+        "Prometheus sends every alert to every Alertmanager (see prometheus.yml). Never put a load balancer in between.",
+    ]
+    return "".join(f"# {line}\n" for line in lines)
+
+
+def _run(tool: Tool, subject: str, *arguments: str) -> Check:
+    """Return what *tool* says; without it, what we know ourselves of the files among its *arguments*."""
+    try:
+        program = find_tool(tool)
+    except ToolError:
+        files = (Path(each) for each in arguments if each.endswith(".yml"))
+        faults = [f"{file}: {fault}" for file in files for fault in faults_in(file)]
+        if faults:
+            return Check(subject, passed=False, output="\n".join(faults))
+        return Check(
+            subject, None, f"{tool.value[0]} was not found, so Outrider ran only its built-in checks on {subject}"
+        )
+    result = subprocess.run(
+        [program, *arguments], capture_output=True, text=True, timeout=_CHECK_TIMEOUT_SECONDS, check=False
+    )
+    return Check(subject, result.returncode == 0, (result.stdout + result.stderr).strip())

@@ -1,0 +1,76 @@
+"""Silences the alerts that Alertmanager still holds when our routes stop taking them.
+
+Prometheus does not end the alerts of a removed rule. They expire after some minutes, and until then
+they would go to the operator's receivers: Watchdog as a page, and an open page as "resolved".
+"""
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from datetime import datetime, timedelta
+
+import yaml
+
+from alert_rules.alertmanager.fragment import OWN_LABEL, prefix_of
+from alert_rules.choices.settings import NOBODY
+from compose.alertmanager.api import AlertmanagerError, Alertmanagers, Matcher, Silence
+from compose.alertmanager.conditions import conditions_of
+from compose.install.builder.apply import NotApplied
+from compose.install.builder.merged import Merged
+from compose.settings.file import Settings
+from compose.settings.topology import read_text
+from compose.settings.yaml_lists import items_at, text_at
+from compose.settings.yaml_loader import load_nodes
+from telemetry.shared.whole_files import NotWritten
+
+_MARGIN = timedelta(minutes=2)
+"""Prometheus may send an alert once more before it reloads."""
+
+
+@contextmanager
+def silence_leftovers(
+    settings: Settings, merged: Merged, urls: Sequence[str], say: Callable[[str], object]
+) -> Iterator[None]:
+    """Silence the alerts that our loaded routes take and those of *merged* do not. End the silences if the block fails."""
+    prefix, api, made = prefix_of(settings.rules), Alertmanagers(urls), []
+    before, after = (_our_routes(text, prefix) for text in (read_text(merged.theirs), merged.text))
+    try:
+        for alert in api.alerts() or () if before else ():
+            if _take(before, alert["labels"]) and not _take(after, alert["labels"]):
+                silence = Silence(
+                    matchers=tuple(Matcher(*pair) for pair in ({OWN_LABEL: ""} | alert["labels"]).items()),
+                    starts_at=datetime.fromisoformat(alert["updatedAt"]),
+                    ends_at=datetime.fromisoformat(alert["endsAt"]) + _MARGIN,
+                    created_by=prefix,
+                    comment="The rule of this alert was removed or changed. The alert expires by itself.",
+                )
+                made.append(api.add_silence(silence))
+                say(f"silenced the old alert {alert['labels']['alertname']} until it expires")
+    except AlertmanagerError as error:
+        say(f"WARNING: alerts of Outrider's old rules may reach your receivers once: {error}")
+    try:
+        yield
+    except (NotApplied, NotWritten):
+        for each in made if merged.theirs.read_bytes() != merged.text.encode() else ():
+            api.end_silence(each)
+        raise
+
+
+def end_silences(settings: Settings, merged: Merged, urls: Sequence[str]) -> None:
+    """End such silences for the alerts that the routes of *merged* take again. Raises AlertmanagerError."""
+    prefix, api = prefix_of(settings.rules), Alertmanagers(urls)
+    routes = _our_routes(merged.text, prefix)
+    for silence in api.silences():
+        labels = {each.name: each.value for each in silence.matchers}
+        # Without routes of ours, the operator's routes deliver our alerts.
+        if silence.created_by == prefix and (not routes or _take(routes, labels)):
+            api.end_silence(silence.id)
+
+
+def _our_routes(text: str, prefix: str) -> list[yaml.Node]:
+    return [
+        each for each in items_at(load_nodes(text), "route", "routes") if text_at(each, "receiver") == prefix + NOBODY
+    ]
+
+
+def _take(routes: Sequence[yaml.Node], labels: Mapping[str, str]) -> bool:
+    return any(all(each.holds(labels.get(each.name, "")) for each in conditions_of(route)) for route in routes)

@@ -1,0 +1,56 @@
+"""An operator's configuration file with our parts in it."""
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from compose.settings.topology import read_text
+from compose.settings.yaml_lists import as_saved, with_comments
+
+FOLDER = "merged"
+BACKUP = ".before-outrider"
+PROMETHEUS, ALERTMANAGER = "Prometheus", "Alertmanager"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Merged:
+    """What replaces *theirs*, the configuration of *program*."""
+
+    program: str
+    theirs: Path
+    text: str
+    beside: Mapping[str, str]
+    """The files that *text* names, by their paths relative to it."""
+    sign: str
+    """A word that only a configuration with our parts contains."""
+    notes: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()
+    dangers: tuple[str, ...] = ()
+    """What would cause false pages. Such a file is written for review, but not applied."""
+    original: bytes | None = None
+    """The content of *theirs* from which *text* was made."""
+
+    @property
+    def name(self) -> str:
+        """Where *text* is written, relative to the output folder."""
+        return f"{FOLDER}/{self.program.lower()}.yml"
+
+    @property
+    def backup(self) -> Path:
+        """Where *theirs* is kept as it was before the first merge."""
+        return self.theirs.with_name(self.theirs.name + BACKUP)
+
+    @property
+    def files(self) -> dict[str, str]:
+        """Everything to write, by name relative to the output folder."""
+        return {self.name: self.text} | {f"{FOLDER}/{name}": text for name, text in self.beside.items()}
+
+
+def faithful(theirs: Path, merge: Callable[[], Merged]) -> Merged:
+    """Return the *merge* of *theirs* with all its comments and line ends. Raises SettingsError."""
+    before, original = read_text(theirs), theirs.read_bytes()
+    merged = merge()
+    text = with_comments(before, merged.text)
+    moved = f"{theirs}: some comments moved to the end of the file, because the merge had to rewrite their lines"
+    notes = (*merged.notes, *[moved] * (text != merged.text))
+    return replace(merged, text=as_saved(original, text), original=original, notes=notes)

@@ -1,0 +1,102 @@
+"""Takes out of an operator's files what a merge added, and keeps the operator's later edits."""
+
+import os
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Any
+
+from alert_rules.alertmanager.fragment import mark_of, prefix_of
+from alert_rules.alertmanager.templates import message_templates
+from alert_rules.choices.settings import PREFIX
+from compose.alertmanager.merge import MERGED, merge
+from compose.install.builder.apply import NotApplied, apply, loaded_text
+from compose.install.builder.effect import urls_of
+from compose.install.builder.generate import templates_name
+from compose.install.builder.leftovers import silence_leftovers
+from compose.install.builder.merge_prometheus import HEAD, unmerged_prometheus
+from compose.install.builder.merged import PROMETHEUS, Merged
+from compose.settings.file import Settings
+from compose.settings.topology import read_text
+from compose.settings.yaml_lists import (
+    as_saved,
+    as_written,
+    comments_in,
+    text_at,
+    with_comments,
+    with_list,
+    without_head,
+)
+from compose.settings.yaml_loader import load_nodes
+from compose.settings.yaml_reader import read_nodes
+from telemetry.apis.prometheus_api import Credentials
+
+
+@dataclass(frozen=True, slots=True)
+class Removal:
+    """A configuration without our parts, and the *files* that can then be deleted."""
+
+    rest: Merged
+    files: list[Path]
+
+
+def removal(settings: Settings, program: str, theirs: Path) -> Removal:
+    """Return what is left of *theirs*, the configuration of *program*. Changes nothing. Raises SettingsError."""
+    before, original = read_text(theirs), theirs.read_bytes()
+    text, files = (unmerged_prometheus if program == PROMETHEUS else _unmerged_alertmanager)(settings, theirs)
+    text = with_comments(before, text)
+    if not _has_ours(text):
+        text = without_head(text, HEAD if program == PROMETHEUS else MERGED)
+    rest = Merged(program=program, theirs=theirs, text=as_saved(original, text), beside={}, sign="", original=original)
+    if rest.backup.exists() and _content(read_text(rest.backup), rest.backup) == _content(text, theirs):
+        # Only the backup knows how the lists were written that the merge turned into blocks.
+        saved = as_saved(rest.backup.read_bytes(), read_text(rest.backup))
+        rest, files = replace(rest, text=saved), [*files, rest.backup]
+    return Removal(rest, [file for file in files if file.exists()])
+
+
+def remove(settings: Settings, planned: Removal, say: Callable[[str], object]) -> Iterator[str]:
+    """Carry out *planned*, and yield a line for each step. Raises NotApplied, OSError, and the APIs' errors."""
+    rest = planned.rest
+    urls = urls_of(settings, rest.program)
+    login = settings.login.credentials() if rest.program == PROMETHEUS else Credentials()
+    with silence_leftovers(settings, rest, urls, say):
+        yield from apply(rest, urls, say, login)
+    prefix = prefix_of(settings.rules)
+    for url in urls:
+        if prefix not in rest.text and prefix in loaded_text(rest, url, login):
+            raise NotApplied(
+                f"{rest.program} at {url} is not using {rest.theirs}; give the file in its --config.file flag"
+            )
+    for file in planned.files:
+        file.unlink()
+        with suppress(OSError):  # A folder that has other files stays.
+            os.removedirs(file.parent)
+        yield f"deleted {file}"
+    if rest.backup.exists():
+        yield f"kept {rest.backup}, because it differs from {rest.theirs}"
+
+
+def _unmerged_alertmanager(settings: Settings, theirs: Path) -> tuple[str, list[Path]]:
+    rules, templates = settings.rules, theirs.with_name(templates_name(theirs))
+    text = merge(read_text(theirs), {}, prefix=prefix_of(rules), mark=mark_of(rules), file=str(theirs))
+    if _has_ours(text) or '"outrider.' in text:
+        return text, []  # Another cluster, or a receiver of the operator, uses the templates.
+    text = with_list(text, ("templates",), lambda old: [each for each in old if text_at(each) != templates.name])
+    return text, [templates] if templates.exists() and read_text(templates) == message_templates(rules) else []
+
+
+def _has_ours(text: str) -> bool:
+    return f"'{PREFIX}" in repr(as_written(load_nodes(text)))
+
+
+def _content(text: str, file: Path) -> tuple[Any, list[str]]:
+    return _filled(as_written(read_nodes(text, str(file)))), sorted(comments_in(text))
+
+
+def _filled(value: Any) -> Any:
+    """Return *value* without empty sections: a list goes with our last entry."""
+    if not isinstance(value, dict):
+        return value
+    return {name: rest for name, each in value.items() if (rest := _filled(each)) and rest not in ("~", "null")}

@@ -1,0 +1,144 @@
+"""Asks a running Nomad who is there and how it is reached.
+
+The token and the login go to the address that was given and nowhere else; the servers that it names are asked for their metrics,
+which need neither.
+"""
+
+from collections.abc import Mapping
+from dataclasses import replace
+from http import HTTPStatus
+
+from compose.inspection.check.facts import AgentFacts
+from compose.install.configure.found import ConfigureError, FoundCluster, FoundRegion, Server
+from compose.install.configure.members import http_addresses, servers_among
+from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, ApiUnreachable, NomadApi
+from telemetry.catalogue.metric import Role
+from telemetry.nomad.bodies import Gossip, Member, Node, NodeDetails, votes
+from telemetry.nomad.reader import Reader
+from telemetry.nomad.refusals import READING_TOKEN, explained, is_refusal
+from telemetry.scrape.access import REGION, ROLE, Access
+
+PROBE_SECONDS = 3.0
+"""For the metrics of one server: several may be down."""
+SERIES_OF_SERVERS = "nomad_raft_"
+"""Every server has series with this prefix from its start, and no client has any. Raft's gauges appear only after 10 s."""
+_USUAL_NAME = f"{ROLE}.{REGION}.nomad"
+"""What `nomad tls cert create` makes certificates for."""
+_NAMES_OF_GLOBAL = ("server.global.nomad", "client.global.nomad")
+_SELF = "/v1/agent/self"
+_OTHER_NAME = "certificate is not valid for"
+
+
+def ask_nomad(api: ApiSettings, needed: str = READING_TOKEN) -> FoundCluster:
+    """Return the cluster of the agent that *api* names. Raises ConfigureError, which after a 403 asks for the token *needed*."""
+    try:
+        return _cluster(api)
+    except ApiFailure as error:
+        raise ConfigureError(explained(api.address, error, api, needed)) from None
+
+
+def _cluster(api: ApiSettings) -> FoundCluster:
+    reader, agent = _asked_agent(api)
+    access = _access(reader.api, agent)
+    members = reader.get("/v1/agent/members", Gossip).Members or []
+    found, denied = [], []
+    for name in reader.get("/v1/regions", list[str]):
+        try:
+            found.append(_region(reader, name, members, agent, access))
+        except ApiFailure as error:
+            # A region refuses the local tokens of another region.
+            if name == agent.region or not is_refusal(error):
+                raise
+            denied.append(name)
+    return FoundCluster(
+        version=agent.version,
+        has_acl=agent.has_acl,
+        regions=tuple(region for region in found if region.servers),
+        access=access,
+        denied=tuple(denied),
+        is_outrider=agent.is_outrider,
+        asked_as=reader.api.tls_server_name,
+    )
+
+
+def _asked_agent(api: ApiSettings) -> tuple[Reader, AgentFacts]:
+    """Return what the agent says of itself, and a reader with the name that its certificate has."""
+    reader = Reader(api)
+    try:
+        body = reader.get(_SELF, object)
+    except ApiUnreachable as error:
+        if _OTHER_NAME not in str(error) or api.tls_server_name:
+            raise
+        reader = Reader(api, *(replace(api, tls_server_name=name) for name in _NAMES_OF_GLOBAL))
+        body = reader.get(_SELF, object)
+    agent = AgentFacts(place=api.address, address=api.address, body=body if isinstance(body, Mapping) else {})
+    if not agent.region or not agent.version:
+        raise ConfigureError(f"{api.address} is not a Nomad agent; give an agent's HTTP address")
+    return reader, agent
+
+
+def _access(api: ApiSettings, agent: AgentFacts) -> Access:
+    """Return how Prometheus reaches the agents, as this command reached the first one."""
+    if not api.address.startswith("https:"):
+        return Access()
+    if api.tls_skip_verify or api.ca_path:
+        raise ConfigureError(
+            f"Prometheus needs a CA file to verify the agent at {api.address}. Replace the option"
+            f" {'--tls-skip-verify' if api.tls_skip_verify else '--ca-path'} with --ca-cert FILE"
+        )
+    role = "server" if Role.SERVER in agent.roles else "client"
+    usual = Access(is_https=True, server_name=_USUAL_NAME).server_name_of(role, agent.region)
+    has_usual = Reader(replace(api, tls_server_name=usual)).optional("", "", _SELF, object)
+    return Access(
+        is_https=True,
+        ca_file=api.ca_cert,
+        cert_file=api.client_cert,
+        key_file=api.client_key,
+        server_name=_USUAL_NAME if has_usual else api.tls_server_name,
+    )
+
+
+def _region(reader: Reader, name: str, members: list[Member], agent: AgentFacts, access: Access) -> FoundRegion:
+    clients = {node.Name: node for node in reader.get("/v1/nodes", list[Node], {"region": name})}
+    api = replace(reader.api, token="", http_auth="", timeout_seconds=PROBE_SECONDS)
+    api = replace(api, tls_server_name=access.server_name_of("server", name))
+    servers = []
+    for member in servers_among(members, name):
+        node, beside = clients.get(member.agent), ""
+        # An agent that is both has one name for both; its client says where its HTTP API is.
+        if node is not None and node.Address == member.Addr:
+            beside = reader.get(f"/v1/node/{node.ID}", NodeDetails, {"region": name}).HTTPAddr
+        servers.append(_server(member, list(http_addresses(member, agent.config, beside)), beside, api))
+    hosts = {client: node.Address for client, node in clients.items()}
+    return FoundRegion(name=name, servers=tuple(servers), clients=hosts, voters=votes(servers_among(members, name)))
+
+
+def _server(member: Member, addresses: list[str], client: str, api: ApiSettings) -> Server:
+    """Return the server at the first of *addresses* where one answers, else at the likeliest; *client* is a client's."""
+    scheme = api.address.partition("://")[0]
+    problems = {}
+    for address in addresses:
+        problems[address] = _problem(replace(api, address=f"{scheme}://{address}"))
+        if not problems[address]:
+            break
+    # What answers and is no server, or gives no metrics, is likelier than where nobody listens.
+    address = next((each for each, problem in problems.items() if not problem), addresses[0])
+    return Server(
+        name=member.agent,
+        address=address,
+        datacenter=member.tag("dc"),
+        is_client=bool(client) and address == client,
+        problem=problems[address],
+    )
+
+
+def _problem(api: ApiSettings) -> str:
+    """Return why the agent at the address of *api* cannot be scraped as a server; empty when it can."""
+    try:
+        with NomadApi(api) as session:
+            text = session.get_text("/v1/metrics", {"format": "prometheus"})
+    except ApiFailure as error:
+        if isinstance(error, ApiError) and error.status == HTTPStatus.UNSUPPORTED_MEDIA_TYPE:
+            return "`prometheus_metrics = true` is missing from the server's `telemetry` block"
+        return explained(api.address, error)
+    return "" if SERIES_OF_SERVERS in text else f"the agent at {api.address} does not export any server metrics"

@@ -1,0 +1,182 @@
+"""Asks the Prometheus, the Alertmanager and the Grafana that are there already; changes nothing."""
+
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import asdict, replace
+from typing import Any
+from urllib.parse import urlsplit
+
+import requests
+
+from alert_rules.choices.backend import DELAY_SECONDS, Kind
+from alert_rules.choices.settings import NOTIFYING, PREFIX
+from compose.alertmanager.api import AlertmanagerError, Alertmanagers
+from compose.alertmanager.notified import Routing, read_routing
+from compose.inspection.check.arriving import alertmanagers_of, kind_of, listed_targets, targets_of
+from compose.inspection.check.facts import ScrapeTarget
+from compose.install.configure.found import ConfigureError, FoundAlertmanager, FoundCluster, FoundPrometheus
+from compose.install.configure.scraping import scraping_of, selector
+from compose.settings.backend import Login
+from compose.settings.yaml_loader import YamlError, load_values
+from telemetry.apis.answer_time import cause_of, new_session
+from telemetry.apis.prometheus_api import Prometheus, PrometheusFailure
+from telemetry.nomad.bodies import go_seconds
+from telemetry.scrape.configuration import JOB_CLIENTS, JOB_SERVERS
+from telemetry.scrape.duration import format_duration, parse_duration
+from telemetry.shared.clock import SystemClock
+
+_WATCHERS = ("prometheus", "alertmanager")
+_MIMIR_PREFIX = "/prometheus"
+_TIMEOUT_SECONDS = 10.0
+ALERT = "NomadQuorumLost"
+"""The alert that whoever is notified of anything is notified of."""
+
+
+def ask_prometheus(
+    url: str, cluster: FoundCluster, login: Login | None = None, *, has_our_discovery: bool = False
+) -> FoundPrometheus:
+    """Return what the back end at *url* says, and how *cluster* is scraped. Raises ConfigureError.
+
+    *has_our_discovery* says that the present settings let the scraper ask `outrider serve` for its targets.
+    """
+    login = login or Login()
+    try:
+        client, kind = _query_api(url, login)
+        jobs = {name: _jobs(client, f"{name}_build_info") for name in _WATCHERS}
+        listed = listed_targets(client)
+        targets = targets_of(client, [ScrapeTarget.from_body(body) for body in listed or ()], SystemClock().wall())
+        asks_us = _asks_us(listed) if listed else has_our_discovery
+        alertmanagers = alertmanagers_of(client) or ()
+        backend = _backend(client, kind, targets if listed is not None else ())
+    except PrometheusFailure as error:
+        raise ConfigureError(str(error)) from None
+    except (ValueError, LookupError, TypeError, AttributeError) as error:
+        raise ConfigureError(f"--prometheus {url}: {error}") from None
+    # The next build would drop the jobs that follow outrider.yaml, so they do not count as the operator's.
+    ours = (PREFIX, JOB_SERVERS, JOB_CLIENTS) if asks_us else (PREFIX,)
+    given = {name: value for name, value in asdict(login).items() if value != getattr(Login(), name)}
+    return FoundPrometheus(
+        url=client.shown,
+        backend=backend | given,
+        scraping=scraping_of(cluster, [target for target in targets if not target.pool.startswith(ours)]),
+        selectors={name: selector("job", found) for name, found in jobs.items() if found and found != [name]},
+        alertmanagers=tuple(urlsplit(each).netloc.rpartition("@")[2] for each in alertmanagers),
+        unscraped=tuple(
+            name for name, found in jobs.items() if not found and (kind is Kind.PROMETHEUS or name != "prometheus")
+        ),
+    )
+
+
+def _query_api(url: str, login: Login) -> tuple[Prometheus, Kind]:
+    """Return a client for the queries, and the back end. Mimir names itself at its root, but takes no queries there."""
+    client = Prometheus(url, credentials=login.credentials())
+    kind = kind_of(client) or Kind.PROMETHEUS
+    if kind is Kind.MIMIR and not urlsplit(url).path.strip("/"):
+        client = Prometheus(url.rstrip("/") + _MIMIR_PREFIX, credentials=login.credentials())
+    return client, kind
+
+
+def _backend(client: Prometheus, kind: Kind, targets: Sequence[ScrapeTarget]) -> dict[str, object]:
+    """Return the keys of `backend` that differ from their defaults."""
+    found: dict[str, object] = {}
+    if kind is not Kind.PROMETHEUS:
+        found["kind"] = kind.value
+    elif _is_written_to(targets):
+        found["remote_write"] = True
+    delay = _delay_seconds(client, kind)
+    if delay is not None and delay != DELAY_SECONDS[kind]:
+        found["delay"] = format_duration(delay)
+    return found
+
+
+def _is_written_to(targets: Sequence[ScrapeTarget]) -> bool:
+    """Tell whether other programs scrape the agents. Where there are none yet, the other targets decide."""
+    deciding = [target for target in targets if target.is_agent] or targets
+    return bool(deciding) and not any(target.url for target in deciding)
+
+
+def _delay_seconds(client: Prometheus, kind: Kind) -> float | None:
+    """Return how far in the past the rules are evaluated; None if the back end does not say."""
+    with suppress(PrometheusFailure, YamlError, LookupError, TypeError, ValueError):
+        if kind is Kind.VICTORIAMETRICS:
+            # vmalert exports its flags as series.
+            flags = client.read("query", {"query": 'flag{name="rule.evalDelay"}'})["result"]
+            return max(go_seconds(each["metric"]["value"]) or 0.0 for each in flags)
+        return parse_duration(load_values(client.read("status/config")["yaml"])["global"]["rule_query_offset"])
+    return None
+
+
+def _asks_us(bodies: Sequence[Mapping[str, Any]]) -> bool:
+    """Tell whether any of the listed targets came from our service discovery."""
+    urls = (str((body.get("discoveredLabels") or {}).get("__meta_url", "")) for body in bodies)
+    return any("/targets?" in url and "role=" in url for url in urls)
+
+
+def _jobs(client: Prometheus, series: str) -> list[str]:
+    found = client.read("query", {"query": f"count by (job) ({series})"})["result"]
+    return sorted(str(each["metric"].get("job", "")) for each in found)
+
+
+def ask_alertmanager(url: str, cluster: str, regions: Sequence[str], receiver: str = "") -> FoundAlertmanager:
+    """Return the receivers of the Alertmanager at *url*, and who is to get alerts of *cluster*. Raises ConfigureError.
+
+    That is *receiver*, or else those that the operator's own routes choose.
+    """
+    _check_url("--alertmanager", url, "http://127.0.0.1:9093")
+    try:
+        routing = read_routing(Alertmanagers([url]).status())
+    except AlertmanagerError as error:
+        raise ConfigureError(f"--alertmanager {url}: {error}") from None
+    except YamlError as error:
+        raise ConfigureError(f"--alertmanager {url}: Alertmanager's configuration cannot be read: {error}") from None
+    except ValueError:
+        raise ConfigureError(f"{url} is not Alertmanager; check the address") from None
+    theirs = tuple(name for name in routing.notifying if not name.startswith(PREFIX))
+    if receiver and receiver not in theirs:
+        raise ConfigureError(
+            f"the receiver {receiver!r} does not exist or notifies nobody. The Alertmanager at {url} has these"
+            f" choices for --receiver: {', '.join(theirs) or 'none'}"
+        )
+    routes = [each for each in routing.route.get("routes") or () if not str(each.get("receiver")).startswith(PREFIX)]
+    unmerged = replace(routing, route={**routing.route, "routes": routes})
+    chosen = {receiver: tuple(each.value for each in NOTIFYING)} if receiver else {}
+    notified = chosen or _notified(unmerged, theirs, cluster, regions)
+    return FoundAlertmanager(url=url, version=routing.version, receivers=theirs, notified=notified)
+
+
+def _notified(
+    routing: Routing, receivers: Sequence[str], cluster: str, regions: Sequence[str]
+) -> dict[str, tuple[str, ...]]:
+    """Return the severities that each of *receivers* is sent by the routes that are there."""
+    found: dict[str, tuple[str, ...]] = {}
+    for severity in NOTIFYING:
+        labels = {"alertname": ALERT, "severity": severity.value, "cluster": cluster, "region": regions[0]}
+        for name in routing.notified(labels):
+            if name in receivers:
+                found[name] = (*found.get(name, ()), severity.value)
+    return found
+
+
+def ask_grafana(url: str) -> str:
+    """Return the address of the Grafana at *url*, once it says that it is one. Raises ConfigureError."""
+    _check_url("--grafana", url, "http://127.0.0.1:3000")
+    place = url.rstrip("/")
+    with new_session() as session:
+        try:
+            answer = session.get(f"{place}/api/health", timeout=_TIMEOUT_SECONDS, allow_redirects=False)
+            body = answer.json()
+        except requests.JSONDecodeError:
+            body = None
+        except requests.RequestException as error:
+            raise ConfigureError(
+                f"Grafana does not answer at {place} ({cause_of(error)}); check that Grafana is running"
+            ) from None
+    if not isinstance(body, Mapping) or "database" not in body:
+        raise ConfigureError(f"{place} is not Grafana; give Grafana's base URL, including any path prefix")
+    return place
+
+
+def _check_url(option: str, url: str, example: str) -> None:
+    parts: Any = urlsplit(url)
+    if parts.scheme not in {"http", "https"} or not parts.hostname:
+        raise ConfigureError(f"{option} is {url!r}, which is not a URL; write a URL such as {example}")

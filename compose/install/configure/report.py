@@ -1,0 +1,129 @@
+"""What `outrider configure` says: what changed in the file, what to know of the cluster, and what to do next; pure."""
+
+import difflib
+import shlex
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+
+from alert_rules.choices.backend import RESEND_ADVICE, Kind
+from compose.install.configure.found import Found
+from compose.install.configure.renewal import Renewal, without_fingerprints
+from compose.install.configure.text import LONGEST_INTERVAL_SECONDS
+from telemetry.scrape.duration import format_duration
+
+OLDEST_NOMAD = (1, 3)
+"""The oldest on which the alerts were tried."""
+
+
+def changes(file: Path, old: str, new: Renewal) -> Iterator[str]:
+    """Yield the lines of *file* that changed, and what was found in place of what somebody edited."""
+    if not old.strip():
+        yield f"wrote {file}"
+        return
+    before, after = (without_fingerprints(text).strip().splitlines() for text in (old, new.text))
+    lines = list(difflib.unified_diff(before, after, lineterm="", n=0))[2:]
+    yield f"changed {file}:" if lines else f"{file} is up to date"
+    yield from (f"  {line}" for line in lines if not line.startswith("@@"))
+    for key, text in new.kept.items():
+        yield f"kept your edit of `{key}`; Outrider detected this value:"
+        yield from (f"  {line}" for line in text.splitlines() if not line.startswith("#"))
+
+
+def notes(found: Found, *, has_receivers: bool = False) -> Iterator[str]:
+    """Yield what would keep alerts from working; *has_receivers* says that the file names some."""
+    version = found.cluster.version
+    numbers = tuple(int(part) for part in version.split(".")[:2] if part.isdecimal())
+    if numbers < OLDEST_NOMAD and not found.cluster.is_outrider:
+        oldest = ".".join(map(str, OLDEST_NOMAD))
+        yield (
+            f"note: the cluster runs Nomad {version}, but Outrider's alerts were tested only on {oldest} and later;"
+            " upgrade Nomad"
+        )
+    for region in found.cluster.denied:
+        yield (
+            f"note: the region {region} is not monitored, because it refused your ACL token. To add the region, run"
+            " `outrider configure` again with a global token (`nomad acl token create -global`)"
+        )
+    for server in found.cluster.servers:
+        if server.problem:
+            yield f"note: server {server.name}: {server.problem}"
+    yield from _about_prometheus(found)
+    if has_receivers or (found.alertmanager and found.alertmanager.notified):
+        return
+    if found.alertmanager and found.alertmanager.receivers:
+        yield (
+            "note: nobody is notified yet; use --receiver to choose one of these receivers: "
+            f"{', '.join(found.alertmanager.receivers)}"
+        )
+    else:
+        yield (
+            "note: nobody is notified yet; add a receiver to the settings file, or give the URL of your Alertmanager "
+            "with --alertmanager"
+        )
+
+
+def token_notes(files: Mapping[str, str]) -> Iterator[str]:
+    """Yield a note for each of Prometheus's token *files* that has a problem."""
+    for path, problem in files.items():
+        if problem:
+            yield (
+                f"note: Prometheus cannot use the token file {path}: {problem}; the file must contain only the token,"
+                " in UTF-8 without a byte order mark"
+            )
+
+
+def _about_prometheus(found: Found) -> Iterator[str]:
+    prometheus = found.prometheus
+    if prometheus is None or prometheus.scraping is None:
+        return
+    scraping = prometheus.scraping
+    jobs = ", ".join(scraping.jobs)
+    for server in found.cluster.servers:
+        if server.address not in scraping.names:
+            yield (
+                f"note: Prometheus at {prometheus.url} does not scrape the server {server.name}; add {server.address}"
+                f" to the scrape job {jobs}"
+            )
+    if scraping.interval_seconds > LONGEST_INTERVAL_SECONDS:
+        most = format_duration(LONGEST_INTERVAL_SECONDS)
+        yield (
+            f"note: Prometheus at {prometheus.url} scrapes Nomad every {format_duration(scraping.interval_seconds)};"
+            f" set `scrape_interval: {most}` or less in the scrape job {jobs}"
+        )
+    if not scraping.interval_seconds:
+        yield (
+            f"note: Outrider cannot detect the scrape interval yet, because the scrape job {jobs} has too few samples;"
+            " run this command again in two minutes"
+        )
+    adds = (
+        "`outrider build --merge-prometheus` adds"
+        if prometheus.takes_merged_file
+        else "generated/fragments/scrape_configs.yml contains"
+    )
+    for name in prometheus.unscraped:
+        yield f"note: Prometheus at {prometheus.url} does not scrape {name.capitalize()}; {adds} the missing scrape job"
+
+
+def next_steps(found: Found, file: Path, *, is_deployed: bool = False) -> Iterator[str]:
+    """Yield the commands that lead from the file to alerts."""
+    by_hand = found.prometheus is not None and not found.prometheus.takes_merged_file
+    merges = " --merge-prometheus YOUR_prometheus.yml" if found.prometheus and not by_hand else ""
+    merges += " --merge-alertmanager YOUR_alertmanager.yml" if found.alertmanager else ""
+    named = shlex.quote(str(file))
+    if is_deployed and not merges:
+        yield from ("next:", f"  outrider deploy -f {named}", f"  outrider check -f {named}")
+        return
+    if found.cluster.has_acl and not found.token_file:
+        yield (
+            "note: `outrider serve` needs a token. To create the token, run `outrider configure` again with"
+            " --create-token FILE. Creating a token needs a management token"
+        )
+    if found.prometheus and found.prometheus.backend.get("kind") == Kind.VICTORIAMETRICS.value:
+        yield f"note: {RESEND_ADVICE}"
+    yield "next:"
+    yield f"  outrider serve -f {named}     # keep this running next to Prometheus"
+    yield f"  outrider build -f {named}{merges}{' --apply' if merges else ''}"
+    if by_hand:
+        yield "  # load generated/rules/nomad.yml into your ruler"
+        yield "  # add any missing jobs from generated/fragments/scrape_configs.yml to your scraper"
+    yield f"  outrider check -f {named}"

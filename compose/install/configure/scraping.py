@@ -1,0 +1,149 @@
+"""How a Prometheus scrapes the agents of a cluster already, in the words of outrider.yaml; pure.
+
+Targets are known as the cluster's by the address of their agent, or by its name where Prometheus asks for it by DNS.
+"""
+
+import json
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from urllib.parse import urlsplit
+
+from compose.inspection.check.facts import ScrapeTarget
+from compose.install.configure.found import ConfigureError, FoundCluster, FoundRegion, Scraping, Server
+from telemetry.scrape.lookup import escape_regex
+
+_CLUSTER_LABELS = ("cluster", "nomad_cluster", "cluster_name", "env", "environment", "stage")
+_REGION_LABELS = ("region", "nomad_region")
+_ROLE_LABELS = ("role", "nomad_role", "tier", "type", "component")
+_METRICS = "/v1/metrics"
+
+
+@dataclass(frozen=True, slots=True)
+class _Agent:
+    """A target of the cluster; *server* is None for one that is a client alone."""
+
+    target: ScrapeTarget
+    region: str
+    server: Server | None
+
+    def label(self, name: str) -> str:
+        return self.target.labels.get(name, "")
+
+
+def scraping_of(cluster: FoundCluster, targets: Sequence[ScrapeTarget]) -> Scraping | None:
+    """Return how *targets* call the agents of *cluster*; None when none of them is one.
+
+    Raises ConfigureError when no label tells regions, or this cluster and another one, apart.
+    """
+    nomads = [target for target in targets if target.is_agent or urlsplit(target.url).path.endswith(_METRICS)]
+    nomads = [each for each in nomads if not any(each.labels.get(name) in cluster.denied for name in _REGION_LABELS)]
+    agents = [agent for target in nomads if (agent := _agent(target, cluster)) is not None]
+    if not agents:
+        return None
+    ours = [agent.target for agent in agents]
+    others = [target for target in nomads if target not in ours and target.health == "up"]
+    cluster_label = _cluster_label(agents, others)
+    region_label = _region_label(agents)
+    labels = {"cluster": cluster_label, "region": region_label}
+    return Scraping(
+        jobs=_jobs(agents),
+        cluster=agents[0].label(cluster_label),
+        labels={name: label for name, label in labels.items() if label != name},
+        selectors=_selectors(agents),
+        interval_seconds=max(agent.target.interval_seconds for agent in agents),
+        names={agent.server.address: _named(agent.server, agent.target) for agent in agents if agent.server},
+    )
+
+
+def selector(name: str, values: Iterable[str]) -> str:
+    """Return the matcher of a label that has one of *values*."""
+    found = list(dict.fromkeys(values))
+    if len(found) == 1:
+        return f"{name}={json.dumps(found[0], ensure_ascii=False)}"
+    return f"{name}=~{json.dumps('|'.join(escape_regex(value) for value in found), ensure_ascii=False)}"
+
+
+def _agent(target: ScrapeTarget, cluster: FoundCluster) -> _Agent | None:
+    where, instance = urlsplit(f"//{target.address}"), target.labels.get("instance", "")
+    host = where.hostname or instance
+    names = {instance, host, host.partition(".")[0]}
+    for region in cluster.regions:
+        for server in region.servers:
+            if where.netloc == server.address or server.name in names:
+                return _Agent(target, region.name, server)
+    return next(
+        (_Agent(target, region.name, None) for region in cluster.regions if _is_client(region, host, names)),
+        None,
+    )
+
+
+def _is_client(region: FoundRegion, host: str, names: set[str]) -> bool:
+    return host in region.clients.values() or not names.isdisjoint(region.clients)
+
+
+def _named(server: Server, target: ScrapeTarget) -> tuple[str, str]:
+    """Return name and address of *server*, one of which is the label `instance` of its target."""
+    address, instance = target.address or server.address, target.labels.get("instance", "")
+    return (server.name if instance in {"", server.name, address} else instance), address
+
+
+def _cluster_label(agents: Sequence[_Agent], others: Sequence[ScrapeTarget]) -> str:
+    """Return the label that all *agents* have with one value, and none of *others*; empty when they need none."""
+    for label in _CLUSTER_LABELS:
+        values = {agent.label(label) for agent in agents}
+        if len(values) == 1 and "" not in values and not any(other.labels.get(label) in values for other in others):
+            return label
+    same_job = [other for other in others if other.labels.get("job") in _jobs(agents)]
+    if same_job:
+        raise ConfigureError(
+            f"the Prometheus job {same_job[0].labels.get('job')!r} scrapes {same_job[0].shown}, which is not an agent"
+            " of this cluster. Outrider needs a label to tell your clusters apart. Add a"
+            " `cluster` label to the targets of each cluster"
+        )
+    return ""
+
+
+def _region_label(agents: Sequence[_Agent]) -> str:
+    """Return the label whose value is the region of each agent; empty when there is one region and no such label."""
+    for label in _REGION_LABELS:
+        if all(agent.label(label) == agent.region for agent in agents):
+            return label
+    regions = sorted({agent.region for agent in agents})
+    if len(regions) > 1:
+        raise ConfigureError(
+            f"the Prometheus job {_jobs(agents)[0]!r} scrapes several Nomad regions ({', '.join(regions)}), but no"
+            " target label identifies the region. Add a `region` label to each target"
+        )
+    return ""
+
+
+def _jobs(agents: Iterable[_Agent]) -> tuple[str, ...]:
+    return tuple(dict.fromkeys(agent.label("job") for agent in agents))
+
+
+def _selectors(agents: Sequence[_Agent]) -> dict[str, str]:
+    """Return what picks servers and clients; nothing where the label `role` does it as our rules expect."""
+    servers = [agent for agent in agents if agent.server is not None]
+    clients = [agent for agent in agents if agent.server is None]
+    roles = {agent.label("role") for agent in servers}, {agent.label("role") for agent in clients}
+    if roles[0] <= {"server"} and roles[1] <= {"client"}:
+        return {}
+    # Who is a client only today has the jobs of all others: Prometheus may not scrape any yet.
+    jobs = {"servers": _jobs(servers or clients), "clients": _jobs(clients or servers)}
+    chosen = {name: selector("job", found) for name, found in jobs.items()}
+    if set(jobs["servers"]).isdisjoint(jobs["clients"]):
+        return chosen
+    for label, of_servers, of_clients in _distinguishing_labels(servers, clients):
+        return {
+            "servers": f"{chosen['servers']}, {selector(label, [of_servers])}",
+            "clients": f"{chosen['clients']}, {selector(label, [of_clients])}",
+        }
+    return chosen
+
+
+def _distinguishing_labels(servers: Sequence[_Agent], clients: Sequence[_Agent]) -> Iterator[tuple[str, str, str]]:
+    """Yield each label that has one value on all servers and another one on all clients, with both."""
+    for label in _ROLE_LABELS:
+        of_servers, of_clients = ({agent.label(label) for agent in agents} for agents in (servers, clients))
+        if len(of_servers) == len(of_clients) == 1 and of_servers != of_clients:
+            yield label, of_servers.pop(), of_clients.pop()

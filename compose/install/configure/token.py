@@ -1,0 +1,81 @@
+"""Creates Outrider's ACL policy, and a token with it in a file. The only part of `configure` that changes the cluster."""
+
+from contextlib import suppress
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+from compose.install.configure.found import ConfigureError
+from compose.serve.files import POLICY_NAME, policy_text
+from compose.settings.serve import HistorySettings, ServeSettings
+from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, NomadApi
+from telemetry.apis.tokens import TokenError, read_token
+from telemetry.nomad.refusals import explained, is_refusal
+from telemetry.shared.whole_files import File, NotWritten, Way, write_files
+
+_DESCRIPTION = "Read-only rights for Outrider; written by `outrider configure`."
+_POLICY_PATH = f"/v1/acl/policy/{POLICY_NAME}"
+
+
+def create_token(api: ApiSettings, file: Path, serve: ServeSettings | None = None) -> str:
+    """Make sure that *file* holds a token with today's policy, and return what was done. Raises ConfigureError, NotWritten."""
+    try:
+        with NomadApi(api) as session:
+            if file.exists():
+                _check_token(api, file)
+                _apply_policy(session, policy_text(serve))
+                return f"kept the token in {file}"
+            _apply_policy(session, policy_text(serve))
+            # Global, so that it works in every region, also in one that joins later.
+            body = {"Name": POLICY_NAME, "Type": "client", "Policies": [POLICY_NAME], "Global": True}
+            _save(session, session.put("/v1/acl/token", body).value, file)
+    except ApiFailure as error:
+        if is_refusal(error):
+            raise ConfigureError(
+                f"{api.address} refused to create a token. --create-token needs a management token in NOMAD_TOKEN. If"
+                " your regions are federated, use a token from the authoritative region"
+            ) from None
+        raise ConfigureError(explained(api.address, error, api)) from None
+    kind = "" if serve and serve.test_job else "read-only "
+    return f"created the {kind}ACL policy `{POLICY_NAME}` and a token with that policy; the token is in {file}"
+
+
+def _check_token(api: ApiSettings, file: Path) -> None:
+    """Raise ConfigureError unless *file* holds a token with our policy. Any other file is somebody's, and stays."""
+    remedy = "remove the file, or pass a different path to --create-token"
+    try:
+        with NomadApi(replace(api, token=read_token(file))) as session:
+            policies = session.get("/v1/acl/token/self").value.get("Policies") or ()
+    except (OSError, TokenError):
+        raise ConfigureError(f"{file} exists, but Outrider cannot read a token from it; {remedy}") from None
+    except ApiError as error:
+        if not is_refusal(error):
+            raise
+        policies = ()
+    if POLICY_NAME not in policies:
+        raise ConfigureError(f"{file} does not contain a valid token with the policy `{POLICY_NAME}`; {remedy}")
+
+
+def _apply_policy(session: NomadApi, rules: str) -> None:
+    """Write the policy unless it is current. One that an operator wrote is never replaced."""
+    policy = session.find(_POLICY_PATH) or {"Name": POLICY_NAME, "Description": _DESCRIPTION}
+    with_logs = policy_text(ServeSettings(history=HistorySettings(logs=True)))
+    if policy.get("Rules") == rules or (rules == policy_text() and policy.get("Rules") == with_logs):
+        return
+    if policy.get("Description") != _DESCRIPTION:
+        raise ConfigureError(
+            f"the cluster already has a different ACL policy named `{POLICY_NAME}`. To overwrite that policy, run "
+            f"`outrider build`, then `nomad acl policy apply {POLICY_NAME} generated/policy.hcl`. To keep that "
+            "policy, leave out --create-token"
+        )
+    kept = {name: policy[name] for name in ("Name", "Description", "JobACL") if name in policy}
+    session.put(_POLICY_PATH, kept | {"Rules": rules})
+
+
+def _save(session: NomadApi, token: dict[str, Any], file: Path) -> None:
+    try:
+        write_files([File(file, token["SecretID"] + "\n", Way.CREATE, 0o600)])
+    except NotWritten:
+        with suppress(ApiFailure):
+            session.delete(f"/v1/acl/token/{token['AccessorID']}")
+        raise

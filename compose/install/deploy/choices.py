@@ -1,0 +1,178 @@
+"""Writes into outrider.yaml what the options say, and what nobody said: client, volume, identity; pure."""
+
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, field
+from urllib.parse import urlsplit
+
+from compose.install.builder.carried import SECRETS
+from compose.install.builder.document import Document
+from compose.install.deploy.cluster import Body
+from compose.install.deploy.errors import DeployError
+from compose.settings.deploy import DeploySettings, Driver
+from telemetry.nomad.bodies import Node
+from telemetry.shared.nomad_version import is_older
+
+VOLUME = "outrider"
+OLDEST = "1.6"
+"""The job uses node pools and the Task API."""
+_VOLUMES_SINCE = "1.10.1"
+"""The plugin mkdir of an older Nomad cannot give a volume to the user nobody."""
+_ALERTMANAGERS = {Driver.DOCKER.value: "0.33", Driver.EXEC.value: "0.28"}
+"""That of the image, and the first that reads a webhook's URL from a file."""
+
+
+@dataclass(frozen=True, slots=True)
+class ReceiverOption:
+    """An option that adds a receiver. Its value is a secret, and goes into the *item* of a variable."""
+
+    name: str
+    kind: str
+    key: str
+    metavar: str
+    help: str
+    more: Mapping[str, object] = field(default_factory=dict)
+
+    @property
+    def item(self) -> str:
+        """The item of the variable, which is also click's name for the option."""
+        return self.name.replace("-", "_")
+
+    @property
+    def entry(self) -> dict[str, object]:
+        """The receiver in outrider.yaml."""
+        return {"name": self.name, self.kind: {self.key: f"{SECRETS}/{self.item}"}, **self.more}
+
+
+RECEIVER_OPTIONS = (
+    ReceiverOption("webhook", "webhook", "url_file", "URL", "Post pages and warnings to this webhook."),
+    ReceiverOption("slack", "slack", "api_url_file", "URL", "Send pages and warnings to this Slack webhook."),
+    ReceiverOption(
+        "pagerduty", "pagerduty", "routing_key_file", "KEY", "Send pages to PagerDuty.", {"severities": ["critical"]}
+    ),
+    ReceiverOption(
+        "dead-mans-switch",
+        "webhook",
+        "url_file",
+        "URL",
+        "URL of a dead man's switch service. Alertmanager sends a request to the URL once a minute. If the requests stop, the service"
+        " alerts you.",
+        {"severities": [], "watchdog": True, "send_resolved": False},
+    ),
+)
+
+
+def checked_secret(option: ReceiverOption, text: str) -> str:
+    """Return the value of *option*. Raises DeployError, which never repeats it."""
+    secret = text.strip()
+    try:
+        is_url = urlsplit(secret).scheme in {"http", "https"} and bool(urlsplit(secret).hostname)
+    except ValueError:
+        is_url = False
+    if not secret or " " in secret or not secret.isprintable() or is_url != (option.metavar == "URL"):
+        wanted = "a URL that begins with https:// or http://" if option.metavar == "URL" else "the integration key"
+        raise DeployError(f"--{option.name} cannot be used; give {wanted}")
+    return secret
+
+
+def add_receivers(document: Document, secrets: Collection[str], names: Collection[str]) -> None:
+    """Add a receiver for each option that gave one of the *secrets*; *names* are the receivers that exist."""
+    for option in RECEIVER_OPTIONS:
+        if option.item in secrets and option.name not in names:
+            document.append("receivers", option.entry)
+    driver = document.text_at("deploy", "driver")
+    if not document.has("alertmanager_version") and (secrets or driver == Driver.DOCKER.value):
+        document.put("alertmanager_version", value=_ALERTMANAGERS[driver])
+
+
+def candidates(nodes: Sequence[Node], servers: Collection[str], driver: str, client: str) -> list[tuple[Node, Driver]]:
+    """Return the clients that can run the job, each with its driver, the best first. Raises DeployError if none can.
+
+    Empty *driver* and *client* allow any. A client that is also a server comes last: its loss would stop the monitoring.
+    """
+    drivers = [Driver(driver)] if driver else list(Driver)
+    named = [node for node in nodes if client in {"", node.Name}]
+    if client and not named:
+        known = ", ".join(sorted({node.Name for node in nodes})[:10]) or "none"
+        raise DeployError(
+            f"client {client!r} was not found; pass an existing client to --client (known clients: {known})"
+        )
+    found = [
+        (node, each)
+        for each in drivers
+        for node in sorted(named, key=lambda node: (node.Name in servers, node.Name))
+        if node.takes_work and (state := (node.Drivers or {}).get(each.value)) and state.Healthy
+    ]
+    if not found:
+        who = f"client {client} is not" if client else "no client is"
+        raise DeployError(
+            f"{who} able to run the job. The job needs a ready, eligible client with a healthy"
+            f" {' or '.join(each.value for each in drivers)} driver. Check the clients with `nomad node status"
+            " -verbose`. To choose another client or driver, use --client or --driver"
+        )
+    return found
+
+
+def settle(document: Document, node: Body, driver: Driver, *, has_acl: bool, regions: int) -> None:
+    """Write the client and the driver, and choose volume and identity unless the file does. Raises DeployError."""
+    version = node["Attributes"].get("nomad.version", "")
+    if is_older(version, OLDEST):
+        raise DeployError(
+            f"client {node['Name']} runs Nomad {version}, but the job needs {OLDEST} or newer; upgrade the client"
+        )
+    document.put("deploy", "client", value=node["Name"])
+    document.put("deploy", "driver", value=driver.value)
+    if not document.has("deploy", "volume"):
+        can_have = VOLUME in (node.get("HostVolumes") or {}) or can_make_volumes(node)
+        document.put("deploy", "volume", value=VOLUME if can_have else "")
+    if has_acl and not document.has("deploy", "identity"):
+        # Nomad refuses the identity of an allocation whose client it has lost, although the tasks keep running.
+        document.put("deploy", "identity", value=False)
+    if not has_acl and regions > 1:
+        # Without ACLs, no token can be made and none is needed.
+        document.put("deploy", "identity", value=True)
+
+
+def settle_copies(document: Document, nodes: Sequence[Body], host_network: str) -> None:
+    """Write the node pool of the one or two *nodes*, and how two copies find each other. Raises DeployError."""
+    pools = {node.get("NodePool") or "default" for node in nodes}
+    if pools != {"default"} or document.has("deploy", "node_pool"):
+        document.put("deploy", "node_pool", value=pools.pop() if len(pools) == 1 else "all")
+    if len(nodes) == 1:
+        document.drop("deploy", "second_client")
+        document.drop("deploy", "addresses")
+        return
+    document.put("deploy", "second_client", value=nodes[1]["Name"])
+    addresses = [address_of(node, host_network) for node in nodes]
+    if len(set(addresses) - {""}) != len(nodes):
+        raise DeployError(f"the host network {host_network} does not give each client its own address: {addresses}")
+    document.put("deploy", "addresses", value=addresses)
+
+
+def address_of(node: Body, host_network: str) -> str:
+    """Return the address on which the scheduler opens the ports: the first of the host network."""
+    networks = (node.get("NodeResources") or {}).get("NodeNetworks") or ()
+    found = (
+        each["Address"]
+        for network in networks
+        for each in network.get("Addresses") or ()
+        if each["Alias"] == host_network
+    )
+    return str(next(found, node["Attributes"].get("unique.network.ip-address", "") * (host_network == "default")))
+
+
+def can_make_volumes(node: Body) -> bool:
+    """Return whether the client can create a host volume that the tasks may write."""
+    return not is_older(node["Attributes"].get("nomad.version", ""), _VOLUMES_SINCE)
+
+
+def needs_volume(deploy: DeploySettings, node: Body, volumes: Sequence[Body]) -> bool:
+    """Return whether the host volume must be created. Raises DeployError if it must and cannot."""
+    is_dynamic = any((each["Name"], each["NodeID"]) == (deploy.volume, node["ID"]) for each in volumes)
+    if not deploy.volume or is_dynamic or deploy.volume in (node.get("HostVolumes") or {}):
+        return False
+    if not can_make_volumes(node):
+        raise DeployError(
+            f"client {node['Name']} has no host volume {deploy.volume!r}. Add a `host_volume` block to the client's"
+            " configuration. To use a sticky ephemeral disk instead, pass --volume ''"
+        )
+    return True

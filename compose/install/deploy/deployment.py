@@ -1,0 +1,202 @@
+"""One run of `outrider deploy`: from the options and the cluster to a plan, and from the plan to a running job."""
+
+import json
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+from functools import cache, partial
+from importlib.metadata import version
+from itertools import combinations, product
+from pathlib import Path
+from secrets import token_urlsafe
+
+from compose.install.builder import carried
+from compose.install.builder.document import Document
+from compose.install.builder.generate import artefacts
+from compose.install.deploy import choices, rollout
+from compose.install.deploy.cluster import Body, Cluster, Deployed
+from compose.install.deploy.errors import DeployError
+from compose.install.deploy.guard import PASSWORD_BYTES_MAX, try_certificate
+from compose.install.deploy.risks import losses, risks
+from compose.install.deploy.steps import Planner, Step, Wish, misfit, task_of, uploads
+from compose.serve.files import policy_text
+from compose.settings.deploy import SERIES_PER_SIZE, SERVE, Driver
+from compose.settings.file import Settings, parse_settings
+from telemetry.nomad.bodies import Node
+from telemetry.scrape.description import Discovery
+from telemetry.shared.whole_files import File, Way, write_files
+
+_TRIALS_MAX = 10
+"""Clients that are tried before the operator is asked to name one."""
+_SAMPLE = "cluster: sample\nservers: [{name: s, address: 's:1'}]\nserve: {}\n"
+"""Its generated files tell two builds of one version apart."""
+_FORMER_IMAGE = "outrider:local"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Plan:
+    """The *steps* that run the job of *settings*, whose source is the new text of outrider.yaml."""
+
+    settings: Settings
+    steps: list[Step]
+    warnings: list[str]
+    is_on_hold: bool = False
+    """Whether all its clients are down or drained."""
+
+
+def plan(cluster: Cluster, settings: Settings, file: str, secrets: Mapping[str, str], waiting: rollout.Waiting) -> Plan:
+    """Return the plan for the first clients on which the job fits. Changes nothing. Raises DeployError, SettingsError."""
+    if settings.rules.has_existing_receivers:
+        raise DeployError(
+            f"{file} refers to receivers in your existing Alertmanager. The deployed job runs its own Alertmanager,"
+            " which does not have those receivers. Pass another settings file with -f"
+        )
+    deployed, servers = cluster.deployed(), cluster.servers()
+    planner = Planner(cluster, deployed, waiting)
+    settings = parse_settings(_completed(settings, file, cluster, deployed, planner.running_settings), file)
+    refusals: dict[int, list[str]] = {}
+    for stubs, driver in _places(settings, cluster, deployed, servers):
+        nodes, names = [cluster.get(f"/v1/node/{each.ID}") for each in stubs], " and ".join(each.Name for each in stubs)
+        try:
+            chosen = parse_settings(_settled(settings, nodes, driver, deployed, secrets), file)
+            wish = _wish(chosen, nodes, deployed)
+        except DeployError as error:
+            refusals.setdefault(len(stubs), []).append(f"on {names}, {error}")
+            continue
+        saving, items = _secrets(wish, secrets, deployed)
+        trial = planner.trial(wish)
+        restarts, away = planner.restarts(wish, trial, items), [each.Name for each in stubs if not each.takes_work]
+        reason = f"{away[0]} is down or ineligible, and this change restarts the job" if away else misfit(trial)
+        if not (restarts and reason):
+            for node in nodes:
+                try_certificate(chosen.deploy, choices.address_of(node, chosen.deploy.host_network))
+            warnings = [*risks(chosen, servers), *(losses(chosen.deploy, deployed) if restarts else ())]
+            warnings += (
+                f"Client {name} is down or ineligible. A copy that is stopped gets the change when it returns."
+                for name in away
+            )
+            steps = [*saving, *planner.deploying(wish, trial, items)]
+            return Plan(settings=chosen, steps=steps, warnings=warnings, is_on_hold=len(away) == len(stubs))
+        refusals.setdefault(len(stubs), []).append(f"on {names}, {reason}")
+    raise DeployError(
+        f"Nomad cannot place the job: {'; '.join(dict.fromkeys(refusals[min(refusals)][:_TRIALS_MAX]))}. Choose another client with --client, or"
+        f" adjust the job's ports or resources under `deploy` in {file}"
+    )
+
+
+def with_addresses(settings: Settings, addresses: Mapping[str, str]) -> str:
+    """Return the text of outrider.yaml with the *addresses* of the running job, which `check` and `top` use."""
+    document = Document(settings.source)
+    carried.place(document, addresses)
+    return document.edited()
+
+
+def discovered_client(settings: Settings) -> str:
+    """Return the job's own client if `serve` must find it for Prometheus under this name; else an empty text."""
+    regions = settings.description.regions
+    is_listed = any(region.clients for region in regions)
+    return settings.deploy.client if settings.description.discovery is Discovery.HTTP and not is_listed else ""
+
+
+def _places(
+    settings: Settings, cluster: Cluster, deployed: Deployed, servers: frozenset[str]
+) -> list[tuple[tuple[Node, ...], Driver]]:
+    """Return the clients that the job may get, in pairs or alone, the best first. Only a new job gets two unasked."""
+    deploy, nodes = settings.deploy, cluster.clients()
+    driver = Document(settings.source).text_at("deploy", "driver")
+    with_data = {each["NodeID"] for each in deployed.volumes if each["Name"] == choices.VOLUME}
+    with_data = {each["NodeID"] for each in cluster.allocations()[:1]} or with_data
+    named = (deploy.clients or deployed.clients or [each.Name for each in nodes if each.ID in with_data])[
+        : deploy.copies or 2
+    ]
+
+    def able(name: str) -> list[tuple[Node, Driver]]:
+        own = [each for each in nodes if each.Name == name]
+        if name in deployed.clients and own and not any(each.takes_work for each in own):
+            return [(own[0], deploy.driver)]  # A reload must work during a drain.
+        return choices.candidates(nodes, servers, driver, name)[:_TRIALS_MAX]
+
+    first, second = (*named, "", "")[:2]
+    alone: list[tuple[tuple[Node, ...], Driver]] = [((node,), its) for node, its in able(first)]
+    copies = deploy.copies or len(named)
+    if copies == 1:
+        return alone
+    pairs: list[tuple[tuple[Node, ...], Driver]] = [
+        ((one, other), its)
+        for (one, its), (other, theirs) in (product(able(first), able(second)) if first else combinations(able(""), 2))
+        if one.Name != other.Name and its is theirs and (second or one.NodePool == other.NodePool)
+        # Two clients with exec are no reason to pass over one with Docker.
+        if copies or its is alone[0][1]
+    ]
+    if copies and not pairs:
+        raise DeployError(
+            "two copies need two ready clients with the same driver in one node pool; add a client, name one of"
+            " another pool with --second-client, or pass --copies 1"
+        )
+    return pairs if copies else pairs + alone
+
+
+def _completed(settings: Settings, file: str, cluster: Cluster, deployed: Deployed, running: str) -> str:
+    """Return the settings with what is the same on any client: size, image and login. *running* are the job's."""
+    document, deploy = Document(settings.source), settings.deploy
+    # In doubling steps, because a new size restarts the job. The other regions count as much as this one.
+    size = 1 << (cluster.series() * len(settings.description.regions) // SERIES_PER_SIZE).bit_length()
+    if size > deploy.size:
+        document.put("deploy", "size", value=size)
+    image = task_of(deployed.job, SERVE.name).get("Config", {}).get("image")
+    if image == _FORMER_IMAGE and not document.has("deploy", "serve", "image"):
+        document.put("deploy", "serve", "image", value=image)
+    has_login = re.search(r"(?ms)^deploy:\W+password_file:", running)
+    if deploy.wants_login is False:
+        document.drop("deploy", "password_file")
+    elif not deploy.password_file and (deploy.wants_login or deployed.job is None or has_login):
+        document.put("deploy", "password_file", value=str(Path(file).absolute().with_name("outrider-password")))
+    return document.edited()
+
+
+def _settled(
+    settings: Settings, nodes: Sequence[Body], driver: Driver, deployed: Deployed, secrets: Mapping[str, str]
+) -> str:
+    document = Document(settings.source)
+    for node in reversed(nodes):
+        choices.settle(document, node, driver, has_acl=deployed.has_acl, regions=len(settings.description.regions))
+    choices.settle_copies(document, nodes, settings.deploy.host_network)
+    choices.add_receivers(document, secrets, [each.name for each in settings.rules.receivers])
+    return document.edited()
+
+
+def _secrets(wish: Wish, given: Mapping[str, str], deployed: Deployed) -> tuple[list[Step], dict[str, tuple[str, str]]]:
+    """Return the step that saves the password if its file is missing, and the items to write. Raises DeployError."""
+    path = wish.deploy.password_file
+    item = wish.inside.item_of(path) if path else ""
+    if not path or Path(path).exists():
+        items = uploads(wish.inside, given, deployed)
+        if item in items and (len(items[item][0].encode()) > PASSWORD_BYTES_MAX or not items[item][0].isprintable()):
+            raise DeployError(f"{path} cannot be used; write one password of at most {PASSWORD_BYTES_MAX} bytes")
+        return [], items
+    known = {**deployed.own.items, **deployed.operators.items}.get(item)
+    password = known or token_urlsafe()
+    others = replace(wish.inside, items={name: each for name, each in wish.inside.items.items() if name != item})
+    save = partial(write_files, [File(Path(path), f"{password}\n", Way.CREATE, 0o600)])
+    items = uploads(others, given, deployed) | ({} if known else {item: (password, path)})
+    return [Step(f"+ file {path}, with the password of the job's ports", save)], items
+
+
+@cache
+def _build() -> str:
+    return json.dumps([version("outrider"), artefacts(parse_settings(_SAMPLE))])
+
+
+def _wish(settings: Settings, nodes: Sequence[Body], deployed: Deployed) -> Wish:
+    needs = [choices.needs_volume(settings.deploy, node, deployed.volumes) for node in nodes]
+    return Wish(
+        deploy=settings.deploy,
+        inside=carried.for_monitoring(settings.source, settings.deploy),
+        node=nodes[0],
+        needs_volume=needs[0],
+        second_node=nodes[1] if nodes[1:] else None,
+        second_needs_volume=any(needs[1:]),
+        regions=len(settings.description.regions),
+        build=_build(),
+        policy=policy_text(settings.serve),
+    )

@@ -1,0 +1,104 @@
+"""Puts the login and TLS of the job's ports into the files of its programs."""
+
+import hashlib
+import re
+import ssl
+from collections.abc import Mapping
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+import bcrypt
+
+from alert_rules.output.yaml_files import to_yaml
+from compose.install.builder.carried import SECRETS
+from compose.install.deploy.errors import DeployError
+from compose.settings.deploy import PROMETHEUS, DeploySettings
+from compose.settings.file import Settings
+from compose.settings.yaml_loader import load_values
+from telemetry.apis.job_login import USER
+from telemetry.apis.tls import client_context
+from telemetry.scrape.configuration import JOB_ALERTMANAGER, JOB_EXPORTERS, JOB_PROMETHEUS
+
+PASSWORD_BYTES_MAX = 72
+"""bcrypt's limit."""
+_COST = 8
+"""About 15 ms. The programs check passwords one at a time, so wrong ones would delay alerts at a higher cost."""
+
+
+def try_certificate(deploy: DeploySettings, host: str) -> None:
+    """Raise DeployError if Prometheus would refuse the Alertmanager at *host*. Nomad would call such a job healthy.
+
+    Files that are only in the variable are tried by the running job.
+    """
+    files = [Path(each) for each in (deploy.cert_file, deploy.key_file, deploy.ca_file) if each]
+    if not (host and files and all(map(Path.exists, files))):
+        return
+    there, back, shown = ssl.MemoryBIO(), ssl.MemoryBIO(), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    try:
+        shown.load_cert_chain(deploy.cert_file, deploy.key_file, password="")
+        client = client_context(deploy.ca_file).wrap_bio(back, there, server_hostname=host)
+        for side in (client, shown.wrap_bio(there, back, server_side=True)) * 3:
+            with suppress(ssl.SSLWantReadError):
+                side.do_handshake()
+    except OSError as error:
+        raise DeployError(
+            f"deploy.cert_file {deploy.cert_file} cannot be used: {error}. Give a current certificate for the IP address"
+            f" {host}, its key in `key_file`, and its CA in `ca_file`"
+        ) from None
+
+
+def web_file(deploy: DeploySettings, password: str) -> str:
+    """Return the file for --web.config.file. The programs read it for each request."""
+    config: dict[str, Any] = {}
+    if password:
+        config["basic_auth_users"] = {
+            USER: bcrypt.hashpw(password.encode()[:PASSWORD_BYTES_MAX], bcrypt.gensalt(_COST)).decode()
+        }
+    if deploy.cert_file:
+        config["tls_server_config"] = {"cert_file": deploy.cert_file, "key_file": deploy.key_file}
+    return to_yaml(config)
+
+
+def signed_in(text: str, settings: Settings) -> str:
+    """Return the prometheus.yml in *text* with the login for each request to a program of the job."""
+    deploy, config = settings.deploy, load_values(text)
+    jobs, lists = config["scrape_configs"], settings.serve.endpoints if settings.serve else ()
+    for client in (
+        *config["alerting"]["alertmanagers"],
+        *(job for job in jobs if job["job_name"].startswith((JOB_EXPORTERS, JOB_PROMETHEUS, JOB_ALERTMANAGER))),
+        *(each for job in jobs for each in job.get("http_sd_configs", ()) if each["url"].startswith(lists)),
+    ):
+        if deploy.password_file:
+            client["basic_auth"] = {"username": USER, "password_file": deploy.password_file}
+        if deploy.ca_file:
+            client["tls_config"] = {"ca_file": deploy.ca_file}
+    return to_yaml(config)
+
+
+def versioned(text: str, values: Mapping[str, str], salt: str) -> tuple[str, dict[str, str]]:
+    """Return the prometheus.yml in *text* with a file for each password and token whose name follows its value.
+
+    Also return those files. Prometheus 3.5 scrapes with the old value until the job's configuration changes.
+    """
+    copies = {}
+
+    def renamed(found: re.Match[str]) -> str:
+        value = values[found[2]]
+        name = f"{found[2]}.{hashlib.pbkdf2_hmac('sha256', value.encode(), salt.encode(), 10_000, 4).hex()}"
+        copies[name] = value
+        return found[1] + name
+
+    return re.sub(rf"((?:password|credentials)_file: {SECRETS}/)(\w+)", renamed, text), copies
+
+
+def data_source(text: str, deploy: DeploySettings, address: str) -> str:
+    """Return Grafana's data source in *text* for the Prometheus of its own copy, which is at *address*."""
+    config = load_values(text)
+    [source] = config["datasources"]
+    files = {"basicAuthPassword": deploy.password_file, "tlsCACert": deploy.ca_file}
+    source["url"] = f"{deploy.scheme(PROMETHEUS.name)}://{address}"
+    source["jsonData"]["tlsAuthWithCACert"] = bool(deploy.ca_file)
+    source["secureJsonData"] = {name: f"$__file{{{path}}}" for name, path in files.items() if path}
+    source |= {"basicAuth": bool(deploy.password_file), "basicAuthUser": USER}
+    return to_yaml(config)

@@ -1,0 +1,63 @@
+"""The warnings of a plan: what the job cannot do, and what a change loses; pure."""
+
+from collections.abc import Collection, Iterator
+
+from alert_rules.choices.settings import Severity
+from compose.install.builder.fitness import form_warnings
+from compose.install.builder.generate import unrouted_severities
+from compose.install.deploy.cluster import Deployed
+from compose.install.deploy.steps import task_of, volume_of
+from compose.settings.deploy import PROMETHEUS, DeploySettings, Driver
+from compose.settings.file import Settings
+from telemetry.scrape.duration import parse_duration
+
+
+def risks(settings: Settings, servers: Collection[str]) -> Iterator[str]:
+    """Yield how the job of *settings* can miss a page."""
+    deploy, image = settings.deploy, settings.deploy.programs[0].image
+    yield from form_warnings(settings.rules)
+    if Severity.CRITICAL.value in unrouted_severities(settings):
+        yield (
+            "Critical alerts will not page anyone. Add --webhook, --slack or --pagerduty, or add `receivers` to the"
+            " settings."
+        )
+    if not deploy.second_client:
+        yield f"With one copy, nobody is paged while client {deploy.client} is down or drained. For two copies, add --copies 2."
+        if not any(each.watchdog for each in settings.rules.receivers):
+            yield "Nobody is notified when that copy stops. To be alerted, add --dead-mans-switch URL."
+    if set(deploy.clients) <= set(servers):
+        for client in deploy.clients:
+            yield f"The job's client, {client}, is also a server. A loss of the quorum can stop the monitoring too."
+    if not deploy.password_file:
+        yield (
+            "The job's ports require no login. Anyone who can reach the ports can read all metrics and silence alerts."
+            " To require a login, run `outrider deploy --login`."
+        )
+    elif deploy.second_client:
+        yield f"The Alertmanagers share silences on port {deploy.gossip_port}, which has no login. Open it only to the two clients."
+    if deploy.driver is Driver.DOCKER and "/" not in image:
+        yield (
+            f"The image {image} must be on {' and '.join(deploy.clients)}. Nomad deletes it three minutes into a drain,"
+            " and the job then cannot return. Push it to a registry and add --image, or keep it in use there:"
+            f" `docker run -d --restart=always --network=none --entrypoint=sleep {image} infinity`."
+        )
+
+
+def losses(deploy: DeploySettings, deployed: Deployed) -> Iterator[str]:
+    """Yield what is lost when a job with the settings *deploy* replaces the *deployed* one."""
+    if deployed.job is None:
+        return
+    if not deploy.second_client:
+        yield "The only copy restarts. Nobody is paged for about 100 s, and a page that ends meanwhile is not resolved."
+    elif len(deployed.clients) < len(deploy.clients):
+        yield "Until both copies run, a page can arrive twice, and the new copy warns that the other one is down."
+    volume = volume_of(deployed.job)
+    fate = f"They stay on its host volume {volume}." if volume else "Nomad deletes them."
+    for client in deployed.clients:
+        if client not in deploy.clients or volume != deploy.volume:
+            yield f"The job loses the metrics, silences and history of failures that it has on client {client}. {fate}"
+    flags = dict(word.partition("=")[::2] for word in task_of(deployed.job, PROMETHEUS.name)["Config"]["args"])
+    if parse_duration(deploy.retention) < parse_duration(flags.get("--storage.tsdb.retention.time", "0s")):
+        yield f"Prometheus deletes the samples that are older than {deploy.retention}."
+    if deploy.retention_gb < float(flags.get("--storage.tsdb.retention.size", "inf").removesuffix("GB")):
+        yield f"Prometheus deletes its oldest samples beyond {deploy.retention_gb} GB. To keep more, set `deploy.retention_gb`."

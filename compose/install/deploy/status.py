@@ -1,0 +1,23 @@
+"""Where the deployed job runs, for `outrider check`."""
+
+from compose.inspection.check.facts import JobFacts
+from compose.install.builder.job import JOB
+from compose.install.deploy.cluster import Cluster
+from compose.install.deploy.errors import DeployError
+from compose.settings.deploy import DeploySettings
+from telemetry.apis.nomad_api import ApiSettings, NomadApi
+
+
+def ask_job(deploy: DeploySettings, api: ApiSettings) -> JobFacts | None:
+    """Return where the job of `outrider deploy` is missing; None if the cluster has no such job."""
+    clients = deploy.clients
+    try:
+        with NomadApi(api) as session:
+            cluster = Cluster(session, deploy.namespace)
+            if cluster.get(f"/v1/job/{JOB}") is None:
+                return None
+            running = {each["NodeName"] for each in cluster.allocations() if each["ClientStatus"] == "running"}
+            nodes = {each.Name: each for each in sorted(cluster.clients(), key=lambda each: each.CreateIndex)}
+    except DeployError as error:
+        return JobFacts(copies=len(clients), error=str(error))
+    return JobFacts(copies=len(clients), missing={name: nodes.get(name) for name in clients if name not in running})

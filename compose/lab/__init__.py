@@ -1,0 +1,1 @@
+"""Clusters on this machine, and the drill that breaks them."""

@@ -1,0 +1,58 @@
+"""What breaks the exporter while the cluster is healthy; as in `actions`."""
+
+from dataclasses import replace
+
+from compose.lab.drill.actions import EXPORTER
+from compose.lab.drill.fault import Action, Stage
+from compose.lab.drill.local_stage import local
+from compose.lab.local.config import outrider_yaml
+
+_MISDIRECTED = "misdirected.yaml"
+_UNUSED_PORT = 8
+"""Of the ten ports of an agent, one on which nothing listens."""
+
+
+class RemoveExporterTarget(Action):
+    """The exporter runs, but is missing from Prometheus' targets."""
+
+    def inject(self, stage: Stage) -> None:
+        """Take it out."""
+        local(stage).watching.without_targets((EXPORTER,))
+
+    def heal(self, stage: Stage) -> None:
+        """Put it back."""
+        local(stage).watching.restore()
+
+
+class MisdirectExporter(Action):
+    """The exporter restarts with wrong addresses of the servers. Prometheus keeps the right ones."""
+
+    def inject(self, stage: Stage) -> None:
+        """Restart it with wrong addresses."""
+        cluster = local(stage).cluster
+        settings = cluster.settings
+        unused = {server.name: server.http + _UNUSED_PORT for server in settings.server_agents}
+        wrong = settings.directory / _MISDIRECTED
+        wrong.write_text(outrider_yaml(replace(settings, scrape_routes=unused)), "utf-8")
+        cluster.restart_with(EXPORTER, {str(settings.serve_file): str(wrong)})
+
+    def heal(self, stage: Stage) -> None:
+        """Restart it with the right ones."""
+        cluster = local(stage).cluster
+        cluster.restart_with(
+            EXPORTER, {str(cluster.settings.directory / _MISDIRECTED): str(cluster.settings.serve_file)}
+        )
+
+
+class BlockHistory(Action):
+    """A directory takes the place of the history's file, so that `outrider serve` can neither open nor replace it."""
+
+    def inject(self, stage: Stage) -> None:
+        """Replace the file."""
+        (self._path,) = (local(stage).directory / "data" / "serve").glob("history@*.sqlite")
+        self._path.unlink()
+        self._path.mkdir()
+
+    def heal(self, stage: Stage) -> None:  # noqa: ARG002
+        """Remove the directory."""
+        self._path.rmdir()

@@ -1,0 +1,57 @@
+"""Core faults once more on other kinds of clusters: federated, with agents in both roles, and with `outrider serve`.
+
+They bring the same there: an agent that is both is told of as the server that it is.
+"""
+
+from dataclasses import replace
+
+from compose.lab.drill.actions import For, Isolate, Kill
+from compose.lab.drill.fault import MAJORITY, Clients, Fault, Setup, one
+from compose.lab.drill.faults_of_servers import KILLED, LOST, PAUSED
+
+_SHORT_SECONDS = 20.0
+"""Long enough for a page, and short enough to repeat the fault twenty times."""
+_CORE = {fault.name: fault for fault in (*KILLED, *PAUSED)}
+
+
+def _again(name: str, setup: Setup, where: str) -> Fault:
+    """Return the core fault *name* on three servers of another *setup*."""
+    fault = _CORE[name]
+    return replace(
+        fault,
+        name=f"{name}-{where}",
+        what=f"{fault.what.removesuffix('.')}, on a cluster of {setup.value}.",
+        setup=setup,
+        arrives={3: fault.arrives[3]},
+        in_containers=False,
+    )
+
+
+SETUP_FAULTS = (
+    _again("rolling-restart", Setup.TWO_REGIONS, "federated"),
+    _again("kill-leader", Setup.TWO_REGIONS, "federated"),
+    _again("kill-follower", Setup.TWO_REGIONS, "federated"),
+    _again("kill-majority", Setup.TWO_REGIONS, "federated"),
+    _again("rolling-restart", Setup.BOTH_ROLES, "both"),
+    _again("kill-leader", Setup.BOTH_ROLES, "both"),
+    _again("kill-follower", Setup.BOTH_ROLES, "both"),
+    _again("kill-majority", Setup.BOTH_ROLES, "both"),
+    *(
+        _again(name, Setup.SERVED, "served")
+        for name in ("rolling-restart", "kill-leader", "pause-leader", "kill-majority", "pause-majority", "kill-all")
+    ),
+    Fault(
+        name="short-outage-served",
+        what="A majority is killed and back after 20 s, and an exporter runs. The leader survives.",
+        action=For(Kill(MAJORITY), _SHORT_SECONDS),
+        arrives={3: (LOST,)},
+        setup=Setup.SERVED,
+    ),
+    Fault(
+        name="cut-client-served",
+        what="A client is cut from all servers for minutes; Prometheus reaches it, and an exporter runs.",
+        action=Isolate(Clients.ONE),
+        arrives={3: (one("NomadClientDown"),)},
+        setup=Setup.SERVED,
+    ),
+)

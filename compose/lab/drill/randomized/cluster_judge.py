@@ -1,0 +1,195 @@
+"""Judges every page other than NomadJobDown. Each promise is one `Duty`, and all are judged in the same way."""
+
+import math
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
+from itertools import pairwise
+
+from compose.lab.drill.randomized.cluster_truth import ManyClients, zones_down
+from compose.lab.drill.randomized.incidents import Incident
+from compose.lab.drill.randomized.pages import JOB_DOWN, UPDATE
+from compose.lab.drill.randomized.record import CRITICAL, Kind, Record
+from compose.lab.drill.randomized.spans import Spans
+from compose.lab.drill.randomized.truth import MARGIN, RECOVERY, Sight, during
+from compose.lab.drill.randomized.violations import Promise, Violation
+
+QUORUM_LOST, ZONE_DOWN, BLIND = "NomadQuorumLost", "NomadZoneDown", "OutriderBlind"
+ABOUT_LEADER = (QUORUM_LOST, "NomadNoLeader")
+WARNED_WITHIN = 90.0
+BLIND_PAGE = 900.0
+GROUP_INTERVAL = 60.0
+EXPIRY = 240.0
+"""Alertmanager keeps an alert this long, if Prometheus forgets it in a restart."""
+_DELIVERY = 30.0
+"""A page may arrive this long after its cause has ended."""
+_LINGERS = 100.0
+"""Until a page ends: 90 s and a `group_interval` of 10 s, or 40 s and one of 60 s."""
+_NEW_OUTAGE = 20.0
+"""After a shorter recovery, the page of the outage before may go on."""
+_PROBE = 1.0
+"""An outage begins up to this long after the last write that succeeded."""
+_CUT_OFF = "cut off"
+_RULES_FAIL = "OutriderRulesFailing"
+"""Only a warning, but no fault of the drill may make a rule fail."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Duty:
+    """One of `alerts` must page `within` seconds of each `certain` outage, and may page during `possible` ones."""
+
+    alerts: tuple[str, ...]
+    certain: Spans
+    possible: Spans
+    within: float
+    blind: Spans
+    """The clock stands still meanwhile."""
+    covered: Spans = field(default_factory=Spans)
+    """Another page reports the outage meanwhile."""
+    cut_off: Spans = field(default_factory=Spans)
+    """The first of `alerts` may page meanwhile, if it says that the monitoring may be cut off."""
+
+
+def _duties(record: Record, sight: Sight, pages: Sequence[Incident]) -> list[Duty]:
+    hidden = during(record, Kind.SERVERS_HIDDEN, Kind.ANSWERS_DROPPED)
+    zone_pages = Spans((page.opened, page.closed) for page in pages if page.alert == ZONE_DOWN)
+    return [
+        Duty(
+            alerts=ABOUT_LEADER,
+            certain=sight.leaderless.moved(_PROBE, 0),
+            possible=sight.leaderless.moved(MARGIN, 0),
+            within=40.0,
+            blind=sight.mute | sight.cut.moved(0, RECOVERY),
+            cut_off=during(record, Kind.MONITORING_CUT) | (hidden & sight.no_serve.moved(0, RECOVERY)),
+        ),
+        Duty(
+            alerts=("NomadManyClientsDown",),
+            certain=ManyClients(record, is_certain=True).spans(),
+            possible=ManyClients(record, is_certain=False).spans().moved(-MARGIN, 0),
+            within=20.0,
+            blind=sight.blind,
+            covered=zone_pages.moved(-_DELIVERY, GROUP_INTERVAL),
+        ),
+        Duty(
+            alerts=(ZONE_DOWN,),
+            certain=zones_down(record, is_certain=True) - during(record, Kind.QUORUM_LOST),
+            possible=zones_down(record, is_certain=False),
+            within=40.0,
+            blind=sight.mute | sight.leaderless | sight.serves_blind.moved(0, RECOVERY),
+        ),
+        # The promise about blindness demands this page.
+        Duty(
+            alerts=(BLIND,),
+            certain=Spans(),
+            possible=sight.blind.moved(BLIND_PAGE - WARNED_WITHIN, 0),
+            within=0.0,
+            blind=sight.blind,
+        ),
+    ]
+
+
+def _is_raised_warning(record: Record, sight: Sight, page: Incident) -> bool:
+    """Tell whether a job had trouble, and its `meta` made all its alerts critical, such as NomadJobCrashLooping."""
+    job = page.first.job
+    paged = next((notice.at for notice in page.notices if notice.severity == CRITICAL), page.opened)
+    own = [act for act in record.acts if act.target == job]
+    raised = Spans(
+        (act.began, sight.blind.after(act.ended, _DELIVERY + record.slower))
+        for act in own
+        if act.kind is Kind.SEVERITY and act.part == CRITICAL
+    )
+    troubles = [life.end for life in record.lives if life.job == job]
+    troubles += [act.began for act in own if act.kind is Kind.CHECK_FAILS]
+    return raised.has(paged) and any(at < paged for at in troubles)
+
+
+class ClusterJudge:
+    """The pages of one record."""
+
+    def __init__(self, record: Record, sight: Sight, incidents: Sequence[Incident]) -> None:
+        self._end, self._slower, self._ends_later = record.seconds, record.slower, record.ends_later
+        self._sight = sight
+        pages = (each for each in incidents if (each.is_page or each.alert == _RULES_FAIL) and each.alert != JOB_DOWN)
+        self._pages = [each for each in pages if not _is_raised_warning(record, sight, each)]
+        self._duties = _duties(record, sight, self._pages)
+
+    def violations(self) -> Iterator[Violation]:
+        """Return what broke a promise. A page that no duty knows is false."""
+        for page in self._pages:
+            duty = next((duty for duty in self._duties if page.alert in duty.alerts), None)
+            if duty is None or not self._after(duty, self._causes(duty, page), _DELIVERY).has(page.opened):
+                what = f"{page.alert} came without its cause"
+                yield Violation(Promise.NO_FALSE_PAGE, page.opened - _DELIVERY, page.opened, what, page.first.job)
+            else:
+                yield from self._unresolved(duty, page)
+        for duty in self._duties:
+            for start, end, deadline in self._musts(duty):
+                yield from self._missed(duty, start, end, deadline)
+            for start, end in duty.certain:
+                yield from self._not_one_page(duty, start, end)
+
+    def seconds_to_page(self) -> dict[str, list[float]]:
+        """Return for each duty how long the pages took that had to come; infinity for those that did not."""
+        return {
+            " or ".join(duty.alerts): [self._paged(duty, start, end) - start for start, end, _ in self._musts(duty)]
+            for duty in self._duties
+            if duty.within
+        }
+
+    def _of(self, duty: Duty) -> list[Incident]:
+        return [page for page in self._pages if page.alert in duty.alerts]
+
+    def _causes(self, duty: Duty, page: Incident) -> Spans:
+        says_so = page.alert == duty.alerts[0] and _CUT_OFF in page.first.text
+        return duty.possible | duty.cut_off if says_so else duty.possible
+
+    def _after(self, duty: Duty, causes: Spans, seconds: float) -> Spans:
+        return Spans((start, duty.blind.after(end, seconds + self._slower)) for start, end in causes)
+
+    def _musts(self, duty: Duty) -> Iterator[tuple[float, float, float]]:
+        """Return the start, the end and the deadline of each outage that had to page."""
+        for start, end in duty.certain - duty.covered:
+            due = duty.blind.after(start, duty.within)
+            deadline = duty.blind.after(due, self._slower)
+            if due <= end and deadline <= self._end:
+                yield start, end, deadline
+
+    def _paged(self, duty: Duty, start: float, end: float) -> float:
+        """Return when an outage was first notified. A page that is left over from an earlier outage does not count."""
+        joined = (duty.possible | duty.certain | duty.cut_off.moved(0, RECOVERY)).moved(0, _NEW_OUTAGE)
+        since = next(first for first, last in joined if first <= start <= last)
+        until = duty.blind.after(end, _DELIVERY + self._slower)
+        times = (notice.at for page in self._of(duty) if page.closed > start for notice in page.notices)
+        return min((max(at, start) for at in times if since <= at <= until), default=math.inf)
+
+    def _missed(self, duty: Duty, start: float, end: float, deadline: float) -> Iterator[Violation]:
+        paged = self._paged(duty, start, end)
+        what = f"{' or '.join(duty.alerts)} was due by {deadline:.0f} s for the outage from {start:.0f} to {end:.0f} s"
+        if paged == math.inf:
+            yield Violation(Promise.NO_MISSED_PAGE, start, deadline, f"{what}, and none came")
+        elif paged > deadline:
+            yield Violation(Promise.NO_LATE_PAGE, start, deadline, f"{what}, and came at {paged:.0f} s")
+
+    def _not_one_page(self, duty: Duty, start: float, end: float) -> Iterator[Violation]:
+        """An outage opens one incident, which stays open until its end. The first page of the outage before may be late."""
+        until = min([end + self._slower, *(first for first, _ in duty.possible if first > end)])
+        own = [page for page in self._of(duty) if start <= page.opened <= until]
+        late = {self._paged(duty, first, last) for first, last in duty.certain if last < start}
+        for before, page in pairwise(each for each in own if each.opened not in late):
+            what = f"{page.alert} came for the outage that {before.alert} reported at {before.opened:.0f} s"
+            yield Violation(Promise.ONE_PAGE, start, page.opened, what)
+        for page in self._of(duty):
+            # The prober learns some seconds late that an outage is over.
+            is_early = start <= page.notices[-1].at and page.closed < end - MARGIN
+            is_reported = any(other.opened <= page.closed < other.closed for other in own)
+            if is_early and not is_reported and not duty.covered.has(page.closed):
+                what = f"{page.alert} ended during the outage from {start:.0f} to {end:.0f} s"
+                yield Violation(Promise.NO_FALSE_RESOLVED, start, page.closed, what)
+
+    def _unresolved(self, duty: Duty, page: Incident) -> Iterator[Violation]:
+        lingers = _LINGERS + EXPIRY * bool(self._sight.prometheus_away.within(page.opened, page.closed))
+        lingers += UPDATE * page.first.is_shared + self._ends_later
+        explained = self._after(duty, duty.possible | duty.cut_off, lingers) | duty.covered
+        until = min(page.closed, self._end, self._sight.end_is_lost_at(page.opened, duty.certain))
+        for start, _ in list(Spans([(page.opened, until)]) - explained)[:1]:
+            what = f"{page.alert} of {page.opened:.0f} s is still open long after its cause"
+            yield Violation(Promise.PAGES_END, page.opened, start, what)

@@ -1,0 +1,168 @@
+"""Turns a drawn job into the JSON that Nomad registers. Every task is a shell that reports to the witness."""
+
+from dataclasses import dataclass, field
+from typing import Any
+
+from compose.lab.drill.randomized.record import (
+    CHECK_SECONDS,
+    CLIENTS,
+    PRESTART,
+    REGISTRY,
+    SIDECAR,
+    VARIABLE,
+    ZONES,
+    Group,
+    Job,
+)
+from compose.lab.local.settings import LOOPBACK
+
+_SECOND = 1_000_000_000
+_SCRIPT = """exec 3<>/dev/tcp/{host}/{port} || exit 9
+echo "$DRILL_TASK $NOMAD_ALLOC_ID $NOMAD_ALLOC_INDEX $DRILL_CLIENT" >&3
+read -r code <&3 || exit 9
+exit $code"""
+"""Only builtins: a task costs no CPU while it runs, and its connection closes however it dies."""
+_NEEDS: dict[str, dict[str, Any]] = {
+    "": {},
+    "vault": {"Vault": {}},
+    "docker": {"Driver": "docker", "Config": {"image": f"{REGISTRY}/app:1"}},
+}
+_TEMPLATE = {
+    "EmbeddedTmpl": f'{{{{ with nomadVar "{VARIABLE}" }}}}{{{{ .value }}}}{{{{ end }}}}',
+    "DestPath": "local/value",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Release:
+    """What operations have changed in a job. A new `number` replaces every allocation.
+
+    The main tasks of a bad release crash. A release with `slow_seconds` has a prestart task that takes so long.
+    """
+
+    number: int = 0
+    is_bad: bool = False
+    slow_seconds: float = 0.0
+    alerts_off: bool = False
+    severity: str = ""
+    removed: str = ""
+    needs: str = ""
+    """A key of `_NEEDS`."""
+    counts: dict[str, int] = field(default_factory=dict)
+
+
+@dataclass(frozen=True, slots=True)
+class Ports:
+    """Where the witness listens."""
+
+    tasks: int
+    http: int
+
+
+def body(job: Job, number: int, release: Release, ports: Ports) -> dict[str, Any]:
+    """Return the request that registers *job*, which tasks and checks call by its *number*."""
+    meta = {
+        "outrider_team": job.team,
+        "outrider_alerts": "off" if release.alerts_off else "",
+        "outrider_severity": release.severity,
+    }
+    pinned = [{"LTarget": "${node.unique.name}", "Operand": "=", "RTarget": job.client}]
+    no_spares = [{"LTarget": "${node.unique.name}", "Operand": "regexp", "RTarget": f"^({'|'.join(CLIENTS)})$"}]
+    groups = [_group(job, number, group, release, ports) for group in job.groups if group.name != release.removed]
+    return {
+        "Job": {
+            "ID": job.name,
+            "Name": job.name,
+            "Namespace": job.namespace,
+            "Type": "service",
+            "Datacenters": list(ZONES),
+            "Meta": {name: value for name, value in meta.items() if value},
+            "Constraints": pinned if job.client else no_spares,
+            "TaskGroups": groups,
+        }
+    }
+
+
+def _group(job: Job, number: int, group: Group, release: Release, ports: Ports) -> dict[str, Any]:
+    def task(name: str, lifecycle: dict[str, Any] | None = None) -> dict[str, Any]:
+        return {
+            "Name": name,
+            "Driver": "raw_exec",
+            "Config": {"command": "/bin/bash", "args": ["-c", _SCRIPT.format(host=LOOPBACK, port=ports.tasks)]},
+            "Env": {
+                "DRILL_TASK": f"{number} {group.name} {name} {int(release.is_bad)} {release.slow_seconds:.1f}",
+                "DRILL_CLIENT": "${node.unique.name}",
+                "DRILL_RELEASE": str(release.number),
+            },
+            "Lifecycle": lifecycle,
+            "KillSignal": "SIGTERM",
+            # Saves one process for each task.
+            "LogConfig": {"Disabled": True, "MaxFiles": 1, "MaxFileSizeMB": 1},
+            "Resources": {"CPU": 10, "MemoryMB": 32},
+            **({"Templates": [_TEMPLATE]} if job.reads_variable else {}),
+            **_NEEDS[release.needs],
+        }
+
+    tasks = [task(name) for name in group.tasks]
+    if group.has_sidecar:
+        tasks.append(task(SIDECAR, {"Hook": "prestart", "Sidecar": True}))
+    if group.has_prestart or release.slow_seconds:
+        tasks.append(task(PRESTART, {"Hook": "prestart", "Sidecar": False}))
+    return {
+        "Name": group.name,
+        "Count": release.counts.get(group.name, group.count),
+        "Tasks": tasks,
+        "Services": [_service(name, f"{number}/{group.name}", ports) for name in group.services],
+        "EphemeralDisk": {"SizeMB": 10},
+        **_policies(job, group),
+    }
+
+
+def _service(name: str, place: str, ports: Ports) -> dict[str, Any]:
+    check = {
+        "Name": f"{name}-ready",
+        "Type": "http",
+        "Path": f"/check/{place}/{name}/${{NOMAD_ALLOC_ID}}",
+        "Interval": round(CHECK_SECONDS * _SECOND),
+        "Timeout": 4 * _SECOND,
+    }
+    return {"Name": name, "Provider": "nomad", "Address": LOOPBACK, "PortLabel": str(ports.http), "Checks": [check]}
+
+
+def _policies(job: Job, group: Group) -> dict[str, Any]:
+    health = {
+        # Each allocation of a primary and replica pair fails one check.
+        "HealthCheck": "checks" if len(group.services) == 1 else "task_states",
+        "MinHealthyTime": 10 * _SECOND,
+        "HealthyDeadline": job.healthy_deadline * _SECOND,
+    }
+    update = {
+        **health,
+        "MaxParallel": job.max_parallel,
+        "ProgressDeadline": 2 * job.healthy_deadline * _SECOND,
+        "Canary": int(job.canary),
+        "AutoPromote": job.canary,
+        "AutoRevert": job.auto_revert,
+    }
+    restart = {
+        "Attempts": job.restart_attempts,
+        "Delay": job.restart_delay * _SECOND,
+        "Interval": 60 * _SECOND,
+        "Mode": job.restart_mode,
+    }
+    reschedule: dict[str, Any] = {"Attempts": 0, "Unlimited": False}
+    if job.reschedule_delay is not None:
+        reschedule = {"Unlimited": True, "Delay": job.reschedule_delay * _SECOND, "DelayFunction": "constant"}
+    return {
+        "Update": update,
+        "Migrate": {**health, "MaxParallel": 1},
+        "RestartPolicy": restart,
+        "ReschedulePolicy": reschedule,
+    }
+
+
+def with_disconnect(request: dict[str, Any], *, has_block: bool) -> dict[str, Any]:
+    """Return *request* with allocations that outlive their client's connection. Nomad 1.8 has a block for that."""
+    hour = 3_600 * _SECOND
+    policy = {"Disconnect": {"LostAfter": hour}} if has_block else {"MaxClientDisconnect": hour}
+    return {"Job": {**request["Job"], "TaskGroups": [group | policy for group in request["Job"]["TaskGroups"]]}}

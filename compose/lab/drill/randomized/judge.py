@@ -1,0 +1,354 @@
+"""Holds what the receivers got against the promises. It knows the promises, and nothing of how they are kept."""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from enum import Enum
+from itertools import chain
+
+from compose.lab.drill.randomized import job_incidents
+from compose.lab.drill.randomized.cluster_judge import (
+    ABOUT_LEADER,
+    BLIND,
+    BLIND_PAGE,
+    EXPIRY,
+    GROUP_INTERVAL,
+    WARNED_WITHIN,
+    ClusterJudge,
+)
+from compose.lab.drill.randomized.incidents import Incident, incidents_of
+from compose.lab.drill.randomized.pages import JOB_DOWN, UPDATE, Page, Reader, Thread, names, silenced_labels, words
+from compose.lab.drill.randomized.record import OPERATORS, OWNERS, TEAM, Job, Kind, Record
+from compose.lab.drill.randomized.spans import Spans
+from compose.lab.drill.randomized.truth import (
+    EXPORTER_BLIND,
+    MARGIN,
+    ONE_SERVE_AWAY,
+    GroupTruth,
+    Outage,
+    Sight,
+    surely_during,
+)
+from compose.lab.drill.randomized.violations import Promise, Violation
+
+DUE = 30.0
+PAGED_WITHIN = 60.0
+TOGETHER = 10
+"""The promises' limits."""
+MUST_PAGE = DUE + 2 * MARGIN
+"""Nomad's clients report a change some seconds late, so a certain outage gets two margins."""
+_DELIVERY = PAGED_WITHIN - DUE
+"""For a scrape, an evaluation and `group_wait`."""
+_SEEN_DOWN = 2.0
+"""A client reports changes in batches, so Nomad may never show a shorter break."""
+_SERVE_DOWN = "OutriderExporterDown"
+_ABOUT_SIGHT = frozenset({_SERVE_DOWN, "OutriderJobsUnwatched", BLIND, *ABOUT_LEADER})
+
+
+class Fate(Enum):
+    """How an outage was judged. The value is its line in the summary."""
+
+    STRICT = "had to page within the limit"
+    DELAYED = "had to page after blindness or a grace"
+    EXCUSED = "ended during blindness or a grace"
+    MARGIN = "within the margin"
+    SHORT = "too short to page"
+    CUT_OFF = "cut off by the end of the drill"
+
+
+@dataclass(frozen=True, slots=True)
+class Judgement:
+    """`seconds_to_page` has a value for each strictly judged outage that got a new page."""
+
+    violations: tuple[Violation, ...]
+    fates: tuple[Fate, ...]
+    pages: int
+    resolved: int
+    seconds_to_page: tuple[float, ...]
+    blind_seconds: float
+    cluster_pages: dict[str, list[float]]
+    """For each promise about the cluster, the seconds to each page that had to come."""
+
+    @property
+    def has_proof(self) -> bool:
+        """Whether any outage had to page."""
+        return Fate.STRICT in self.fates or Fate.DELAYED in self.fates
+
+
+def judge(record: Record) -> Judgement:
+    """Return the violations in a record, oldest first, and how much it proves."""
+    sight = Sight(record)
+    truths = {job.key: [GroupTruth(record, job, group, sight) for group in job.groups] for job in record.jobs}
+
+    def may_page(job: Job, time: float) -> list[str]:
+        return [truth.group.name for truth in truths[job.key] if _true_pages(truth, record.slower).has(time)]
+
+    readers = {name: Reader(record.jobs, may_page) for name in (OPERATORS, OWNERS)}
+    for message in sorted(record.messages, key=lambda message: message.at):
+        readers[message.receiver].read(message)
+    got = {name: reader.pages for name, reader in readers.items()}
+    incidents = incidents_of(record.notices)
+    cluster = ClusterJudge(record, sight, incidents)
+    violations = [
+        # In Slack, the late "resolved" of an earlier incident looks like the end of the current one.
+        *_silent_blindness(record, sight, [*got[OPERATORS], *incidents]),
+        *cluster.violations(),
+        *_wrong_grouping(record, sight, readers),
+    ]
+    fates: list[Fate] = []
+    delays: list[float] = []
+    for truth in chain.from_iterable(truths.values()):
+        violations += job_incidents.violations(record, truth, incidents)
+        for receiver in (OPERATORS, OWNERS) if truth.job.team == TEAM else (OPERATORS,):
+            its = [page for page in got[receiver] if (page.job, page.group) == (truth.job.key, truth.group.name)]
+            case = _Case(
+                record.seconds,
+                sight,
+                truth,
+                receiver,
+                its,
+                truths[truth.job.key],
+                record.slower,
+                [*readers[receiver].threads.values()],
+                record.ends_later,
+            )
+            violations += case.violations()
+            if receiver == OPERATORS:
+                fates += case.fates()
+                delays += case.seconds_to_page()
+    down = [page for page in got[OPERATORS] if page.alert == JOB_DOWN]
+    return Judgement(
+        violations=tuple(sorted(violations, key=lambda violation: violation.at)),
+        fates=tuple(fates),
+        pages=len(down),
+        resolved=sum(page.closed <= record.seconds for page in down),
+        seconds_to_page=tuple(delays),
+        blind_seconds=sight.blind.within(0.0, record.seconds).seconds,
+        cluster_pages=cluster.seconds_to_page(),
+    )
+
+
+def _deadline(truth: GroupTruth, outage: Outage, slower: float) -> float | None:
+    """Return when the page about a certain outage must have arrived; None if the outage does not last that long.
+
+    A stack that is *slower* must page for the same outages, only later.
+    """
+    seen = (outage.down - truth.blind).within(truth.blind.after(outage.start, MUST_PAGE - _SEEN_DOWN), outage.end)
+    due = next((start + _SEEN_DOWN for start, end in seen if end - start >= _SEEN_DOWN), None)
+    if due is None:
+        return None
+    deadline = truth.blind.after(due, PAGED_WITHIN - MUST_PAGE)
+    return truth.blind.after(deadline, slower) if deadline <= outage.end else None
+
+
+def _may_page(outage: Outage) -> float | None:
+    """Return the first moment at which a page about a possible outage is true."""
+    return next((start for start, _ in outage.down.within(outage.start + DUE - MARGIN, outage.end)), None)
+
+
+def _true_pages(truth: GroupTruth, delivery: float) -> Spans:
+    """Return when a page about the group is true, if it may take *delivery* seconds to arrive."""
+    true = Spans(
+        (first, truth.blind.after(outage.end, delivery))
+        for outage in truth.possible
+        if (first := _may_page(outage)) is not None
+    )
+    return true - Spans((truth.blind.after(start, delivery), end) for start, end in truth.alerts_off)
+
+
+@dataclass(frozen=True, slots=True)
+class _Case:
+    """One group, and the pages that one receiver got about it until `end`."""
+
+    end: float
+    sight: Sight
+    truth: GroupTruth
+    receiver: str
+    pages: Sequence[Page]
+    of_job: Sequence[GroupTruth]
+    """A list names the job while any of its groups is down."""
+    slower: float
+    threads: Sequence[Thread]
+    ends_later: float
+
+    def violations(self) -> Iterator[Violation]:
+        yield from self._missed()
+        for page in self.pages:
+            yield from self._false(page)
+            yield from self._falsely_resolved(page)
+            if not page.is_listed and (lacks := "; ".join(_lacks(page, self.truth, self.slower))):
+                yield self._violation(Promise.NAMES_WHAT_BROKE, page.opened - PAGED_WITHIN, page.opened, lacks)
+
+    def fates(self) -> Iterator[Fate]:
+        musts = self._musts()
+        yield from (Fate.STRICT if self._is_strict(*must) else Fate.DELAYED for must in musts)
+        for outage in self.truth.possible:
+            is_counted = any(must.start < outage.end and outage.start < must.end for must, _ in musts)
+            if is_counted or not outage.down - self.truth.serving:
+                continue
+            if outage.end >= self.end:
+                yield Fate.CUT_OFF
+            elif _may_page(outage) is None:
+                yield Fate.SHORT
+            else:
+                is_graced = self.truth.most_grace(outage.stopped) > outage.stopped
+                yield Fate.EXCUSED if is_graced or self.truth.blind & outage.down else Fate.MARGIN
+
+    def seconds_to_page(self) -> Iterator[float]:
+        for outage, deadline in self._musts():
+            opened = next(
+                (page.opened for page in self.pages if page.closed > deadline and not self._is_update(page)), 0.0
+            )
+            if opened > deadline and self.is_shared(outage, deadline):
+                continue
+            # A page may have been open, or due, for an earlier outage.
+            if outage.start + DUE - MARGIN < opened <= outage.end + self.slower and self._is_strict(outage, deadline):
+                yield opened - outage.start
+
+    def _is_update(self, page: Page) -> bool:
+        return page.is_listed and all(page.first != each.first for each in self.threads)
+
+    def _musts(self) -> list[tuple[Outage, float]]:
+        """Return the outages that had to page, each with its deadline."""
+        deadlines = ((outage, _deadline(self.truth, outage, self.slower)) for outage in self.truth.certain)
+        return [(outage, deadline) for outage, deadline in deadlines if deadline is not None and deadline <= self.end]
+
+    def _is_strict(self, outage: Outage, deadline: float) -> bool:
+        return outage.start == outage.stopped and not self.truth.blind.within(outage.start, deadline)
+
+    def _violation(self, promise: Promise, since: float, at: float, what: str) -> Violation:
+        return Violation(
+            promise, since, at, f"{self.receiver}, group {self.truth.group.name}: {what}", self.truth.job.key
+        )
+
+    def _missed(self) -> Iterator[Violation]:
+        for outage, deadline in self._musts():
+            until = min(deadline, outage.end)  # On a slower stack, the deadline can lie after the end.
+            pages = (page for page in self.pages if self._is_about(page, outage))
+            current = [page.opened for page in pages if page.closed > until or page.opened > outage.start]
+            if (not current or current[0] > deadline) and not self.is_shared(outage, deadline):
+                late = f"it came at {current[0]:.0f} s" if current and current[0] < outage.end else "none came"
+                what = f"down from {outage.start:.0f} s; a page was due by {deadline:.0f} s, and {late}"
+                yield self._violation(Promise.NO_MISSED_PAGE, outage.stopped, deadline, what)
+
+    def _began(self, outage: Outage) -> float:
+        """Return when the trouble began that may have lasted into *outage*, as far as Outrider could see."""
+        joined = Spans((each.stopped, self.truth.blind.after(each.end, MARGIN)) for each in self.truth.possible)
+        return next((start for start, end in joined if start <= outage.start <= end), outage.stopped)
+
+    def _is_about(self, page: Page, outage: Outage) -> bool:
+        """A list stays open for minutes after its job is back. It neither reports nor resolves the job's next outage."""
+        return not page.is_listed or page.opened >= self._began(outage)
+
+    def is_shared(self, outage: Outage, deadline: float) -> bool:
+        """Tell whether an incident paged in time, stayed open, and named the job. With a cause, its update may name it."""
+        for each in self.threads:
+            has_cause = "cause unknown" not in each.first.title
+            named_by = self.sight.mute.after(deadline, UPDATE) if has_cause else deadline
+            is_named = each.named.get(self.truth.job.key, self.end) <= named_by
+            is_in_time = self._began(outage) - PAGED_WITHIN * has_cause <= each.first.at <= deadline
+            if is_named and is_in_time and each.closed >= outage.end:
+                return True
+        return False
+
+    def _false(self, page: Page) -> Iterator[Violation]:
+        """A page needs an outage that lasted long enough, and must end after it."""
+        stale = self.ends_later * self._is_update(page)  # An update lists a job until its end reaches Alertmanager.
+        if not _true_pages(self.truth, _DELIVERY + self.slower + stale).has(page.opened):
+            what = f"a page came without an outage of {DUE - MARGIN:.0f} s"
+            yield self._violation(Promise.NO_FALSE_PAGE, page.opened - PAGED_WITHIN, page.opened, what)
+            return
+        lingers = (
+            _DELIVERY + GROUP_INTERVAL + EXPIRY * bool(self.sight.prometheus_away.within(page.opened, page.closed))
+        )
+        lingers += UPDATE * page.is_listed + self.ends_later
+        outages = (each for truth in (self.of_job if page.is_listed else [self.truth]) for each in truth.possible)
+        explained = Spans((each.start, self.truth.blind.after(each.end, lingers + self.slower)) for each in outages)
+        lost_at = self.sight.end_is_lost_at(page.opened, Spans((each.start, each.end) for each in self.truth.certain))
+        for start, _ in list(Spans([(page.opened, min(page.closed, self.end, lost_at))]) - explained)[:1]:
+            what = f"the page of {page.opened:.0f} s is still open long after the outage"
+            yield self._violation(Promise.PAGES_END, page.opened, start, what)
+
+    def _falsely_resolved(self, page: Page) -> Iterator[Violation]:
+        for outage in self.truth.unresolvable:
+            # Alertmanager may report the end of an earlier outage when the next has begun.
+            deadline = _deadline(self.truth, outage, self.slower)
+            is_due = deadline is not None and deadline < page.closed
+            is_its_page = outage.start + DUE - MARGIN <= page.opened and not page.is_listed
+            if (
+                outage.start < page.closed < outage.end
+                and (is_due or is_its_page)
+                and not self._is_superseded(page, outage)
+            ):
+                what = f"the page ended during the outage that began at {outage.start:.0f} s"
+                yield self._violation(Promise.NO_FALSE_RESOLVED, outage.stopped, page.closed, what)
+
+    def _is_superseded(self, page: Page, outage: Outage) -> bool:
+        """The end of a list says that a job which is down again has its own notification."""
+        others = any(each is not page and each.opened < page.closed < each.closed for each in self.pages)
+        later = replace(self, threads=[each for each in self.threads if each.first.at > page.opened])
+        return page.is_listed and (others or not self._is_about(page, outage) or later.is_shared(outage, page.closed))
+
+
+def _lacks(page: Page, truth: GroupTruth, slower: float) -> Iterator[str]:
+    """Return what the notification about one job does not say."""
+    job, text = truth.job, words(page.first.text)
+    if not names(words(page.first.title), job.key):
+        yield "the title does not name the job"
+    if not names(text, job.namespace, page.group):
+        yield "the text does not name the namespace and the group"
+    labels = silenced_labels(page.first)
+    if (labels.get("namespace"), labels.get("exported_job")) != (job.namespace, job.name):
+        yield "the silence link is not for this job alone"
+    cause = _only_cause(truth, page.opened, slower)
+    if cause and not names(text, cause):
+        yield f"the text does not name the cause, {cause}"
+
+
+def _only_cause(truth: GroupTruth, time: float, slower: float) -> str:
+    """Return the task or service that broke, if nothing else happened to the group in the outage until *time*."""
+    outage = next((outage for outage in truth.possible if outage.start <= time <= outage.end), None)
+    if outage is None or truth.was_away(outage.stopped, time) or truth.blind.within(time - _DELIVERY - slower, time):
+        return ""
+    if truth.has_mass_crash(outage.stopped - PAGED_WITHIN, time):
+        return ""
+    acts = [act for act in truth.acts if act.began <= time and act.ended >= outage.stopped - PAGED_WITHIN]
+    causes = {Kind.CRASH, Kind.CRASH_BESIDE_SIDECAR, Kind.CHECK_FAILS}
+    return acts[0].part if len(acts) == 1 and acts[0].kind in causes and acts[0].undoing > time else ""
+
+
+def _wrong_grouping(record: Record, sight: Sight, readers: dict[str, Reader]) -> Iterator[Violation]:
+    """Operators get many jobs in one list, owners never, and every message names a job."""
+    got = {name: reader.pages for name, reader in readers.items()}
+    for message in sorted({page.first for page in got[OWNERS] if page.is_listed}, key=lambda message: message.at):
+        yield Violation(Promise.NAMES_WHAT_BROKE, message.at, message.at, f"{OWNERS}: got a list of jobs")
+    owned = {job.key for job in record.jobs if job.team == TEAM}
+    for page in got[OWNERS]:
+        if page.job and page.job not in owned:
+            what = f"{OWNERS}: got a page about another team's job"
+            yield Violation(Promise.NO_FALSE_PAGE, page.opened, page.opened, what, page.job)
+    for message in chain.from_iterable(reader.nameless for reader in readers.values()):
+        yield Violation(Promise.NAMES_WHAT_BROKE, message.at, message.at, f"{message.receiver}: no job is named")
+    for act in record.acts:
+        until = act.began + PAGED_WITHIN + record.slower
+        singles = {page.job for page in got[OPERATORS] if not page.is_listed and act.began + DUE < page.opened < until}
+        if act.kind is Kind.MASS_CRASH and len(singles - {""}) > TOGETHER and not sight.blind.within(act.began, until):
+            what = f"{OPERATORS}: got a notification for each of more than {TOGETHER} jobs, not one list"
+            yield Violation(Promise.NAMES_WHAT_BROKE, act.began, until, what)
+
+
+def _silent_blindness(record: Record, sight: Sight, got: Sequence[Page | Incident]) -> Iterator[Violation]:
+    unseen = sight.leaderless | surely_during(record, *EXPORTER_BLIND, Kind.SERVERS_HIDDEN, Kind.MONITORING_CUT)
+    dead = surely_during(record, *ONE_SERVE_AWAY)
+    demands = (
+        ("Outrider is blind", unseen, WARNED_WITHIN, _ABOUT_SIGHT),
+        ("Outrider is blind", unseen, BLIND_PAGE + WARNED_WITHIN, {BLIND}),
+        ("a serve process is dead", dead, WARNED_WITHIN, {_SERVE_DOWN}),
+    )
+    for fact, spans, seconds, alerts in demands:
+        for start, end in spans.within(0.0, record.seconds) - sight.mute:
+            deadline = start + seconds
+            latest = sight.mute.after(deadline, record.slower)
+            is_told = any(p.alert in alerts and p.opened <= latest and deadline < p.closed for p in got)
+            if deadline <= end and latest <= record.seconds and not is_told:
+                what = f"{fact} from {start:.0f} s, and nothing says so after {seconds:.0f} s"
+                yield Violation(Promise.NEVER_BLIND, start, deadline, what)

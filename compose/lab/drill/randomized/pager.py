@@ -1,0 +1,31 @@
+"""Reads what the webhook receivers recorded. Unlike a Slack message, a webhook says to which incident it belongs."""
+
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+
+from compose.lab.drill.randomized.record import CRITICAL, WARNING, Notice
+from compose.lab.local.receiver import read_records
+
+
+def read_notices(files: Mapping[str, Path], began: float) -> Iterator[Notice]:
+    """Return each page and warning in *files*, which has a file for each stack. *began* is in Unix seconds."""
+    for stack, file in files.items():
+        for record in read_records(file):
+            for alert in record.notification.alerts:
+                labels = alert.labels
+                if labels.get("severity") in {CRITICAL, WARNING}:
+                    job = f"{labels.get('namespace')}/{labels['exported_job']}" if "exported_job" in labels else ""
+                    yield Notice(
+                        at=record.received_at - began,
+                        alert=labels["alertname"],
+                        key=record.notification.group_key,
+                        is_firing=alert.status == "firing",
+                        severity=labels["severity"],
+                        team=labels.get("team", ""),
+                        job=job,
+                        group=labels.get("task_group", ""),
+                        text=""
+                        if job
+                        else " ".join(alert.annotations.get(part, "") for part in ("summary", "description")),
+                        stack=stack,
+                    )

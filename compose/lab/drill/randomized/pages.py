@@ -1,0 +1,167 @@
+"""Reads the notifications as a person would: which job or alert is reported, from when until when."""
+
+import html
+import math
+import re
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass, field, replace
+from urllib.parse import unquote
+
+from compose.lab.drill.randomized.record import Job, Message
+
+JOB_DOWN = "NomadJobDown"
+UPDATE = 300.0
+"""A shared incident sends one message in this time."""
+_TITLE = re.compile(r"(\w+): (\w+)")
+_LINK = re.compile(r"<(https?://[^|>]*)[^>]*>")
+_MATCHER = re.compile(r'(\w+)="((?:[^"\\]|\\.)*)"')
+_ADVICE = re.compile(r"\W*What to do")
+_INCIDENT = re.compile(r"[?&]incident=([0-9a-f]{8})\b")
+_NOT_THE_LAST = "A later outage has its own notification."
+_OVER = re.compile(r"\W*Over\b")
+
+
+Key = tuple[str, str, str]
+"""An alert, a job and a group. The last two are empty for alerts other than NomadJobDown."""
+
+
+@dataclass(frozen=True, slots=True)
+class Page:
+    """What a receiver knows to be firing, from its first message until it is reported as over."""
+
+    alert: str
+    job: str
+    group: str
+    first: Message
+    is_listed: bool = False
+    """Whether its first message is a list of jobs."""
+    closed: float = math.inf
+
+    @property
+    def opened(self) -> float:
+        """When its first message arrived."""
+        return self.first.at
+
+
+@dataclass(slots=True)
+class Thread:
+    """The messages of a shared incident. *named* has when each job was first named, as down or as affected."""
+
+    first: Message
+    named: dict[str, float] = field(default_factory=dict)
+    pages: dict[Key, Page] = field(default_factory=dict)
+    closed: float = math.inf
+
+
+def incident_of(message: Message) -> str:
+    """Return the number of the shared incident that a message is about as a whole; nothing for other messages."""
+    found = _INCIDENT.search(message.text)
+    is_whole = "Open the incident" in message.text or "Every alert of this incident" in message.text
+    return found[1] if found and is_whole else ""
+
+
+class Reader:
+    """Reads the messages of one receiver in order.
+
+    A list names jobs without their groups. *down* returns the groups of a job that may page at a time, and the list
+    counts for those.
+    """
+
+    def __init__(self, jobs: Sequence[Job], down: Callable[[Job, float], list[str]]) -> None:
+        self._jobs = jobs
+        self._down = down
+        self._firing: dict[Key, Page] = {}
+        self._shared: dict[Key, list[str]] = {}
+        """The shared incident that the last page linked to, if any."""
+        self.threads: dict[str, Thread] = {}
+        self._closed: list[Page] = []
+        self.nameless: list[Message] = []
+        """Pages about jobs that name no job."""
+
+    @property
+    def pages(self) -> list[Page]:
+        """All pages so far, oldest first."""
+        listed = (page for each in self.threads.values() for page in each.pages.values())
+        return sorted((*self._closed, *listed, *self._firing.values()), key=lambda page: page.opened)
+
+    def read(self, message: Message) -> None:
+        """Open and close the pages that a message reports."""
+        title = _TITLE.match(message.title)
+        if title is None:
+            return
+        is_firing, alert = title[1] != "RESOLVED", title[2]
+        if incident := incident_of(message):
+            self._read_list(self.threads.setdefault(incident, Thread(message)), message, is_firing=is_firing)
+            return
+        if alert != JOB_DOWN:
+            self._set([(alert, "", "")], message, is_firing=is_firing)
+            return
+        lines = [line for line in words(message.text).splitlines() if not _ADVICE.match(line)]
+        over = "\n".join(line for line in lines if _OVER.match(line))
+        rest = [line for line in lines if not _OVER.match(line)]
+        for job in self._named(over):
+            self._set(self._open(job), message, is_firing=False)
+        titled = self._named(words(message.title))
+        # A page whose title lacks the job still reaches a person, if its text has the job.
+        in_words = [job for job in self._jobs if names("\n".join(rest), job.name, job.namespace)]
+        for job in titled or in_words:
+            self._set(_groups(job, over.split(",")), message, is_firing=False)
+            keys = _groups(job, rest) or [(JOB_DOWN, job.key, group.name) for group in job.groups]
+            self._set(keys, message, is_firing=is_firing)
+        if is_firing and not (titled or in_words):
+            self.nameless.append(message)
+
+    def _named(self, text: str) -> list[Job]:
+        return [job for job in self._jobs if names(text, job.key)]
+
+    def _open(self, job: Job) -> list[Key]:
+        return [key for key in self._firing if key[1] == job.key]
+
+    def _read_list(self, thread: Thread, message: Message, *, is_firing: bool) -> None:
+        """A job that is missing from the line "Down" is back."""
+        text = words(message.text)
+        down = self._named(
+            "".join(line for line in text.splitlines() if line.startswith(("*Down:", "*Confirmed down:")))
+        )
+        thread.named = {job.key: message.at for job in self._named(text)} | thread.named
+        thread.closed = math.inf if is_firing else min(thread.closed, message.at)
+        for key in [key for key in thread.pages if all(key[1] != job.key for job in down)]:
+            self._closed.append(replace(thread.pages.pop(key), closed=message.at))
+        for job in (job for job in down if all(key[1] != job.key for key in thread.pages)):
+            groups = [group for group in self._down(job, message.at) if (JOB_DOWN, job.key, group) not in self._firing]
+            for group in groups or self._down(job, message.at) or [job.groups[0].name]:
+                thread.pages[JOB_DOWN, job.key, group] = Page(JOB_DOWN, job.key, group, message, is_listed=True)
+        if not thread.named:
+            self.nameless.append(message)
+
+    def _set(self, keys: Iterable[Key], message: Message, *, is_firing: bool) -> None:
+        """The end of a job's earlier incident leaves its page open, if the message says so."""
+        shared = _INCIDENT.findall(message.text)[:1]
+        for key in keys:
+            if is_firing:
+                self._firing.setdefault(key, Page(*key, message))
+                self._shared[key] = shared
+            elif key in self._firing and (self._shared[key] == shared or _NOT_THE_LAST not in message.text):
+                self._closed.append(replace(self._firing.pop(key), closed=message.at))
+
+
+def _groups(job: Job, lines: Iterable[str]) -> list[Key]:
+    """Return the group that each line is about: the first that it names."""
+    pattern = re.compile("|".join(rf"\b{re.escape(group.name)}\b" for group in job.groups))
+    return [(JOB_DOWN, job.key, found[0]) for line in lines if (found := pattern.search(line))]
+
+
+def words(text: str) -> str:
+    """Return Slack's mark-up as it is shown, without links."""
+    return html.unescape(_LINK.sub("", text))
+
+
+def names(text: str, *wanted: str) -> bool:
+    """Tell whether *text* has each of *wanted* as a whole name."""
+    return all(re.search(rf"(?<![\w-]){re.escape(name)}(?![\w-])", text) for name in wanted)
+
+
+def silenced_labels(message: Message) -> dict[str, str]:
+    """Return the labels that the message's silence link matches; none if it has no such link."""
+    link = next((link for link in _LINK.findall(message.text) if "/silences/new" in link), "")
+    return {name: re.sub(r"\\(.)", r"\1", value) for name, value in _MATCHER.findall(unquote(link))}

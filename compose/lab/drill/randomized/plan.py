@@ -1,0 +1,222 @@
+"""Draws the jobs and the steps of a drill from a seed.
+
+Each job has one track of faults and one of operations. The steps of a track follow each other, and tracks overlap by
+chance. `scenes` draws the steps on clients, servers and the monitoring.
+"""
+
+import random
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from itertools import cycle
+
+from msgspec.structs import replace
+
+from compose.lab.drill.randomized.record import (
+    CLIENTS,
+    CRITICAL,
+    CUTS,
+    PRIMARY,
+    REPLICA,
+    SIDECAR,
+    TEAM,
+    WARNING,
+    Group,
+    Job,
+    Kind,
+    Step,
+)
+from compose.lab.drill.randomized.scenes import cluster_steps
+
+NAMESPACES = ("default", "prod", "prod-eu")
+LATE_NAMESPACE = "late"
+"""Created while the drill runs."""
+JOBS = 20
+WARM_UP_SECONDS = 35.0
+"""Until the first fault: jobs must have served."""
+_CALM_SECONDS = 60.0
+"""A job that a scene breaks has no other step this long before and after."""
+NAMES = (
+    "billing", "search", "mailer", "ledger", "gateway", "resizer", "indexer", "checkout", "catalog", "reports",
+    "uploads", "pricing", "tickets", "ratings", 'quo"te', "a&b<c>", "zählung+1", "team/api", "{{.x}}*", "back\\slash",
+)  # fmt: skip
+_GROUPS = ("frontend", "backend")
+
+_SECONDS: dict[Kind, tuple[float, float]] = {
+    Kind.SLOW_DEPLOY: (40, 48),
+    Kind.BAD_DEPLOY: (50, 90),
+    Kind.REVERT: (20, 70),
+    Kind.SCALE: (20, 60),
+    Kind.ZERO: (20, 70),
+    Kind.REMOVE_GROUP: (20, 70),
+    Kind.STOP: (15, 70),
+    Kind.PURGE: (15, 70),
+    Kind.ALERTS_OFF: (40, 90),
+    Kind.SEVERITY: (60, 150),
+    Kind.OLD_BROKEN_JOB: (100, 160),
+    Kind.CRASH: (50, 110),
+    Kind.CRASH_BESIDE_SIDECAR: (60, 110),
+    Kind.SIDECAR_CRASH: (40, 80),
+    Kind.PRESTART_HANGS: (90, 150),
+    Kind.CHECK_FAILS: (60, 110),
+}
+"""How long a step lasts, at least and at most. Other kinds have nothing to undo."""
+
+
+@dataclass(frozen=True, slots=True)
+class Abilities:
+    """What the agents under test and the machine support."""
+
+    checks: bool = True
+    disconnect: bool = True
+    pairs: bool = True
+    cuts: bool = True
+
+    @property
+    def left_out(self) -> list[str]:
+        """What a plan for these agents lacks, in words."""
+        parts = (
+            ("Nomad service checks", self.checks),
+            ("primary and replica", self.pairs or not self.checks),
+            ("disconnect policies", self.disconnect),
+            ("network cuts, which need root, nft, ip and setpriv", self.cuts),
+        )
+        return [name for name, is_supported in parts if not is_supported]
+
+
+@dataclass(frozen=True, slots=True)
+class Plan:
+    """The jobs, and the steps in the order of their start."""
+
+    jobs: tuple[Job, ...]
+    steps: tuple[Step, ...]
+    old_fault: Step
+    """Breaks a job before the monitoring starts."""
+
+
+def draw(seed: int, seconds: float, abilities: Abilities) -> Plan:
+    """Return the plan of a drill of *seconds*. The same arguments give the same plan."""
+    rng = random.Random(seed)
+    jobs = _jobs(rng, abilities)
+    old = rng.choice([job for job in jobs if job.namespace != LATE_NAMESPACE])
+    old_fault = _crash(old, Kind.OLD_BROKEN_JOB, 0.0, _seconds(rng, Kind.OLD_BROKEN_JOB))
+    steps = [step for step in cluster_steps(rng, WARM_UP_SECONDS, seconds) if abilities.cuts or step.kind not in CUTS]
+    free = [job for job in jobs if job is not old and job.namespace != LATE_NAMESPACE and not job.auto_revert]
+    steps += [each for step in steps if step.kind is Kind.STATE_LOST for each in _changes_while_paged(rng, free, step)]
+    for job in jobs:
+        registered = min(seconds / 5, 120.0) if job.namespace == LATE_NAMESPACE else 0.0
+        first = registered + WARM_UP_SECONDS
+        taken = [step for step in (old_fault, *steps) if step.target == job.key]
+        own = [
+            *_track(rng, job, _faults(job), (first + rng.uniform(0, 120), seconds), (60, 200)),
+            *_track(rng, job, _operations(job), (first + rng.uniform(0, 300), seconds), (60, 330)),
+        ]
+        steps += [step for step in own if not any(step.is_near(other, _CALM_SECONDS) for other in taken)]
+        if job is not old:
+            steps.append(Step(at=registered, kind=Kind.REGISTER, target=job.key))
+    return Plan(jobs, tuple(sorted(steps, key=lambda step: step.at)), old_fault)
+
+
+def _crash(job: Job, kind: Kind, at: float, seconds: float) -> Step:
+    group = job.groups[0]
+    return Step(at=at, kind=kind, seconds=seconds, target=job.key, group=group.name, part=group.tasks[0], runs=0.2)
+
+
+def _changes_while_paged(rng: random.Random, jobs: Sequence[Job], restart: Step) -> Iterator[Step]:
+    """Page two jobs and change their severity before a *restart* without state, which sees only the new `meta`."""
+    for job, severity in zip(rng.sample(jobs, 2), (CRITICAL, WARNING), strict=True):
+        yield _crash(job, Kind.CRASH, max(restart.at - 65, WARM_UP_SECONDS), 150)
+        yield Step(at=restart.at - 10, kind=Kind.SEVERITY, seconds=100, target=job.key, part=severity)
+
+
+def _jobs(rng: random.Random, abilities: Abilities) -> tuple[Job, ...]:
+    shapes = [
+        *[Group(name="")] * 3,
+        Group(name="", count=2),
+        Group(name="", tasks=("app", "helper")),
+        *[Group(name="", has_sidecar=True)] * 2,
+        Group(name="", has_prestart=True),
+    ]
+    if abilities.checks:
+        two = (PRIMARY, REPLICA) if abilities.pairs else ("storefront",)
+        shapes += [Group(name="", services=("storefront",)), Group(name="", count=2, services=two)]
+    groups = _deck(rng, shapes)
+    names = rng.sample(NAMES, JOBS)
+    # Two jobs share a name, in namespaces whose names begin alike.
+    places = [("prod", names[0]), ("prod-eu", names[0]), (LATE_NAMESPACE, names[2]), (LATE_NAMESPACE, names[3])]
+    places += [(rng.choice(NAMESPACES), name) for name in names[4:]]
+    jobs = []
+    for number, (namespace, name) in enumerate(places):
+        mode = rng.choice(("delay", "fail"))
+        job = Job(
+            namespace=namespace,
+            name=name,
+            groups=tuple(replace(next(groups), name=group) for group in _GROUPS[: 2 if number % 7 == 5 else 1]),
+            team=rng.choice(("", TEAM, TEAM, "data")),
+            client=rng.choice(CLIENTS) if number % 4 == 0 else "",
+            restart_attempts=rng.choice((1, 2)) if mode == "delay" else rng.choice((0, 1)),
+            restart_delay=rng.choice((10, 15, 20)),
+            restart_mode=mode,
+            reschedule_delay=rng.choice((10, 15, 30, None)),
+            max_parallel=rng.choice((1, 1, 2, 0)),
+            canary=number % 6 == 1,
+            auto_revert=number % 5 == 2,
+            healthy_deadline=rng.choice((60, 70)),
+            disconnects=abilities.disconnect and number % 8 in {0, 3},
+        )
+        # Canaries and reverts need deployments, which max_parallel 0 turns off.
+        jobs.append(replace(job, max_parallel=1) if job.canary or job.auto_revert else job)
+    return tuple(jobs)
+
+
+def _deck(rng: random.Random, cards: Sequence[Group]) -> Iterator[Group]:
+    return cycle(rng.sample(cards, len(cards)))
+
+
+def _faults(job: Job) -> list[tuple[Kind, Group]]:
+    found = []
+    for group in job.groups:
+        kinds = [Kind.CRASH_ONCE, *[Kind.CRASH_BESIDE_SIDECAR if group.has_sidecar else Kind.CRASH] * 3]
+        kinds += [Kind.SIDECAR_CRASH] * group.has_sidecar + [Kind.PRESTART_HANGS] * 2 * group.has_prestart
+        kinds += [Kind.CHECK_FAILS] * 3 * bool(group.services)
+        found += [(kind, group) for kind in kinds]
+    return found
+
+
+def _operations(job: Job) -> list[tuple[Kind, Group]]:
+    kinds = [Kind.DEPLOY, Kind.SLOW_DEPLOY, Kind.BAD_DEPLOY, Kind.RESTART, Kind.ALLOC_STOP, Kind.STOP, Kind.PURGE]
+    # An automatic revert would undo these at a time that the drill does not know.
+    if not job.auto_revert:
+        kinds += [Kind.REVERT, Kind.ZERO, Kind.ALERTS_OFF, Kind.SEVERITY]
+        kinds += [Kind.REMOVE_GROUP] * 3 * (len(job.groups) > 1)
+    found = [(kind, group) for group in job.groups for kind in kinds]
+    return found + [(Kind.SCALE, group) for group in job.groups if PRIMARY not in group.services]
+
+
+def _track(
+    rng: random.Random,
+    job: Job,
+    choices: list[tuple[Kind, Group]],
+    times: tuple[float, float],
+    pauses: tuple[float, float],
+) -> Iterator[Step]:
+    at, end = times
+    for kind, group in cycle(rng.sample(choices, len(choices))):
+        if at >= end:
+            return
+        parts = {Kind.CHECK_FAILS: group.services, Kind.SIDECAR_CRASH: (SIDECAR,), Kind.SEVERITY: (CRITICAL, WARNING)}
+        step = Step(
+            at=at,
+            kind=kind,
+            seconds=_seconds(rng, kind),
+            target=job.key,
+            group=group.name,
+            part=rng.choice(parts.get(kind, group.tasks)),
+            # The longest run is too short to end an outage.
+            runs=rng.choice((0.2, 0.2, 3.0, 14.0)),
+        )
+        yield step
+        at += step.seconds + rng.uniform(*pauses)
+
+
+def _seconds(rng: random.Random, kind: Kind) -> float:
+    return rng.uniform(*_SECONDS.get(kind, (0, 0)))

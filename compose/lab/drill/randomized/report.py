@@ -1,0 +1,101 @@
+"""Prints a judgement: a time line for each violation, and a summary."""
+
+import math
+from collections import Counter
+from collections.abc import Iterator
+from datetime import UTC, datetime
+from statistics import median
+
+from compose.lab.drill.randomized.judge import Fate, Judgement
+from compose.lab.drill.randomized.pages import JOB_DOWN, names, words
+from compose.lab.drill.randomized.record import MIXED, PRESTART, Job, Kind, Message, Record
+from compose.lab.drill.randomized.truth import Sight
+from compose.lab.drill.randomized.violations import Violation
+
+_BEFORE_SECONDS = 45.0
+_AFTER_SECONDS = 30.0
+
+Event = tuple[float, str]
+
+
+def report(record: Record, judgement: Judgement) -> list[str]:
+    """Return all lines. Times are seconds since the drill began."""
+    lines = []
+    for violation in judgement.violations:
+        clock = datetime.fromtimestamp(record.began + violation.at, UTC).strftime("%H:%M:%S")
+        subject = f" of {violation.job}" if violation.job else ""
+        lines.append(f"{violation.promise.value}{subject} at {violation.at:.0f} s ({clock} UTC): {violation.what}")
+        lines += [f"  {at:7.1f}  {what}" for at, what in time_line(record, violation)]
+        lines.append("")
+    return [*lines, *record.notes, *_summary(record, judgement)]
+
+
+def time_line(record: Record, violation: Violation) -> list[Event]:
+    """Return what happened to the cluster and to the violation's job around it."""
+    first, last = violation.since - _BEFORE_SECONDS, min(violation.at + _AFTER_SECONDS, record.seconds)
+    events = [(violation.at, f"VIOLATION: {violation.promise.value}")]
+    for start, end, begins, ends in _lasting(record, violation.job):
+        # What began earlier and still lasts is part of the story.
+        if start < last and end > first:
+            events += [(start, begins), *([(end, ends)] if ends and end < last else [])]
+    job = next((job for job in record.jobs if job.key == violation.job), None)
+    for message in record.messages:
+        if first <= message.at <= last and _is_relevant(message, job):
+            events.append((message.at, f"{message.receiver} got: {words(message.title)}"))
+    return sorted(events)
+
+
+def _is_relevant(message: Message, job: Job | None) -> bool:
+    """Leave out warnings about jobs, and pages about other jobs."""
+    if not names(message.title, JOB_DOWN):
+        return not any(prefix in message.title for prefix in (": NomadJob", ": NomadDeployment"))
+    return job is not None and names(words(f"{message.title} {message.text}"), job.name, job.namespace)
+
+
+def _lasting(record: Record, job: str) -> Iterator[tuple[float, float, str, str]]:
+    """Return the start and the end of everything that lasted, and words for both."""
+    keys = {each.key for each in record.jobs}
+    for act in record.acts:
+        if act.kind is not Kind.REGISTER and (act.target == job or act.target not in keys):
+            what = " ".join(filter(None, (act.kind.value, act.target if act.target != job else "", act.group)))
+            yield act.began, act.ended, what, f"end of: {what}" if act.undoing - act.made > 1 else ""
+    for life in record.lives:
+        if life.job == job:
+            task = f"{life.group}.{life.task} {life.alloc[:8]}"
+            fate = "crashes" if life.crashed else "ends" if life.task == PRESTART else "is stopped"
+            yield life.start, life.end, f"{task} starts on {life.client}", f"{task} {fate}"
+    for mark in record.marks if job else ():
+        yield mark.start, mark.end, f"Nomad: {mark.client} is not ready", f"Nomad: {mark.client} is ready"
+    for each in record.listings:
+        if not job and each.status != "ready":
+            state = each.status if each.is_eligible else f"{each.status} and ineligible"
+            yield each.start, each.end, f"Nomad: {each.client} is {state}", f"Nomad: {each.client} is no longer {state}"
+    for start, end in Sight(record).leaderless:
+        yield start, end, "writes fail", "writes succeed"
+
+
+def _summary(record: Record, judgement: Judgement) -> Iterator[str]:
+    agents = f"Nomad {record.nomad}" if record.nomad else "Outrider's agent"
+    if record.stack:
+        yield f"stack {record.stack}: notifications may take {record.slower:.0f} s longer than on the default settings"
+    yield f"seed {record.seed}, {record.seconds / 60:.1f} minutes on {agents}: {len(record.jobs)} jobs, {len(record.acts)} steps"
+    missing = [kind.value for kind in Kind if kind in MIXED - {act.kind for act in record.acts}]
+    if missing:
+        yield f"not made: {', '.join(missing)}"
+    fates = Counter(judgement.fates)
+    yield f"outages: {len(judgement.fates)}"
+    yield from (f"  {fates[fate]:4}  {fate.value}" for fate in Fate)
+    yield f"pages: {judgement.pages}, of which {judgement.resolved} resolved"
+    if delays := judgement.seconds_to_page:
+        yield f"seconds to page: median {median(delays):.0f}, max {max(delays):.0f}, of {len(delays)} pages"
+    for alerts, times in judgement.cluster_pages.items():
+        each = ", ".join("never" if seconds == math.inf else f"{seconds:.0f} s" for seconds in times)
+        yield f"{alerts}: {len(times)} had to page" + (f" ({each})" if each else "")
+    yield f"blind: {judgement.blind_seconds:.0f} of {record.seconds:.0f} s"
+    kinds = Counter(violation.promise.value for violation in judgement.violations)
+    counts = ", ".join(f"{count} {kind}" for kind, count in kinds.items())
+    yield f"violations: {len(judgement.violations)}" + (f" ({counts})" if counts else "")
+    if record.failure:
+        yield f"The drill broke off {record.failure}"
+    if not judgement.has_proof:
+        yield "This drill proves nothing: no outage had to page. Run it for longer."

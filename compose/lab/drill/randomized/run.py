@@ -1,0 +1,214 @@
+"""Runs a random drill from its seed to its record."""
+
+import re
+import threading
+from collections.abc import Callable
+from contextlib import ExitStack, suppress
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from alert_rules.choices.settings import RuleSettings
+from alert_rules.rule_set import rule_set
+from compose.lab.drill.pause import Pause, Stopped
+from compose.lab.drill.randomized import jobspec
+from compose.lab.drill.randomized.pager import read_notices
+from compose.lab.drill.randomized.pages import JOB_DOWN
+from compose.lab.drill.randomized.plan import Abilities, draw
+from compose.lab.drill.randomized.prober import Prober
+from compose.lab.drill.randomized.record import OPERATORS, OWNERS, Job, Kind, Record, Step, Story
+from compose.lab.drill.randomized.region import Region
+from compose.lab.drill.randomized.region_steps import RegionSteps
+from compose.lab.drill.randomized.stage import StageSettings, mailbox
+from compose.lab.drill.randomized.steps import Steps
+from compose.lab.drill.randomized.story_plans import draw_story
+from compose.lab.drill.randomized.story_steps import StorySteps, small_disks
+from compose.lab.drill.randomized.witness import Witness
+from compose.tools import Tool, find_tool, has_start_delay
+from telemetry.apis.nomad_api import ApiFailure
+from telemetry.shared.clock import Clock
+
+_SAVE_SECONDS = 60.0
+_JOIN_SECONDS = 20.0
+_MAY_BE_REFUSED = frozenset({Kind.RESTART, Kind.ALLOC_STOP, Kind.PRESTART_HANGS})
+"""They name an allocation, which may be gone or out of reach by then. Any other refusal breaks the drill off."""
+
+
+def abilities_of(version: str) -> Abilities:
+    """Return what a version of Nomad supports; the empty version is Outrider's agent."""
+    # Earlier versions have no checks of their own, or do not put the allocation's ID into a check's path. Before 1.9.7
+    # an update in place takes that ID out again, and without it a primary cannot be told from a replica.
+    return Abilities(checks=_is_at_least(version, 1, 6), disconnect=bool(version), pairs=_is_at_least(version, 1, 9, 7))
+
+
+def _is_at_least(version: str, *numbers: int) -> bool:
+    return not version or tuple(int(part) for part in re.findall(r"\d+", version)) >= numbers
+
+
+class RandomDrill:
+    """One drill on a cluster of its own."""
+
+    def __init__(
+        self, seed: int, seconds: float, version: str, settings: StageSettings, pause: Pause, clock: Clock
+    ) -> None:
+        self._seed = seed
+        self._seconds = seconds
+        self._version = version
+        self._settings = settings
+        self._pause = pause
+        self._clock = clock
+        self._zero, self._began = clock.monotonic(), clock.wall()
+        self._watched = 0.0
+        abilities = replace(abilities_of(version), cuts=settings.firewall is not None)
+        self._plan = (
+            draw(seed, seconds, abilities)
+            if settings.story is Story.MIXED
+            else draw_story(settings.story, seed, seconds)
+        )
+        self._stage = Region(settings, pause, clock)
+        self._witness = Witness(self._plan.jobs, settings.witness_ports, self._now)
+        self._prober = Prober(self._stage.servers.values(), self._now, pause, has_variables=_is_at_least(version, 1, 4))
+        self._steps = Steps(self._plan.jobs, self._stage, self._witness, self._request, self._now, pause)
+        self._steps.add(RegionSteps(self._stage, self._steps, settings.firewall, pause).changes())
+        self._notes = [f"left out: {name}" for name in abilities.left_out]
+        if not has_start_delay(find_tool(Tool.ALERTMANAGER, settings.tools)):
+            self._notes.append('Alertmanager is older than 0.30: after its restart it can send a false "resolved"')
+        self._threads: list[threading.Thread] = []
+        self._failure = ""
+
+    def run(self, file: Path, say: Callable[[str], None]) -> Record:
+        """Run until the time is over or the pause is stopped, and return the record, which is also in *file*.
+
+        Raises what `Stage.open` raises. No process is left in any case.
+        """
+        for note in self._notes:
+            say(note)
+        disks = ExitStack()
+        try:
+            self._witness.start()
+            self._stage.open()
+            if self._settings.story is Story.CASCADES:
+                disks.enter_context(small_disks(self._stage.local.directory))
+            if stand_ins := self._settings.stand_ins:
+                self._steps.add(StorySteps(self._stage, self._steps, self._witness, stand_ins, self._pause).prepare())
+            self._zero, self._began = self._clock.monotonic(), self._clock.wall()
+            self._spawn(self._prober.run)
+            self._break_then_watch()
+            self._spawn(self._start_steps)
+            end = self._watched + self._seconds
+            with suppress(Stopped):
+                while self._now() < end:
+                    self._pause(min(_SAVE_SECONDS, end - self._now()))
+                    self._expect_checks()
+                    record = self._save(file)
+                    say(f"{record.seconds:5.0f} s: {len(record.acts)} steps, {len(record.messages)} notifications")
+            return self._save(file)
+        finally:
+            self._pause.stop()
+            # A step that still runs could start a process after the cluster has stopped.
+            deadline = self._clock.monotonic() + _JOIN_SECONDS
+            for thread in self._threads:
+                thread.join(max(deadline - self._clock.monotonic(), 0.0))
+            self._stage.close()
+            self._witness.stop()
+            disks.close()
+
+    def _break_then_watch(self) -> None:
+        """Start the monitoring on a cluster that has a dead client and a broken job. The plan counts from then."""
+        old = self._plan.old_fault
+        self._stage.start_clients()
+        self._steps.perform(Step(at=0, kind=Kind.REGISTER, target=old.target))
+        self._steps.perform(Step(at=0, kind=Kind.OLD_DEAD_CLIENT))
+        self._spawn(self._perform, old)
+        self._stage.start_monitoring()
+        self._watched = self._now()
+
+    def _expect_checks(self) -> None:
+        """The judge takes it that checks pass, so the drill must not go on if Nomad does not run them."""
+        if any(group.services for job in self._plan.jobs for group in job.groups) and not self._witness.is_checked:
+            self._failure = f"at {self._now():.0f} s: no service check has reached the drill"
+            self._pause.stop()
+
+    def _now(self) -> float:
+        return self._clock.monotonic() - self._zero
+
+    def _request(self, job: Job, release: jobspec.Release) -> dict[str, Any]:
+        body = jobspec.body(job, self._plan.jobs.index(job), release, self._settings.witness_ports)
+        return jobspec.with_disconnect(body, has_block=_is_at_least(self._version, 1, 8)) if job.disconnects else body
+
+    def _spawn(self, work: Callable[..., None], *arguments: object) -> None:
+        def guarded() -> None:
+            try:
+                work(*arguments)
+            except Stopped:
+                pass
+            except Exception as error:  # noqa: BLE001
+                # After a step that was half made, the record would not be the truth.
+                if not self._pause.is_stopped:
+                    self._failure = f"at {self._now():.0f} s: {error!r} in {arguments}"
+                    self._pause.stop()
+
+        thread = threading.Thread(target=guarded, name="drill", daemon=True)
+        thread.start()
+        self._threads.append(thread)
+
+    def _start_steps(self) -> None:
+        for step in self._plan.steps:
+            self._pause(self._watched + step.at - self._now())
+            self._spawn(self._perform, step)
+
+    def _perform(self, step: Step) -> None:
+        try:
+            self._steps.perform(step)
+        except ApiFailure as error:
+            if step.kind not in _MAY_BE_REFUSED:
+                raise
+            self._notes.append(f"refused at {self._now():.0f} s: {step.kind.value} of {step.target}: {error}")
+
+    def _save(self, file: Path) -> Record:
+        record = Record(
+            seed=self._seed,
+            nomad=self._version,
+            began=self._began,
+            seconds=self._now(),
+            jobs=self._plan.jobs,
+            acts=self._steps.acts(),
+            lives=self._witness.lives(),
+            marks=self._prober.marks(),
+            hosts=self._stage.hosts,
+            listings=self._prober.listings(),
+            watched=self._watched,
+            writes=tuple(self._prober.writes),
+            messages=self._witness.messages(),
+            notices=tuple(read_notices(self._stage.webhooks, self._began)),
+            notes=tuple(self._notes),
+            failure=self._failure,
+            story=self._settings.story,
+        )
+        for each in self.by_stack(record):
+            own = file.with_stem(f"{file.stem}-{each.stack}") if each.stack else file
+            scratch = own.with_suffix(".tmp")
+            scratch.write_bytes(msgspec.json.encode(each))
+            scratch.replace(own)
+        return record
+
+    def by_stack(self, record: Record) -> list[Record]:
+        """Return a record for each stack, with its messages alone. Without stacks, that is *record* itself."""
+        return [of_stack(record, stack.name, stack.rules) for stack in self._stage.stacks] or [record]
+
+
+def of_stack(record: Record, stack: str, settings: RuleSettings) -> Record:
+    """Return the record of one stack, whose rules are built from *settings*."""
+    receivers = {mailbox(stack, name): name for name in (OPERATORS, OWNERS)}
+    own = (message for message in record.messages if message.receiver in receivers)
+    messages = tuple(msgspec.structs.replace(each, receiver=receivers[each.receiver]) for each in own)
+    notices = tuple(notice for notice in record.notices if notice.stack == stack)
+    default = RuleSettings(cluster=settings.cluster, regions=settings.regions)
+    slower = _page_seconds(settings) - _page_seconds(default)
+    return msgspec.structs.replace(record, stack=stack, messages=messages, notices=notices, slower=max(slower, 0.0))
+
+
+def _page_seconds(settings: RuleSettings) -> float:
+    return rule_set(settings).alert(JOB_DOWN).promised_seconds(settings.times)

@@ -1,0 +1,136 @@
+"""Draws the steps on clients, servers, the network and the monitoring.
+
+Scenes follow each other, so that each page about the cluster can come and end. Two scenes that blind Outrider
+alternate with two that do not, which leaves minutes in which jobs are judged strictly. Small steps fall anywhere.
+"""
+
+import random
+from collections.abc import Iterator
+from enum import Enum
+from itertools import count
+
+from msgspec.structs import replace
+
+from compose.lab.drill.randomized.record import CLIENTS, NEW_FIRST, OLD_FIRST, SERVES, WITH_LEADER, ZONES, Kind, Step
+
+_ROUND_SECONDS = 1_800
+"""In this time every kind is drawn."""
+_SCALING_ROUNDS = 3
+"""A round adds four clients, and a local cluster has ports for 20."""
+_SCALING = {Kind.SCALE_OUT, Kind.SCALE_IN, Kind.CLIENTS_REPLACED}
+_APART_SECONDS = 15.0
+"""For a restarted process, before the next step that claims it."""
+_TRIES = 500
+
+Scene = tuple[float, list[Step]]
+"""A length, and steps whose times count from the scene's start."""
+
+
+class Claim(Enum):
+    """Parts of the cluster that only one step at a time may change. The value has the kinds that do."""
+
+    CLIENTS = (
+        Kind.CLIENT_KILLED, Kind.CLIENT_PAUSED, Kind.DRAIN, Kind.CLIENTS_LOST, Kind.ZONE_LOST, Kind.CLIENTS_CUT,
+        *_SCALING,
+    )  # fmt: skip
+    SERVERS = (Kind.LEADER_KILLED, Kind.QUORUM_LOST, Kind.ZONE_LOST, Kind.QUORUM_LOST_TWICE, Kind.CLIENTS_LOST)
+    MONITORING = (
+        Kind.TOKEN_REVOKED, Kind.TOKEN_STRIPPED, Kind.EXPORTER_KILLED, Kind.EXPORTER_RESTARTED, Kind.EXPORTER_RELOADED,
+        Kind.PROMETHEUS_RESTARTED, Kind.ALERTMANAGER_RESTARTED, Kind.ONE_SERVE_KILLED, Kind.STATE_LOST,
+        Kind.MONITORING_RESTARTED, Kind.QUORUM_LOST_TWICE,
+    )  # fmt: skip
+    HEARTBEATS = (Kind.LEADER_KILLED, Kind.CLIENTS_LOST, Kind.CLIENTS_CUT, Kind.CLIENTS_REPLACED)
+    """A new leader waits five minutes for missing clients, so it would not list them as down in time."""
+    MANY_JOBS = (Kind.MASS_CRASH, Kind.CLIENTS_CUT)
+
+
+def claims(kind: Kind) -> list[Claim]:
+    """Return what a kind of step claims, always in the same order."""
+    return [claim for claim in Claim if kind in claim.value]
+
+
+def cluster_steps(rng: random.Random, first: float, end: float) -> list[Step]:
+    """Return the steps between *first* and *end*."""
+    steps = list(_scenes(rng, first, end))
+    for start in range(0, round(end), _ROUND_SECONDS):
+        last = min(start + _ROUND_SECONDS, end)
+        for step in _small_steps(rng):
+            if rng.random() < (last - start) / _ROUND_SECONDS and start + first + step.seconds < last:
+                tries = (replace(step, at=rng.uniform(start + first, last - step.seconds)) for _ in range(_TRIES))
+                if found := next((each for each in tries if _fits(each, steps)), None):
+                    steps.append(found)
+    return steps
+
+
+def _fits(step: Step, others: list[Step]) -> bool:
+    near = (other for other in others if step.is_near(_whole(other), _APART_SECONDS))
+    return not any(other.kind in claim.value for other in near for claim in claims(step.kind))
+
+
+def _whole(step: Step) -> Step:
+    """Return a step with all the time that it takes. The first of two losses, with the restart, is as long as the second."""
+    return replace(step, seconds=2 * step.seconds) if step.kind is Kind.QUORUM_LOST_TWICE else step
+
+
+def _scenes(rng: random.Random, at: float, end: float) -> Iterator[Step]:
+    for number in count():
+        decks = [rng.sample(deck, len(deck)) for deck in (_seeing(rng), _blinding(rng))]
+        for length, steps in (scene for i in range(0, len(decks[0]), 2) for deck in decks for scene in deck[i : i + 2]):
+            if at + length > end:
+                return
+            possible = (step for step in steps if number < _SCALING_ROUNDS or step.kind not in _SCALING)
+            yield from (replace(step, at=at + step.at) for step in possible)
+            at += length
+
+
+def _step(kind: Kind, seconds: float = 0.0, *, at: float = 0.0, target: str = "", part: str = "") -> Step:
+    return Step(at=at, kind=kind, seconds=seconds, target=target, part=part, runs=0.2)
+
+
+def _seeing(rng: random.Random) -> list[Scene]:
+    """Each begins with a pause, in which Outrider recovers from the scene before."""
+    between = rng.uniform
+    return [
+        (115, [_step(Kind.CLIENTS_LOST, between(60, 80), at=20, part=rng.choice(("", WITH_LEADER)))]),
+        (115, [_step(Kind.ZONE_LOST, between(65, 80), at=20, target=rng.choice(ZONES))]),
+        (125, [_step(Kind.CLIENTS_CUT, between(60, 75), at=20)]),
+        (115, [_step(Kind.CLIENTS_REPLACED, between(55, 65), at=20, part=rng.choice((NEW_FIRST, OLD_FIRST)))]),
+        (120, [_step(Kind.SCALE_OUT, 30, at=10), _step(Kind.SCALE_IN, 10, at=55)]),
+        (95, [_step(Kind.CLIENTS_HIDDEN, between(60, 75), at=15)]),
+        (90, [_step(Kind.ANSWERS_DROPPED, between(50, 65), at=20)]),
+        (140, [_step(Kind.STATE_LOST, between(0, 5), at=75, target=rng.choice(SERVES))]),
+    ]
+
+
+def _blinding(rng: random.Random) -> list[Scene]:
+    between = rng.uniform
+    restarts = [
+        _step(Kind.ALERTMANAGER_RESTARTED, between(0, 20)),
+        _step(Kind.EXPORTER_RESTARTED, at=22),
+        _step(Kind.PROMETHEUS_RESTARTED, between(0, 60), at=30),
+    ]
+    return [
+        (105, [_step(Kind.TOKEN_REVOKED, between(92, 100))]),
+        (105, [_step(Kind.TOKEN_STRIPPED, between(92, 100)), _step(Kind.PACKET_LOSS, 60, at=between(0, 35))]),
+        (120, [_step(Kind.EXPORTER_KILLED, between(95, 110)), _step(Kind.QUORUM_LOST, between(48, 60), at=45)]),
+        (70, [_step(Kind.SERVERS_HIDDEN, between(45, 60))]),
+        (70, [_step(Kind.MONITORING_CUT, between(45, 60))]),
+        (215, [_step(Kind.QUORUM_LOST_TWICE, 100, at=5)]),
+        (65, [_step(Kind.MONITORING_RESTARTED, between(0, 15))]),
+        (95, restarts),
+    ]
+
+
+def _small_steps(rng: random.Random) -> Iterator[Step]:
+    between = rng.uniform
+    yield _step(Kind.ONE_SERVE_KILLED, between(92, 115), target=rng.choice(SERVES))
+    yield _step(Kind.EXPORTER_RELOADED)
+    for _ in range(2):
+        yield _step(Kind.ONE_SERVE_KILLED, between(0, 40), target=rng.choice(SERVES))
+        yield _step(Kind.MASS_CRASH, between(70, 90))
+        yield _step(Kind.LEADER_KILLED, between(10, 40))
+        yield _step(Kind.CLIENT_KILLED, between(40, 100), target=rng.choice(CLIENTS))
+        yield _step(Kind.CLIENT_PAUSED, between(15, 90), target=rng.choice(CLIENTS))
+        for _ in range(2):
+            yield _step(Kind.DRAIN, between(20, 80), target=rng.choice(CLIENTS))
+            yield _step(Kind.GC)

@@ -1,0 +1,171 @@
+"""Judges cascades and a working day by what the operators received. It knows each cause from the drill's own steps."""
+
+import re
+from collections.abc import Iterator
+from itertools import pairwise
+from typing import NamedTuple
+
+from compose.lab.drill.randomized.pages import UPDATE, incident_of, names, words
+from compose.lab.drill.randomized.record import (
+    OPERATORS,
+    OWNERS,
+    TEAM,
+    Act,
+    Cascade,
+    Kind,
+    Message,
+    Notice,
+    Record,
+    Story,
+)
+from compose.lab.drill.randomized.spans import Spans
+
+SHARE = 19 / 20
+"""Of the cascades, which must open exactly one incident that names the cause."""
+_DOWN = 45.0
+"""A job that runs nowhere for this long was down."""
+_PAGED_WITHIN = 70.0
+_SLACK = 10.0
+_BEFORE_STEPS = {Kind.REGISTER, Kind.OLD_BROKEN_JOB, Kind.OLD_DEAD_CLIENT, Kind.CLIENT_TERMINATED}
+_CAUSES = [each for each in Cascade if each is not Cascade.WAVE]
+
+
+class Result(NamedTuple):
+    """The lines of the report, and whether the promises were kept."""
+
+    lines: list[str]
+    is_kept: bool
+
+
+def judge_story(record: Record) -> Result:
+    """Return the result. A drill that broke off, or made nothing, proves nothing."""
+    lines, is_kept = (_cascades if record.story is Story.CASCADES else _working_day)(record)
+    head = f"seed {record.seed}, {record.story.value}, {record.seconds / 60:.1f} minutes on Nomad {record.nomad}"
+    return Result(
+        [head, *lines, *([f"The drill broke off {record.failure}"] if record.failure else [])],
+        is_kept and not record.failure,
+    )
+
+
+def _opened(record: Record, start: float, end: float) -> list[Notice]:
+    """Return the first notice of each incident that a pager opened in that time."""
+    found, was_firing = [], dict[str, bool]()
+    webhooks: dict[tuple[float, str], list[Notice]] = {}
+    for each in record.notices:
+        webhooks.setdefault((each.at, each.key), []).append(each)
+    for (at, key), notices in sorted(webhooks.items()):
+        firing = [each for each in notices if each.is_firing]
+        found += firing[:1] if start <= at < end and not was_firing.get(key) else []
+        was_firing[key] = bool(firing)
+    return found
+
+
+def _outages(record: Record, job: str) -> list[tuple[float, float]]:
+    lives = Spans((each.start, each.end) for each in record.lives if each.job == job and each.end - each.start > _SLACK)
+    return [(start, end) for start, end in Spans([(0.0, record.seconds)]) - lives if start and end - start >= _DOWN]
+
+
+def _working_day(record: Record) -> Result:
+    """No step of a working day takes a service down, so every new incident is noise."""
+    acts = [each for each in record.acts if each.kind not in _BEFORE_STEPS]
+    first = min((each.began for each in acts), default=record.seconds)
+    noise = [
+        f"noise at {each.at:.0f} s: {each.alert} {each.job or each.text}"
+        for each in _opened(record, first, record.seconds)
+    ]
+    old = [each.alert for each in _opened(record, 0.0, first)]
+    made = f"{len(acts)} steps: {', '.join(sorted({each.kind.value for each in acts}))}"
+    return Result(
+        [*noise, made, f"old breakage: {', '.join(old)}", f"new incidents: {len(noise)}"],
+        bool(acts and old and not noise),
+    )
+
+
+def _cascades(record: Record) -> Result:
+    acts = [each for each in record.acts if each.kind is Kind.CASCADE]
+    lines, faults, right = [], list[str](), 0
+    for act, end in zip(acts, [*(each.began for each in acts[1:]), record.seconds], strict=False):
+        case = _Case(record, act, end)
+        right += case.is_right
+        lines.append(case.line)
+        faults += (f"{act.part} at {act.began:.0f} s: {each}" for each in case.faults())
+    summary = f"{right} of {len(acts)} cascades opened one incident that names the cause; violations: {len(faults)}"
+    return Result([*lines, *faults, summary], bool(acts) and right >= SHARE * len(acts) and not faults)
+
+
+class _Case:
+    """One cascade, until the next begins."""
+
+    def __init__(self, record: Record, act: Act, end: float) -> None:
+        self._record, self._act, self._end, self._cascade = record, act, end, Cascade[act.part]
+        self._unrelated = {
+            each.target for each in record.acts if each.kind is Kind.CRASH and act.began - 1 <= each.began < end
+        }
+        self._opened = [
+            each for each in _opened(record, act.began, end) if each.job not in self._unrelated or each.is_shared
+        ]
+        threads: dict[object, list[Message]] = {}
+        for each in (each for each in record.messages if each.receiver == OPERATORS):
+            threads.setdefault(incident_of(each) or each, []).append(each)
+        self._threads = [each for each in threads.values() if act.began <= each[0].at < end and not _is_end(each[0])]
+        self._first = next((each[0] for each in self._threads if not self._is_unrelated(each[0])), None)
+
+    @property
+    def is_right(self) -> bool:
+        title = self._first.title if self._first else ""
+        return len(self._opened) == 1 and self._cascade.value.format(self._act.target) in title
+
+    @property
+    def line(self) -> str:
+        first = (
+            f"after {self._first.at - self._act.began:.0f} s, {words(self._first.title)}" if self._first else "nothing"
+        )
+        more = "".join(f"; also {each.alert} {each.job}" for each in self._opened[1:])
+        return f"{'right' if self.is_right else 'WRONG'}  {self._act.part} at {self._act.began:.0f} s: {first}{more}"
+
+    def faults(self) -> Iterator[str]:
+        for thread in self._threads:
+            yield from self._wrong_causes(thread[0])
+            if any(later.at - earlier.at < UPDATE - _SLACK for earlier, later in pairwise(thread)):
+                yield f"two messages within five minutes: {thread[0].title}"
+            is_due = incident_of(thread[0]) and thread[0].at + UPDATE + _SLACK < self._record.seconds
+            if is_due and (sum(map(_is_end, thread)) != 1 or "Lasted" not in thread[-1].text):
+                yield f'not one "resolved" with the duration: {thread[0].title}'
+        text = "\n".join(words(f"{each.title} {each.text}") for thread in self._threads for each in thread)
+        for job in self._record.jobs:
+            starts = [start for start, _ in _outages(self._record, job.key) if self._act.began <= start < self._end]
+            if starts and not names(text, job.key):
+                yield f"{job.key} was down, and no message names it"
+            if starts and job.team == TEAM and self._is_kept_from_owners(job.key):
+                yield f"the owners of {job.key} got no page"
+        if self._first is None or self._first.at > self._act.made + _PAGED_WITHIN:
+            yield "the first message is late or missing"
+
+    def _is_kept_from_owners(self, job: str) -> bool:
+        keys = {each.key for each in self._opened}
+        theirs = (
+            each for each in self._record.messages if each.receiver == OWNERS and self._act.began <= each.at < self._end
+        )
+        has_fired = any(each.job == job and each.key in keys for each in self._record.notices)
+        return has_fired and not any(names(words(each.title), job) for each in theirs)
+
+    def _is_unrelated(self, message: Message) -> bool:
+        return any(names(words(message.title), job) for job in self._unrelated)
+
+    def _wrong_causes(self, message: Message) -> Iterator[str]:
+        text, true = words(f"{message.title} {message.text}"), self._cascade.value.format(self._act.target)
+        if incident_of(message) and any(names(text, job) for job in self._unrelated):
+            yield f"an unrelated job is in the incident: {message.title}"
+        # Nomad has lost the clients of a dead zone, and those that are cut off.
+        allowed = {true, Cascade.CLIENTS.value} if self._cascade in {Cascade.ZONE, Cascade.CUT} else {true}
+        named = {
+            found
+            for each in _CAUSES
+            for found in re.findall(each.value.format(r"\S+").replace("nomad/jobs", r"\S+"), text)
+        }
+        for wrong in named - (set() if self._is_unrelated(message) else allowed):
+            yield f'wrong cause "{wrong}": {message.title}'
+
+
+def _is_end(message: Message) -> bool:
+    return message.title.startswith("RESOLVED")

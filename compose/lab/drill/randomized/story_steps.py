@@ -1,0 +1,171 @@
+"""Makes the cascades and the chores of a working day on a real Nomad. Docker and Vault are stand-ins."""
+
+import os
+import shutil
+import signal
+import subprocess
+import uuid
+from collections.abc import Iterator
+from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
+from functools import partial
+from pathlib import Path
+
+from compose.lab.drill.jobs import job, with_group, with_job, with_task
+from compose.lab.drill.pause import Pause
+from compose.lab.drill.randomized.plan import NAMESPACES
+from compose.lab.drill.randomized.record import CLIENTS, VARIABLE, ZONES, Cascade, Kind, Step
+from compose.lab.drill.randomized.region import Region
+from compose.lab.drill.randomized.steps import Change, Steps
+from compose.lab.drill.randomized.witness import Witness
+from compose.lab.drill.stand_ins import StandIns
+
+_DISK = "size=300m"
+_DRAINED_SECONDS = 90.0
+_RESTART_SECONDS = 10.0
+_SETTLE_SECONDS = 25.0
+_STAGGER_SECONDS = 2.0
+_HOG = "hog"
+
+
+@contextmanager
+def small_disks(directory: Path) -> Iterator[None]:
+    """Give each client a file system for its allocations that the drill can fill. Needs root."""
+    with ExitStack() as stack:
+        for client in CLIENTS:
+            folder = _allocations(directory, client)
+            folder.mkdir(parents=True, exist_ok=True)
+            subprocess.run(["mount", "-t", "tmpfs", "-o", _DISK, "drill", folder], check=True)
+            stack.callback(subprocess.run, ["umount", "--lazy", "--quiet", str(folder)], check=False)
+        yield
+
+
+def _allocations(directory: Path, client: str) -> Path:
+    return directory / "data" / client / "alloc"
+
+
+class StorySteps:
+    """A cascade's step names its cause in `part`, what it hits in `target`, and its jobs in `group`."""
+
+    def __init__(self, region: Region, steps: Steps, witness: Witness, stand_ins: StandIns, pause: Pause) -> None:
+        self._region = region
+        self._steps = steps
+        self._witness = witness
+        self._stand_ins = stand_ins
+        self._pause = pause
+
+    def prepare(self) -> dict[Kind, Change]:
+        """Create the variables and allow preemption; return how each kind is made."""
+        for namespace in NAMESPACES:
+            self._write(namespace, VARIABLE)
+        config = {"SchedulerAlgorithm": "spread", "PreemptionConfig": {"ServiceSchedulerEnabled": True}}
+        self._region.ask(lambda api: api.put("/v1/operator/scheduler/configuration", config))
+        return {
+            Kind.CASCADE: self._cascade,
+            Kind.REBOOT: self._reboot,
+            Kind.ROLLING_RESTART: self._restart_servers,
+            Kind.SERVER_REPLACED: self._replace_server,
+        }
+
+    @contextmanager
+    def _cascade(self, step: Step) -> Iterator[None]:
+        cascade, keys, target = Cascade[step.part], step.group.split(), step.target
+        parts = [(key, "frontend", "app") for key in keys]
+        for namespace in NAMESPACES:
+            self._write(namespace, "unused")  # No incident may blame this change.
+        with ExitStack() as stack:
+            for each in self._causes(cascade, target, keys):
+                stack.enter_context(each)
+            for part in parts if cascade in {Cascade.VARIABLE, Cascade.DISK, Cascade.WAVE} else ():
+                stack.enter_context(self._witness.broken(part, 0.2))
+                if cascade is not Cascade.VARIABLE:
+                    self._witness.crash(part)
+                    self._pause(_STAGGER_SECONDS)
+            if cascade is Cascade.VARIABLE:
+                self._write(target, VARIABLE)
+            yield
+
+    def _causes(self, cascade: Cascade, target: str, keys: list[str]) -> Iterator[AbstractContextManager[object]]:
+        match cascade:
+            case Cascade.ZONE | Cascade.CUT:
+                yield self._steps.part(Kind.ZONE_LOST if cascade is Cascade.ZONE else Kind.CLIENTS_CUT, target)
+            case Cascade.CLIENTS:
+                yield from (self._steps.part(Kind.CLIENT_KILLED, name) for name in target.split())
+            case Cascade.DISK:
+                yield self._filled(target)
+            case Cascade.PREEMPTION:
+                yield self._hogged(target)
+            case Cascade.REGISTRY | Cascade.DRIVER | Cascade.VAULT:
+                yield self._broken_stand_in(cascade)
+                needs = "vault" if cascade is Cascade.VAULT else "docker"
+                yield from (self._steps.changed(key, needs=needs) for key in keys)
+
+    def _write(self, namespace: str, path: str) -> None:
+        body = {"Items": {"value": str(uuid.uuid4())}}
+        self._region.ask(lambda api: api.put(f"/v1/var/{path}", body, {"namespace": namespace}))
+
+    @contextmanager
+    def _filled(self, client: str) -> Iterator[None]:
+        ballast = _allocations(self._region.local.directory, client) / "ballast"
+        with suppress(OSError), ballast.open("wb") as file:
+            while os.path.ismount(ballast.parent):
+                file.write(bytes(2**20))
+        yield
+        ballast.unlink()
+
+    @contextmanager
+    def _hogged(self, client: str) -> Iterator[None]:
+        """A job with a higher priority takes all the client's memory."""
+        nodes = self._region.ask(lambda api: api.get("/v1/nodes", {"resources": "true"}))
+        memory = next(each["NodeResources"]["Memory"]["MemoryMB"] for each in nodes if each["Name"] == client)
+        body = with_task(
+            job(_HOG), Resources={"CPU": 10, "MemoryMB": memory}, LogConfig={"MaxFiles": 1, "MaxFileSizeMB": 1}
+        )
+        pinned = [{"LTarget": "${node.unique.name}", "Operand": "=", "RTarget": client}]
+        body = with_job(
+            with_group(body, EphemeralDisk={"SizeMB": 10}), Priority=90, Constraints=pinned, Datacenters=ZONES
+        )
+        self._region.ask(lambda api: api.put("/v1/jobs", body))
+        yield
+        self._region.ask(lambda api: api.delete(f"/v1/job/{_HOG}"))
+
+    @contextmanager
+    def _broken_stand_in(self, cascade: Cascade) -> Iterator[None]:
+        """Docker's stand-in never reaches a registry."""
+        self._stand_ins.vault.is_sealed = cascade is Cascade.VAULT
+        if cascade is Cascade.DRIVER:
+            self._stand_ins.docker.stop()
+        yield
+        self._stand_ins.vault.is_sealed = False
+        if cascade is Cascade.DRIVER:
+            self._stand_ins.docker.start()
+
+    @contextmanager
+    def _reboot(self, step: Step) -> Iterator[None]:
+        with self._steps.part(Kind.DRAIN, step.target):
+            self._pause.until(partial(self._is_listed, step.target, "Drain", wanted=False), _DRAINED_SECONDS)
+            with self._steps.part(Kind.CLIENT_KILLED, step.target):
+                yield
+            self._pause.until(partial(self._is_listed, step.target, "Status", wanted="ready"), _DRAINED_SECONDS)
+
+    def _is_listed(self, client: str, field: str, *, wanted: object) -> bool:
+        return any(
+            (each["Name"], each[field]) == (client, wanted)
+            for each in self._region.ask(lambda api: api.get("/v1/nodes"))
+        )
+
+    @contextmanager
+    def _restart_servers(self, _: Step) -> Iterator[None]:
+        for name in self._region.servers:
+            self._region.send(name, signal.SIGTERM)
+            self._pause(_RESTART_SECONDS)
+            self._region.restart(name)
+            self._pause(_SETTLE_SECONDS)
+        yield
+
+    @contextmanager
+    def _replace_server(self, _: Step) -> Iterator[None]:
+        """The new server has the old one's name and address, and no data."""
+        name = self._region.leader()
+        with self._steps.part(Kind.SERVER_KILLED, name):
+            yield
+            shutil.rmtree(self._region.local.directory / "data" / name)

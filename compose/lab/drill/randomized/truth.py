@@ -1,0 +1,324 @@
+"""Finds a group's outages from what its tasks recorded.
+
+Clocks, load and Nomad's own delays blur every limit, so the record is read twice. An outage is *certain* if it is one
+when every doubt counts as service: it must page. It is *possible* if it is one when no doubt does: it may page.
+"""
+
+import math
+from collections import defaultdict
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from itertools import pairwise
+
+from compose.lab.drill.randomized.record import (
+    CHECK_SECONDS,
+    CLIENTS,
+    PRIMARY,
+    REPLICA,
+    SERVES,
+    SIDECAR,
+    Act,
+    Group,
+    Job,
+    Kind,
+    Life,
+    Record,
+)
+from compose.lab.drill.randomized.spans import Spans, union
+
+MARGIN = 5.0
+"""For clocks and load, on either side of a promised limit."""
+SERVED = 10.0
+STEADY = 30.0
+LOST_BEFORE = 15.0
+RECOVERY = 15.0
+"""The promises' limits: until a group has served, until an outage ends, by which a lost allocation is dated back, and
+until Outrider sees again after a fault."""
+RESEND = 65.0
+"""Prometheus repeats an alert after a minute and an evaluation, also one that Alertmanager did not take."""
+_WRITE_GAP = 2.5
+"""Between two writes of the prober, which writes every second."""
+_CHECK_LAG = 2 * CHECK_SECONDS
+"""Until Nomad has run a check, and the exporter has read its result."""
+_HANDOVER = 0.5
+"""A task reports its start a moment after Nomad does, so a shorter gap between two allocations may be none."""
+_RECONNECT = 20.0
+"""After a cut, a client of Nomad 1.11.3 took this long to report again."""
+_SAME_MOMENT = 1.5
+_PLACED = 20.0
+"""A replacement that was placed starts a task within this time."""
+_ROLLING = 180.0
+"""An operation may stop allocations this long after it was made."""
+
+_UNWANTED = {Kind.STOP, Kind.PURGE, Kind.ZERO, Kind.REMOVE_GROUP}
+_DEPLOYING = {Kind.DEPLOY, Kind.SLOW_DEPLOY, Kind.BAD_DEPLOY, Kind.REVERT, Kind.ALERTS_OFF, Kind.SEVERITY}
+_OF_WHOLE_JOB = {*_DEPLOYING, Kind.STOP, Kind.PURGE}
+_REPLACING = {*_DEPLOYING, Kind.ALLOC_STOP, Kind.DRAIN}
+_CLIENT_AWAY = {Kind.CLIENT_KILLED, Kind.CLIENT_PAUSED}
+EXPORTER_BLIND = {Kind.TOKEN_REVOKED, Kind.TOKEN_STRIPPED, Kind.EXPORTER_KILLED, Kind.EXPORTER_RESTARTED}
+ONE_SERVE_AWAY = (Kind.ONE_SERVE_KILLED, Kind.STATE_LOST)
+
+
+@dataclass(frozen=True, slots=True)
+class Outage:
+    """From when a group stopped serving until it has served steadily or is not wanted. `down` is when nothing served.
+
+    `start` is the end of the grace, if there was one, and `stopped` the end of the service.
+    """
+
+    stopped: float
+    start: float
+    end: float
+    down: Spans
+
+
+def during(record: Record, *kinds: Kind, target: str | None = None) -> Spans:
+    """Return when steps of these kinds may have been in effect."""
+    return Spans((act.began, act.ended) for act in record.acts if act.kind in kinds and target in {None, act.target})
+
+
+def surely_during(record: Record, *kinds: Kind, target: str | None = None) -> Spans:
+    """Return when steps of these kinds were in effect for certain."""
+    return Spans((act.made, act.undoing) for act in record.acts if act.kind in kinds and target in {None, act.target})
+
+
+class Sight:
+    """When Outrider could not see or could not notify. One serve process is enough to see."""
+
+    def __init__(self, record: Record) -> None:
+        gaps = pairwise((0.0, *record.writes, record.seconds))
+        self.leaderless = Spans((last, first) for last, first in gaps if first - last > _WRITE_GAP)
+        self.prometheus_away = during(record, Kind.PROMETHEUS_RESTARTED)
+        self.mute = (self.prometheus_away | Spans([(0.0, record.watched)])).moved(0, RECOVERY)
+        self.mute |= during(record, Kind.ALERTMANAGER_RESTARTED).moved(0, RESEND)
+        one, other = (during(record, *ONE_SERVE_AWAY, target=name).moved(0, RECOVERY) for name in SERVES)
+        self.no_serve = during(record, Kind.EXPORTER_KILLED, Kind.EXPORTER_RESTARTED) | (one & other)
+        self.cut = during(record, Kind.SERVERS_HIDDEN, Kind.MONITORING_CUT, Kind.PACKET_LOSS)
+        self.serves_blind = self.no_serve | self.cut | during(record, *EXPORTER_BLIND)
+        self.unseen = (self.leaderless | self.serves_blind).moved(0, RECOVERY)
+        self.blind = self.mute | self.unseen
+        self._both_forget = self.prometheus_away & during(record, Kind.ALERTMANAGER_RESTARTED).moved(0, RESEND)
+
+    def end_is_lost_at(self, opened: float, outages: Spans) -> float:
+        """Return when a page's "resolved" may be lost: its outage was over when Prometheus and Alertmanager both stopped."""
+        return next((start for start, _ in self._both_forget if start > opened and not outages.has(start)), math.inf)
+
+
+class GroupTruth:
+    """Both readings of one task group."""
+
+    def __init__(self, record: Record, job: Job, group: Group, sight: Sight) -> None:
+        self.job, self.group = job, group
+        self._record = record
+        self.lives = [life for life in record.lives if (life.job, life.group) == (job.key, group.name)]
+        self.acts = [act for act in record.acts if self._concerns(act)]
+        self._allocs: dict[str, list[Life]] = defaultdict(list)
+        for life in sorted(self.lives, key=lambda life: life.start):
+            self._allocs[life.alloc].append(life)
+        self._away = _away(record)
+        self._unseen, self._leaderless = sight.unseen, sight.leaderless
+        self._any_away = union(self._away.values())
+        marked = Spans((mark.start - LOST_BEFORE, mark.end + RECOVERY) for mark in record.marks)
+        self.blind = sight.blind | (marked if job.disconnects else Spans())
+        """When no page about this group is due: Outrider is blind, or its allocations may be unknown."""
+        self.alerts_off = Spans((act.made, act.undoing) for act in self.acts if act.kind is Kind.ALERTS_OFF)
+        self.serving = self._serving(
+            {alloc: self._running(alloc) for alloc in self._allocs}, self._failing(lambda act: (act.made, act.undoing))
+        )
+        """When the group served, by its tasks alone."""
+        self.certain = self._certain(LOST_BEFORE)
+        self.unresolvable = self._certain(0.0)
+        """The certain outages for the end of a page: until a client is marked, Nomad says that its tasks run."""
+        self.possible = self._possible()
+
+    def was_away(self, start: float, end: float) -> bool:
+        """Tell whether any client was killed, paused or marked between *start* and *end*."""
+        return bool(self._any_away.within(start, end))
+
+    def has_mass_crash(self, start: float, end: float) -> bool:
+        """Tell whether a task of the group crashed together with many jobs between *start* and *end*."""
+        masses = Spans((act.began, act.ended) for act in self._record.acts if act.kind is Kind.MASS_CRASH)
+        return any(masses.has(life.end) for life in self._crashes(start, end))
+
+    def _concerns(self, act: Act) -> bool:
+        is_of_group = act.kind in _OF_WHOLE_JOB or act.group == self.group.name
+        return act.kind is Kind.DRAIN or (act.target == self.job.key and is_of_group)
+
+    def _certain(self, lost_before: float) -> list[Outage]:
+        released = Spans((act.began, act.ended) for act in self.acts if act.kind in {*_UNWANTED, Kind.ALERTS_OFF})
+        failing = self._failing(lambda act: (act.made + CHECK_SECONDS, act.undoing))
+        serving = self._serving({alloc: self._maybe(alloc, lost_before) for alloc in self._allocs}, failing)
+        serving = serving.moved(0, _HANDOVER).moved(0, -_HANDOVER)
+        # A group that broke before the monitoring started need not page.
+        proof = self._surely_serving().within(self._record.watched, math.inf)
+        return self._outages(released, proof, SERVED + MARGIN, serving, STEADY - MARGIN, self._certain_grace)
+
+    def _possible(self) -> list[Outage]:
+        released = Spans((act.made, act.undoing) for act in self.acts if act.kind in _UNWANTED)
+        running = union(self._maybe(alloc, 0.0) for alloc in self._allocs)
+        return self._outages(
+            released, running, SERVED - MARGIN, self._surely_serving(), STEADY + MARGIN, self._least_grace
+        )
+
+    def _outages(
+        self,
+        released: Spans,
+        proof: Spans,
+        served: float,
+        serving: Spans,
+        steady: float,
+        grace: Callable[[float], float],
+    ) -> list[Outage]:
+        """Return the outages in *serving*, from when *proof* shows *served* seconds of service on."""
+        found: list[Outage] = []
+        for first, last in Spans([(0.0, self._record.seconds)]) - released:
+            armed = next((start + served for start, end in proof.within(first, last) if end - start >= served), last)
+            current: list[Outage] = []
+            for start, end in Spans([(armed, last)]) - serving:
+                until = min(end + steady, last)
+                if current and start < current[-1].end:
+                    before = current.pop()
+                    current.append(Outage(before.stopped, before.start, until, before.down | Spans([(start, end)])))
+                elif (begins := grace(start)) < end:
+                    current.append(Outage(start, begins, until, Spans([(begins, end)])))
+            found += current
+        return found
+
+    # Service.
+
+    def _running(self, alloc: str) -> Spans:
+        """Return when all main tasks of an allocation ran."""
+        running = Spans([(0.0, math.inf)])
+        for task in self.group.tasks:
+            running &= Spans((life.start, life.end) for life in self._allocs[alloc] if life.task == task)
+        return running
+
+    def _marked(self, alloc: str) -> float:
+        """Return when Nomad first called the allocation's client down or disconnected."""
+        first = self._allocs[alloc][0]
+        marks = (mark for mark in self._record.marks if mark.client == first.client and mark.start > first.start)
+        return min((mark.start for mark in marks), default=math.inf)
+
+    def _maybe(self, alloc: str, lost_before: float) -> Spans:
+        """Return when an allocation served, or Nomad could not know better."""
+        running, marked = self._running(alloc), self._marked(alloc)
+        away = self._away.get(self._allocs[alloc][0].client, Spans())
+        unnoticed = Spans(span for span in away if running.within(span[0] - MARGIN, span[1]))
+        if self.job.disconnects:
+            return running | (unnoticed - Spans((mark.start, mark.end) for mark in self._record.marks))
+        return (running | unnoticed).within(0.0, marked - lost_before)
+
+    def _surely(self, alloc: str) -> Spans:
+        """Return when an allocation served, and Nomad had no reason to doubt it."""
+        away = self._away.get(self._allocs[alloc][0].client, Spans())
+        if self.job.disconnects:
+            # A process on a paused client lives on when Nomad stops its allocation.
+            changes = Spans((act.began, act.ended + _ROLLING) for act in self.acts if act.kind in _REPLACING)
+            return self._running(alloc) - Spans(span for span in away if changes.within(*span))
+        return (self._running(alloc) - away).within(0.0, self._marked(alloc) - LOST_BEFORE - MARGIN)
+
+    def _surely_serving(self) -> Spans:
+        lag = _CHECK_LAG if self.group.services else 0.0
+        failing = self._failing(lambda act: (act.began, act.ended + lag))
+        return self._serving({alloc: self._surely(alloc).moved(lag, 0) for alloc in self._allocs}, failing)
+
+    def _failing(self, span: Callable[[Act], tuple[float, float]]) -> dict[str, Spans]:
+        faults = [act for act in self.acts if act.kind is Kind.CHECK_FAILS]
+        return {name: Spans(span(act) for act in faults if act.part == name) for name in self.group.services}
+
+    def _serving(self, allocs: dict[str, Spans], failing: dict[str, Spans]) -> Spans:
+        serving = union(allocs.values())
+        for service, fails in failing.items():
+            passing = (spans for alloc, spans in allocs.items() if _offers(self._allocs[alloc][0].index, service))
+            serving &= union(passing) - fails
+        return serving
+
+    # Grace.
+
+    def most_grace(self, stopped: float) -> float:
+        """Return the latest end of the grace for a service that ends at *stopped*; that time if there is none."""
+        is_away = self.was_away(stopped - MARGIN, stopped + _PLACED)
+        is_replaced = any(act.began - _PLACED * is_away <= stopped <= act.ended + _ROLLING for act in self._replacing())
+        if not is_replaced or not (is_away or self._was_stopped(stopped)):
+            return stopped
+        limit = self.job.healthy_deadline + MARGIN
+        # A replacement starts no task on a client that is away, or while it asks a dead leader about its predecessor.
+        is_held = is_away or bool(self._leaderless.within(stopped, stopped + _PLACED))
+        end = stopped + _PLACED + limit * is_held
+        starts = [start for start in self._starts(stopped - limit) if start < end]
+        if not starts and not is_held:
+            return stopped
+        for start in self._starts(stopped - limit):
+            if start < end:
+                end = max(end, start + limit)
+        # The process of a lost allocation may live on and crash, but it is not part of the group.
+        crashes = (life for life in self._crashes(stopped, end) if life.end < self._marked(life.alloc))
+        return min([end, *(life.end for life in crashes if life.task != SIDECAR)])
+
+    def _certain_grace(self, time: float) -> float:
+        """Return `most_grace`, which also holds for a failing check that looks like the slow start of a replacement.
+
+        Nomad keeps no history of checks. So it looks that way if it fails before it could be seen to pass on the
+        replacement, if the allocation is replaced before the failure could be read, or if the exporter was blind before
+        the page was due and until the allocation was replaced.
+        """
+        if not any(act.kind is Kind.CHECK_FAILS and act.made + CHECK_SECONDS == time for act in self.acts):
+            return self.most_grace(time)
+        mains = [life for life in self.lives if self._is_main(life)]
+        newest = max((life.start for life in mains if life.start < time < life.end), default=-math.inf)
+        stops = [max((life.end for life in mains if life.end < time), default=time)] * (
+            time - newest < _CHECK_LAG + MARGIN
+        )
+        stops += [life.end for life in mains if time < life.end < time + CHECK_SECONDS + 1 and not life.crashed]
+        for start, end in self._unseen:
+            if time - _CHECK_LAG < end and start < time + STEADY + MARGIN:
+                stops += [life.end for life in mains if time - _CHECK_LAG < life.end < end and not life.crashed]
+        return max([self.most_grace(time), *(until for stop in stops if (until := self.most_grace(stop)) > stop)])
+
+    def _least_grace(self, stopped: float) -> float:
+        """Return its earliest end."""
+        end = stopped + self.job.healthy_deadline - 2 * MARGIN
+        is_sure = (
+            self._was_stopped(stopped)
+            and any(act.began <= stopped <= act.made + _PLACED for act in self._replacing())
+            and any(start < stopped + 2 * MARGIN for start in self._starts(stopped))
+            and not any(self._crashes(stopped - STEADY - MARGIN, stopped))
+            and not self.was_away(stopped, end)
+        )
+        # Stopping the replacement, too, is not covered by the promise.
+        ends = [life.end for life in self.lives if life.start > stopped and self._is_main(life)]
+        ends += [life.end for life in self._crashes(stopped, end)]
+        ends += [act.began for act in self.acts if act.kind is Kind.CHECK_FAILS and act.began > stopped]
+        return min([end, *ends]) if is_sure else stopped
+
+    def _replacing(self) -> Iterator[Act]:
+        return (act for act in self.acts if act.kind in _REPLACING)
+
+    def _is_main(self, life: Life) -> bool:
+        return life.task in self.group.tasks
+
+    def _was_stopped(self, time: float) -> bool:
+        ended = [life for life in self.lives if self._is_main(life) and abs(life.end - time) <= _SAME_MOMENT]
+        return bool(ended) and not any(life.crashed for life in ended)
+
+    def _starts(self, since: float) -> list[float]:
+        """Return when allocations started their first task, from *since* on."""
+        return sorted(lives[0].start for lives in self._allocs.values() if lives[0].start >= since)
+
+    def _crashes(self, start: float, end: float) -> Iterator[Life]:
+        return (life for life in self.lives if life.crashed and start <= life.end <= end)
+
+
+def _offers(index: int, service: str) -> bool:
+    return service != (REPLICA if index == 0 else PRIMARY)
+
+
+def _away(record: Record) -> dict[str, Spans]:
+    """Return when each client with jobs could not report: killed, paused, cut off, or too slow for its heartbeats."""
+    away: dict[str, Spans] = defaultdict(Spans)
+    for client in CLIENTS:
+        faults = during(record, *_CLIENT_AWAY, target=client) | during(record, Kind.CLIENTS_CUT).moved(0, _RECONNECT)
+        away[client] = faults.moved(0, RECOVERY)
+    for mark in record.marks:
+        away[mark.client] |= Spans([(mark.start - LOST_BEFORE, mark.end + MARGIN)])
+    return dict(away)

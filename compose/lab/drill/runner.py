@@ -1,0 +1,258 @@
+"""Runs one fault on one stage: inject, wait for what must arrive, see that nothing else does, heal, wait for quiet."""
+
+import math
+import random
+from collections.abc import Callable, Sequence
+from functools import partial
+from pathlib import Path
+from typing import Protocol
+
+from alert_rules.choices.settings import RuleSettings, Times
+from alert_rules.model import budget
+from alert_rules.rule_set import rule_set
+from compose.lab.drill.fault import Fault, Setup, Stage, Unable
+from compose.lab.drill.judge import Expected, Judgement, Observed, Verdict, judge, promised
+from compose.lab.drill.observe import Observer
+from compose.lab.drill.scoreboard import Run
+from compose.lab.drill.stacks.running import RunningStack
+from compose.lab.local.cluster import LocalError
+from telemetry.apis.nomad_api import ApiFailure
+from telemetry.shared.clock import Clock
+
+_OVERTIME = 1.25
+_OVERTIME_SECONDS = 20.0
+"""A notification that is late is waited for beyond its promise, so that it is late and not missing."""
+_DECIDE_SECONDS_MAX = 120.0
+"""How long, once everything has arrived, alerts that are pending get to fire."""
+_CALM_SECONDS = 15.0
+"""Added to an evaluation interval: how long a slow stack must show no change until its state counts as lasting."""
+_PHASE_SECONDS_MAX = 60.0
+"""A whole interval of the slowest stack."""
+_FORGOTTEN_SECONDS = 75.0
+"""After which no server tells of what a fault set off: a counter lives for 60 s, and gossip takes a few to agree again."""
+_QUIET_SECONDS_MAX = 105.0
+"""How long a stage may take to be quiet before a fault."""
+_PREPARATIONS_MAX = 4
+"""An event of the start, such as a lease that a busy machine cost, is remembered for ten minutes: a new Prometheus is not."""
+
+
+class Watched(Stage, Protocol):
+    """A stage from its start to its end, and what is seen of it."""
+
+    observer: Observer
+    setup: Setup
+    directory: Path
+    stacks: Sequence[RunningStack] = ()
+    """If there are any, they watch the stage instead of its own Prometheus."""
+
+    @property
+    def prometheus_url(self) -> str:
+        """Where Prometheus answers."""
+
+    @property
+    def alertmanager_url(self) -> str:
+        """Where Alertmanager answers."""
+
+    def rule_settings(self) -> RuleSettings:
+        """Return what the rules of its Prometheus were generated from; only of an open stage."""
+
+    def until(self, condition: Callable[[], bool], seconds: float) -> bool:
+        """Wait until *condition* holds, at most *seconds*, and tell whether it did."""
+
+    def open(self) -> None:
+        """Start everything and return once it is watched and works; raises Unable, LocalError or ToolError."""
+
+    def close(self) -> None:
+        """End everything; idempotent."""
+
+    def wait_well(self) -> None:
+        """Return once it works and is watched as after its start; raises LocalError when it takes too long."""
+
+    def renew_watchers(self) -> None:
+        """Start Prometheus and Alertmanager anew, without any data."""
+
+    def restore(self) -> None:
+        """Take back whatever is left of a fault."""
+
+
+class Unquiet(Exception):
+    """Alerts fire although nothing was done to the cluster; the message names the place to look."""
+
+
+class _View:
+    """What one stack promises and shows. *name* is empty for the stage's own Prometheus."""
+
+    def __init__(self, name: str, settings: RuleSettings, observer: Observer) -> None:
+        self.name = name
+        self.observer = observer
+        self.times = times = settings.times
+        self._region = settings.regions[0].name
+        self._rules = rule_set(settings)
+        self.settled_seconds = budget.promised_seconds(budget.SCRAPE, 0.0, times)
+        """How long a scrape, an evaluation and a notification take at most, when nothing is held."""
+        self._calm_seconds = min(self.settled_seconds, times.evaluation_interval_seconds + _CALM_SECONDS)
+
+    def expected(self, fault: Fault, servers: int) -> tuple[Expected, ...]:
+        return tuple(promised(arrival, self._rules, self.times, self._region) for arrival in fault.arrives[servers])
+
+    def has_received(self, expected: tuple[Expected, ...]) -> bool:
+        received = {trace.alert for trace in self.observer.traces() if trace.received_at}
+        return all(received.intersection(one.alerts) for one in expected if one.alerts)
+
+    def is_decided(self) -> bool:
+        """Tell whether what was pending has fired or gone, and Alertmanager would have told of it."""
+        return self.observer.decided_seconds() >= self._calm_seconds
+
+    def is_quiet(self) -> bool:
+        """Tell whether nothing is pending or firing, and every end was told."""
+        return self.observer.quiet_seconds() >= self._calm_seconds and not self.observer.unresolved()
+
+
+class FaultRunner:
+    """Runs faults on *stage*, one after the other. If *stacks* watch the stage, each of them gets a verdict."""
+
+    def __init__(self, stage: Watched, clock: Clock, stacks: Sequence[RunningStack] = ()) -> None:
+        self._stage = stage
+        self._clock = clock
+        self._has_stacks = bool(stacks)
+        self._views = [_View(stack.name, stack.rules, stack.observer) for stack in stacks] or [
+            _View("", stage.rule_settings(), stage.observer)
+        ]
+        self._restored_at = -math.inf
+
+    def expected(self, fault: Fault) -> tuple[Expected, ...]:
+        """Return what this build promises of *fault* on this stage; with stacks, on the first one."""
+        return self._views[0].expected(fault, len(self._stage.servers))
+
+    def run(self, fault: Fault, number: int, rng: random.Random) -> Run:
+        """Return the first of `runs`, which is the only one on a stage without stacks."""
+        return self.runs(fault, number, rng)[0]
+
+    def runs(self, fault: Fault, number: int, rng: random.Random) -> list[Run]:
+        """Run *fault* at a random phase of the scrapes, the choices drawn by *rng*; return a result for each stack.
+
+        The stage is as it was when the runs are quiet in the end. Raises what `prepare` raises.
+        """
+        stage = self._stage
+        stage.rng = rng
+        expected = {view: view.expected(fault, len(stage.servers)) for view in self._views}
+        self.prepare()
+        rounds = (view.times.scrape_interval_seconds + view.times.evaluation_interval_seconds for view in self._views)
+        phase = rng.uniform(0.0, min(max(rounds), _PHASE_SECONDS_MAX))
+        began = self._clock.wall() + phase
+        # Observing starts before the wait, and a stack's first fault also answers for its start: nothing goes unjudged.
+        is_first = self._has_stacks and math.isinf(self._restored_at)
+        for view in self._views:
+            view.observer.begin(began, keeps_received=is_first)
+        stage.wait(phase)
+        try:
+            fault.action.inject(stage)
+            self._wait_arrived(expected, began)
+            stage.wait(fault.lasts_seconds)
+            stage.until(lambda: all(view.is_decided() for view in self._views), _DECIDE_SECONDS_MAX)
+            healed = self._clock.wall()
+            fault.action.heal(stage)
+        except Unable as error:
+            stage.restore()
+            nothing = Observed.nothing()
+            return [self._run(view, fault, number, began, nothing, _SKIPPED, str(error)) for view in self._views]
+        except (LocalError, ApiFailure) as error:
+            # What was seen so far is judged all the same; the stage is not quiet, and so is used no more.
+            healed, note, is_well = self._clock.wall(), str(error), False
+        else:
+            note, is_well = self._end(fault)
+        runs = []
+        for view in self._views:
+            quiet = self._clock.wall() - view.observer.quiet_seconds()
+            observed = Observed(
+                traces=view.observer.traces(),
+                healed_at=round(healed - began, 3),
+                quiet_at=round(max(quiet, healed) - began, 3) if is_well and view.is_quiet() else None,
+            )
+            runs.append(self._run(view, fault, number, began, observed, judge(expected[view], observed), note))
+        return runs
+
+    def prepare(self) -> None:
+        """Bring about a healthy cluster whose Prometheus and Alertmanager know nothing of what was before.
+
+        Rules remember events for ten minutes, and a group that was notified within a quarter of an hour makes the next
+        notification wait for its interval. The servers have forgotten it, too: to a new Prometheus what they count would
+        have happened now. Stacks keep their data, because a slow one takes minutes to start. Raises Unquiet when
+        alerts fire although nothing was done, and LocalError when the cluster is not well.
+        """
+        if self._has_stacks:
+            if self._wait_quiet(_QUIET_SECONDS_MAX * _PREPARATIONS_MAX):
+                return
+        else:
+            self._stage.wait(max(0.0, self._restored_at + _FORGOTTEN_SECONDS - self._clock.monotonic()))
+            for _ in range(_PREPARATIONS_MAX):
+                self._stage.renew_watchers()
+                self._stage.wait_well()
+                if self._is_quiet():
+                    return
+        traces = (trace for view in self._views for trace in view.observer.traces())
+        alerts = sorted({trace.alert for trace in traces if trace.resolved_at is None})
+        raise Unquiet(f"{', '.join(alerts)} although nothing was done: see {self._stage.directory}")
+
+    def _end(self, fault: Fault) -> tuple[str, bool]:
+        """Bring the stage back to health and wait for quiet; return a note, and whether the stage is healthy."""
+        try:
+            self._stage.restore()
+            self._restored_at = self._clock.monotonic()
+            self._stage.wait_well()
+        except LocalError as error:
+            return str(error), False
+        # A fault that brought nothing may still bring something by its end.
+        self._stage.wait(max(view.settled_seconds for view in self._views))
+        self._wait_quiet(fault.quiet_seconds)
+        return fault.note, True
+
+    def _run(
+        self, view: _View, fault: Fault, number: int, began: float, observed: Observed, judgement: Judgement, note: str
+    ) -> Run:
+        return Run(
+            fault=fault.name,
+            what=fault.what,
+            servers=len(self._stage.servers),
+            clients=len(self._stage.clients),
+            number=number,
+            began=began,
+            healed_at=observed.healed_at,
+            quiet_at=observed.quiet_at,
+            judgement=judgement,
+            note=note,
+            stack=view.name,
+        )
+
+    def _is_quiet(self) -> bool:
+        """Wait until the windows of the rules are full of health, which five scrapes are, and tell whether they came to be."""
+        times = self._views[0].times
+        full = 5 * times.scrape_interval_seconds + 2 * times.evaluation_interval_seconds
+        # Before its first scrape a new Prometheus is quiet, too.
+        self._stage.wait(full)
+        return self._stage.until(lambda: self._stage.observer.quiet_seconds() >= full, _QUIET_SECONDS_MAX)
+
+    def _wait_arrived(self, expected: dict[_View, tuple[Expected, ...]], began: float) -> None:
+        """Wait until each stack has received everything, or its longest promise and more is over."""
+        for view, its in expected.items():
+            promise = max((one.within_seconds for one in its if one.alerts), default=0.0)
+            left = began + promise * _OVERTIME + _OVERTIME_SECONDS - self._clock.wall()
+            self._stage.until(partial(view.has_received, its), left)
+
+    def _wait_quiet(self, seconds: float) -> bool:
+        return self._stage.until(lambda: all(view.is_quiet() for view in self._views), seconds)
+
+
+def times_of(*, fast: bool) -> Times:
+    """Return the shipped intervals, or those of a second where rules and holds stay as they are."""
+    if not fast:
+        return Times()
+    return Times(
+        scrape_interval_seconds=1.0,
+        evaluation_interval_seconds=1.0,
+        group_wait_seconds=1.0,
+        group_interval_seconds=2.0,
+    )
+
+
+_SKIPPED = Judgement(verdict=Verdict.SKIPPED, lines=(), silent=())

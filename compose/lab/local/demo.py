@@ -1,0 +1,21 @@
+"""The two jobs of the demonstration, so that the pages about jobs are not empty. Containers run the same files."""
+
+from pathlib import Path
+
+import compose
+from compose.lab.local.settings import LocalSettings
+from compose.lab.local.tls import api_of
+from telemetry.apis.nomad_api import NomadApi
+
+FILES = tuple(Path(compose.__file__).parent / "agents" / f"{name}.nomad.hcl" for name in ("clock", "worker"))
+_ASK_SECONDS = 10.0
+
+
+def run_demo_jobs(settings: LocalSettings) -> None:
+    """Register the jobs of `FILES`; raises ApiFailure when the first server does not take them."""
+    # Late, because the other commands do without the parser.
+    from agent.jobspec.parser import parse_job  # noqa: PLC0415
+
+    with NomadApi(api_of(settings, settings.server_agents[0], _ASK_SECONDS)) as api:
+        for file in FILES:
+            api.put("/v1/jobs", {"Job": dict(parse_job(file.read_text("utf-8"), file.name, {}))})

@@ -1,0 +1,1 @@
+"""The threads of the exporter. Each reads one subject, judges, or stores."""

@@ -1,0 +1,181 @@
+"""Reads the evidence for the cause of a fresh failure. Nothing is read while all is well, and no variable's value ever."""
+
+import logging
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
+from typing import TypeVar
+from urllib.parse import quote
+
+import msgspec
+
+from telemetry.apis.nomad_api import ApiFailure, NomadApi
+from telemetry.exporting.polling.probes import answering_server, is_alive, is_connected
+from telemetry.exporting.polling.readers import Reading
+from telemetry.exporting.state.settings import CLIENTS_ASKED, ExporterSettings
+from telemetry.jobs.origins import could_break
+from telemetry.judging.causes import Cause, CauseKind, JobKey, Visit
+from telemetry.nomad.bodies import NodeDetails
+from telemetry.nomad.job_bodies import NANOSECONDS
+from telemetry.nomad.reader import Reader
+from telemetry.shared.address import is_host_port
+
+log = logging.getLogger(__name__)
+
+ROUND_SECONDS = 5.0
+FRESH_SECONDS = 120.0
+"""The age of a failure up to which its cause is looked for."""
+READS_MAX = 50
+"""Of each kind in a round: clients, disks, lists of variables, and jobs."""
+FULL_BYTES = 8 * 1024 * 1024
+"""A disk with less room is full."""
+_VISIT_SECONDS = 0.25
+_HURRIED_SECONDS = 1.0
+"""The timeout of a question for which a page waits."""
+_THREADS = 25
+
+T = TypeVar("T")
+
+
+class _Disk(msgspec.Struct, frozen=True):
+    Size: int = 0
+    Available: int = 0
+
+
+class _Host(msgspec.Struct, frozen=True):
+    AllocDirStats: _Disk | None = None
+
+
+class _Variable(msgspec.Struct, frozen=True):
+    Path: str
+    ModifyTime: int = 0
+
+
+class _Templated(msgspec.Struct, frozen=True):
+    """A job, a group, a task or a template."""
+
+    TaskGroups: "list[_Templated] | None" = None
+    Tasks: "list[_Templated] | None" = None
+    Templates: "list[_Templated] | None" = None
+    EmbeddedTmpl: str = ""
+    SubmitTime: int = 0
+
+    def reads(self, path: str) -> bool:
+        text, parts = self.EmbeddedTmpl, self.TaskGroups or self.Tasks or self.Templates or ()
+        is_named = any(f"{mark}{path}{end}" in text for mark in '"`' for end in (mark, "@"))
+        return ("nomadVar" in text and is_named) or any(each.reads(path) for each in parts)
+
+
+class _Asking:
+    task = "causes"
+
+    def __init__(self, settings: ExporterSettings, reading: Reading) -> None:
+        self._settings = settings
+        self._reading = reading
+        self._failed: set[object] = set()
+
+    def close(self) -> None:
+        """Nothing stays open."""
+
+    def _find(self, path: str, kind: type[T], **params: str) -> T | None:
+        if (server := answering_server(self._settings, self._reading)) is None:
+            return None
+        try:
+            return Reader(self._settings.api_of(server, self._settings.timeout_seconds)).find(path, kind, params)
+        except ApiFailure as error:
+            if (kind, type(error)) not in self._failed:
+                log.warning("cannot read %r, so an incident may not name its cause error=%r", path, str(error))
+            self._failed.add((kind, type(error)))
+            return None
+
+
+class LossReader(_Asking):
+    """Finds the jobs of each lost client, and asks whether its agent still runs."""
+
+    def step(self) -> float:
+        """Look at the new ones."""
+        board = self._reading.board
+        lost = board.signs.lost
+        visits = {
+            node: each
+            for node, each in (board.signs.visits or {}).items()
+            if node in lost and each.of == lost[node].since
+        }
+        if new := sorted(lost.keys() - visits.keys()):
+            since = min(lost[node].since for node in new)
+            with ThreadPoolExecutor(1) as pool:
+                asked = pool.submit(_each, self._answers, new[:CLIENTS_ASKED])
+                silent = self._silent() if lost[new[0]].kind is not CauseKind.ZONE else set()
+            jobs = frozenset(board.workload.jobs_on({*new, *silent}, since) if board.workload else ())
+            visits |= {node: Visit(lost[node].since, jobs, asked.result().get(node)) for node in new}
+        board.signs.visits = visits
+        return _VISIT_SECONDS
+
+    def _silent(self) -> set[str]:
+        """Return the ready clients that no server reaches. Nomad marks clients that were lost together up to 20 s apart."""
+        if (server := answering_server(self._settings, self._reading)) is None:
+            return set()
+
+        def is_reached(node: str) -> bool:
+            with NomadApi(self._settings.api_of(server, _HURRIED_SECONDS)) as api:
+                return is_connected(api, node)
+
+        ready = self._reading.board.signs.ready[:READS_MAX]
+        return {node for node, answers in _each(is_reached, list(ready)).items() if not answers}
+
+    def _answers(self, node: str) -> bool | None:
+        found = self._find(f"/v1/node/{quote(node, safe='')}", NodeDetails)
+        hurried = replace(self._settings, timeout_seconds=_HURRIED_SECONDS)
+        return is_alive(hurried, found.HTTPAddr) if found and is_host_port(found.HTTPAddr) else None
+
+
+class FailureReader(_Asking):
+    """Looks for a full disk and for a changed variable behind each job that has just failed."""
+
+    def __init__(self, settings: ExporterSettings, reading: Reading) -> None:
+        super().__init__(settings, reading)
+        self._jobs: dict[tuple[JobKey, float], _Templated | None] = {}
+
+    def step(self) -> float:
+        """Look once."""
+        board = self._reading.board
+        breaks = board.workload.breaks(self._reading.clock.wall() - FRESH_SECONDS) if board.workload else []
+        board.signs.variables = self._variables({job: at for at, job, _ in reversed(breaks)})
+        nodes = list(dict.fromkeys(node for _, _, nodes in breaks for node in nodes))
+        board.signs.full_disks = {node for node, is_full in _each(self._is_full, nodes[:READS_MAX]).items() if is_full}
+        return ROUND_SECONDS
+
+    def _is_full(self, node: str) -> bool:
+        disk = (self._find("/v1/client/stats", _Host, node_id=node) or _Host()).AllocDirStats
+        return disk is not None and disk.Size > 0 and disk.Available < FULL_BYTES
+
+    def _variables(self, broken: dict[JobKey, float]) -> dict[JobKey, Cause]:
+        """A finding stays, because the repair changes the variable again."""
+        before = self._reading.board.signs.variables
+        found = {job: each for job, each in before.items() if job in broken and could_break(each.since, broken[job])}
+        unexplained = {job: at for job, at in broken.items() if job not in found}
+        changes = _each(self._changes, sorted({job[0] for job in unexplained})[:READS_MAX])
+        suspects = {
+            (job, at): paths
+            for job, at in unexplained.items()
+            if (paths := [each for each in changes.get(job[0], ()) if could_break(each[0], at)])
+        }
+        self._jobs = {key: spec for key, spec in self._jobs.items() if spec and key in suspects}
+        for job, at in [key for key in suspects if key not in self._jobs][:READS_MAX]:
+            self._jobs[job, at] = self._find(f"/v1/job/{quote(job[1], safe='')}", _Templated, namespace=job[0])
+        for (job, at), spec in self._jobs.items():
+            for changed_at, path in suspects[job, at]:
+                # A version that came after the change is as likely a cause.
+                if spec and spec.SubmitTime / NANOSECONDS < changed_at and spec.reads(path):
+                    found[job] = Cause(CauseKind.VARIABLE, f"{path} in namespace {job[0]}", changed_at)
+        return found
+
+    def _changes(self, namespace: str) -> list[tuple[float, str]]:
+        """Return the time and path of the latest changes, the newest last. Nomad lists only what the token may list."""
+        listed = self._find("/v1/vars", list[_Variable], namespace=namespace) or ()
+        return sorted((each.ModifyTime / NANOSECONDS, each.Path) for each in listed)[-READS_MAX:]
+
+
+def _each(ask: Callable[[str], T], names: list[str]) -> dict[str, T]:
+    with ThreadPoolExecutor(_THREADS) as pool:
+        return dict(zip(names, pool.map(ask, names), strict=True))

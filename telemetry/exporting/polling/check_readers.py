@@ -1,0 +1,223 @@
+"""Readers of what says whether an allocation gets requests: Nomad's checks, Nomad's catalog and Consul's checks.
+
+Nomad has no list of its checks and no event. Its servers ask the allocation's client, so the rate of reads is bounded.
+"""
+
+import logging
+import threading
+from collections import Counter, deque
+from concurrent.futures import ThreadPoolExecutor, wait
+from functools import partial
+from itertools import islice
+from urllib.parse import quote
+
+from telemetry.apis.nomad_api import ApiFailure, ApiUnreachable
+from telemetry.apis.quick_reads import QuickReads
+from telemetry.exporting.polling.consul import ConsulChecks
+from telemetry.exporting.polling.readers import Reading, Sessions
+from telemetry.exporting.polling.rota import Rota
+from telemetry.exporting.state.settings import ConsulSettings, ExporterSettings
+from telemetry.jobs.groups import GroupKey
+from telemetry.jobs.service_checks import READ_SECONDS, Passes
+from telemetry.jobs.workload import Workload
+from telemetry.judging.causes import JobKey
+from telemetry.nomad.bodies import BodyError
+from telemetry.nomad.job_bodies import Registration, decode_checks, decode_list
+
+log = logging.getLogger(__name__)
+
+TICK_SECONDS = 1.0
+CONSUL_SECONDS = 5.0
+ROUND_SECONDS_MIN, ROUND_SECONDS_MAX = 5.0, 10.0
+"""Between two reads of a healthy group. The 60 s of a page leave 10 s, after outage, scrape, evaluation and group_wait."""
+OVERDUE_SECONDS = 15.0
+QUIET_READS = 15
+"""In a second. Above this rate, the round gets longer before the rate rises."""
+SERVER_READS_MAX = 250
+"""In a second, for each server that answers. A client gets at most one read in 4 s for each allocation."""
+LANES = 8
+LANE_SECONDS = 0.25
+"""If the reads of a second take longer, the other threads join the first. Threads cost more CPU for the same reads."""
+CATALOG_SECONDS = 30.0
+CATALOG_READS = 5
+"""Each job is read that often, with at most so many reads in a second."""
+READS_IN_A_TURN = 10
+"""Of one group, before the next has its turn."""
+CLIENT_PAUSE_SECONDS = 15.0
+"""How long a client that did not answer is left alone: each try holds up other reads."""
+
+
+class NomadChecksReader:
+    """Reads each group with Nomad checks once in a round, and more often while it changes or is in trouble."""
+
+    task = "checks"
+
+    def __init__(self, settings: ExporterSettings, reading: Reading) -> None:
+        self._settings = settings
+        self._reading = reading
+        self._lanes = [
+            {name: QuickReads(api) for name, api in Sessions(settings, settings.timeout_seconds, reading.clock).items()}
+            for _ in range(LANES)
+        ]
+        self._threads = ThreadPoolExecutor(LANES, thread_name_prefix="checks")
+        self._lock = threading.Lock()
+        self._rota: Rota[GroupKey] = Rota()
+        self._budget = 0.0
+        """The reads that this second has left. An overdraft is taken from the next second."""
+        self._silent: dict[str, float] = {}
+        self._failing: set[str] = set()
+
+    def close(self) -> None:
+        """Close the connections."""
+        self._threads.shutdown()
+        for lane in self._lanes:
+            for each in lane.values():
+                each.close()
+
+    def step(self) -> float:
+        """Make the reads of one second."""
+        board, clock = self._reading.board, self._reading.clock
+        workload, servers, began = board.workload, board.candidates(), clock.monotonic()
+        if workload is None or not servers or not board.sight.is_confirmed(clock.wall()):
+            self._rota = Rota()
+            return TICK_SECONDS
+        keys, urgent = workload.checked_groups(in_trouble=False), set(workload.checked_groups(in_trouble=True))
+        period = min(max(len(keys) / QUIET_READS, ROUND_SECONDS_MIN), ROUND_SECONDS_MAX)
+        needed = max(QUIET_READS, 1.2 * len(keys) / period) + READS_IN_A_TURN * len(urgent)
+        limit = min(self._settings.checks_per_second, SERVER_READS_MAX * len(servers))
+        self._budget = min(self._budget, 0.0) + min(needed, limit)
+        if due := self._rota.due(keys, urgent, period - TICK_SECONDS / 2, began):
+            # The leader comes first. It is the only server that surely reaches the others.
+            read = partial(
+                self._read_groups, workload, due, servers if self._budget > SERVER_READS_MAX else servers[:1], began
+            )
+            lanes = [self._threads.submit(read, self._lanes[0])]
+            if wait(lanes, LANE_SECONDS).not_done:
+                lanes += (self._threads.submit(read, each) for each in self._lanes[1:])
+            for lane in lanes:
+                lane.result()
+        overdue = {key[:2]: age for key, at in self._rota.read_at.items() if (age := began - at) > OVERDUE_SECONDS}
+        board.sight.checks_round_seconds = max([period, *overdue.values()]) if keys else None
+        board.sight.behind = Counter(key[0] for key in overdue)
+        return max(0.0, began + (TICK_SECONDS if keys else READ_SECONDS) - clock.monotonic())
+
+    def _read_groups(
+        self, workload: Workload, due: deque[GroupKey], servers: list[str], began: float, apis: dict[str, QuickReads]
+    ) -> None:
+        reads = 0
+        while True:
+            with self._lock:
+                self._budget -= reads
+                if not due or self._budget <= 0 or self._reading.clock.monotonic() - began > TICK_SECONDS:
+                    return
+                key, server = due.popleft(), servers[len(due) % len(servers)]
+                self._rota.read_at[key] = began
+            reads = self._read_group(workload, key, apis.get(server))
+
+    def _read_group(self, workload: Workload, key: GroupKey, api: QuickReads | None) -> int:
+        """Read what is due of a group; return the number of requests."""
+        clock, reads = self._reading.clock, 0
+        for _ in range(READS_IN_A_TURN):
+            due = workload.next_check(key, clock.wall())
+            if due is None or api is None or self._reading.is_over:
+                break
+            allocation, client = due
+            passes = None
+            if self._silent.get(client, 0.0) <= clock.monotonic():
+                reads += 1
+                passes = self._read(api, key[0], allocation, client)
+            workload.checked(key, allocation, passes, clock.wall())
+        return reads
+
+    def _read(self, api: QuickReads, namespace: str, allocation: str, client: str) -> Passes | None:
+        try:
+            path = f"/v1/client/allocation/{allocation}/checks"
+            passes = decode_checks(api.get(path, {"namespace": namespace, "stale": ""}))
+        except (ApiFailure, BodyError) as error:
+            if isinstance(error, ApiUnreachable):
+                self._silent[client] = self._reading.clock.monotonic() + CLIENT_PAUSE_SECONDS
+            if client not in self._failing:
+                log.warning("checks cannot be read client=%s allocation=%s error=%r", client, allocation, str(error))
+            self._failing.add(client)
+            return None
+        self._silent.pop(client, None)
+        self._failing.discard(client)
+        return passes
+
+
+class CatalogReader:
+    """Reads the entries of each job in Nomad's catalog. The list of all services does not name allocations."""
+
+    task = "checks"
+
+    def __init__(self, settings: ExporterSettings, reading: Reading) -> None:
+        self._reading = reading
+        self._apis = Sessions(settings, settings.timeout_seconds, reading.clock)
+        self._rota: Rota[JobKey] = Rota()
+        self._failed: set[JobKey] = set()
+
+    def close(self) -> None:
+        """Close the connections."""
+        self._apis.close()
+
+    def step(self) -> float:
+        """Make the reads of five seconds."""
+        board, clock = self._reading.board, self._reading.clock
+        workload, api = board.workload, next(map(self._apis.get, board.candidates()), None)
+        if workload is None or api is None or board.sight.blindness(clock.wall()):
+            board.sight.catalog_unread = {}
+            return TICK_SECONDS
+        keys, urgent = workload.registering()
+        self._failed.intersection_update(keys)
+        due = self._rota.due(keys, (), CATALOG_SECONDS, clock.monotonic())
+        # A missing entry or a failed read is tried again before its warning opens, however long a round takes.
+        first = [key for key in due if key in urgent or key in self._failed][: 2 * CATALOG_READS]
+        for key in islice(dict.fromkeys((*first, *due)), round(CATALOG_READS * ROUND_SECONDS_MIN)):
+            self._rota.read_at[key] = clock.monotonic()
+            path, decode = f"/v1/job/{quote(key[1], safe='')}/services", partial(decode_list, Registration)
+            try:
+                found = api.find(path, {"namespace": key[0]}, stale=True, decode=decode)
+            except ApiFailure as error:
+                if not self._failed:
+                    log.warning("cannot read the catalog, so missing services are not reported error=%r", str(error))
+                self._failed.add(key)
+                break
+            self._failed.discard(key)
+            if found is not None:
+                workload.registered(key, found, clock.wall())
+        board.sight.catalog_unread = Counter(key[0] for key in self._failed)
+        return ROUND_SECONDS_MIN
+
+
+class ConsulChecksReader:
+    """Reads all of Consul's checks every few seconds."""
+
+    task = "consul"
+
+    def __init__(self, settings: ConsulSettings, reading: Reading) -> None:
+        self._reading = reading
+        self._checks = ConsulChecks(settings)
+
+    def close(self) -> None:
+        """Close the connection."""
+        self._checks.close()
+
+    def step(self) -> float:
+        """Read them once."""
+        board, clock = self._reading.board, self._reading.clock
+        if board.workload is None:
+            return TICK_SECONDS
+        try:
+            results = self._checks.read()
+        except (ApiFailure, BodyError) as error:
+            if not board.sight.is_consul_lost:
+                log.warning("Consul's checks cannot be read error=%r", str(error))
+            board.sight.is_consul_lost = not self._reading.is_over
+            return CONSUL_SECONDS
+        if board.sight.is_consul_lost:
+            log.info("Consul's checks are read again")
+        board.sight.is_consul_lost = False
+        # A check fails when Nomad stops its allocation, so results count only beside a current view of the allocations.
+        if not self._reading.is_over and board.sight.is_confirmed(clock.wall()):
+            board.workload.checked_in_consul(results, clock.wall())
+        return CONSUL_SECONDS

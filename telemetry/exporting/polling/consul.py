@@ -1,0 +1,158 @@
+"""The results of the checks that Consul runs for Nomad's services.
+
+Source: Consul, HTTP API (health, catalog, results filtered by ACLs); Nomad, client/serviceregistration (service IDs).
+"""
+
+import re
+from collections.abc import Collection
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from telemetry.apis.nomad_api import ApiAnswer, ApiError, ApiFailure, ApiSettings, NomadApi
+from telemetry.apis.tokens import CONSUL_NAMES, TokenError, read_token, shown_path
+from telemetry.exporting.state.settings import ConsulSettings
+from telemetry.nomad.bodies import BodyError
+
+Results = dict[str, dict[str, bool]]
+"""Whether the checks pass, by allocation ID and service name."""
+
+_SERVICE_ID = re.compile(r"_nomad-task-([0-9a-f-]{36})-")
+_ALLOCATION = slice(12, 48)
+"""The position of the allocation's ID in a service ID."""
+_PROXY = "-sidecar-proxy"
+"""Consul appends this to both ID and name of a service for its Connect proxy."""
+_MAINTENANCE = ("_node_maintenance", "_service_maintenance:")
+_HEADER = "X-Consul-Token"
+_RIGHTS = 'give the token in token_file the policy "read" for node_prefix "" and service_prefix ""'
+
+
+class Check(msgspec.Struct, frozen=True, gc=False):
+    """One check in Consul. That of a node has no service."""
+
+    Node: str
+    CheckID: str
+    Status: str
+    ServiceID: str = ""
+    ServiceName: str = ""
+
+
+_CHECKS = msgspec.json.Decoder(list[Check] | None)
+_SERVICES = msgspec.json.Decoder(dict[str, msgspec.Raw])
+
+
+def results_of(checks: Collection[Check]) -> Results:
+    """Return for each instance that Nomad registered whether no check of it, its proxy or its node is critical.
+
+    Maintenance mode is a critical check too. An operator chose it, so it does not count.
+    """
+    real = [check for check in checks if not check.CheckID.startswith(_MAINTENANCE)]
+    failed_nodes = {check.Node for check in real if not check.ServiceID and check.Status == "critical"}
+    results: Results = {}
+    for check in real:
+        found = _SERVICE_ID.match(check.ServiceID)
+        if found is None:
+            continue
+        name = check.ServiceName.removesuffix(_PROXY) if check.ServiceID.endswith(_PROXY) else check.ServiceName
+        services = results.setdefault(found[1], {})
+        services[name] = services.get(name, True) and check.Status != "critical" and check.Node not in failed_nodes
+    return results
+
+
+def _updated(results: Results, before: frozenset[Check], checks: frozenset[Check]) -> Results:
+    """Return `results_of(checks)`, given the *results* of those *before*. Between two reads, few of them change."""
+    changed = before ^ checks
+    if any(not check.ServiceID for check in changed):
+        return results_of(checks)
+    allocations = {check.ServiceID[_ALLOCATION] for check in changed}
+    kept = results.copy()
+    for allocation in allocations:
+        kept.pop(allocation, None)
+    return kept | results_of(
+        [each for each in checks if not each.ServiceID or each.ServiceID[_ALLOCATION] in allocations]
+    )
+
+
+class ConsulChecks:
+    """Reads the checks of one Consul datacenter. Not shared between threads."""
+
+    def __init__(self, settings: ConsulSettings) -> None:
+        self._settings = settings
+        self._api: NomadApi | None = None
+        self._last: tuple[int, Results, frozenset[Check]] | None = None
+        """Consul's index at the last complete read, its results and its checks."""
+
+    def close(self) -> None:
+        """Close the connections, and forget the last read."""
+        if self._api is not None:
+            self._api.close()
+        self._api = self._last = None
+
+    def read(self) -> Results:
+        """Return the current results. While Consul has no change, this is the same object: do not modify it.
+
+        Raises ApiFailure or BodyError, also when ACLs hide checks.
+        """
+        api = self._connected()
+        last, self._last = self._last, None
+        # Every list of checks has the same index, and few checks are in warning.
+        if last is not None and last[0] == _index(self._get(api, "/v1/health/state/warning", _CHECKS)):
+            self._last = last
+            return last[1]
+        answer = self._get(api, "/v1/health/state/any", _CHECKS)
+        checks = frozenset(answer.value or ())
+        # Consul before 1.11, or asked without a token, hides results without a header. It always has a check for each
+        # of its own nodes, and the service "consul".
+        if not checks:
+            raise ApiError(403, f"Consul shows no check, not even of its own nodes; {_RIGHTS}")
+        if not any(check.ServiceID for check in checks) and not self._get(api, "/v1/catalog/services", _SERVICES).value:
+            raise ApiError(403, f"Consul shows no service, not even its own; {_RIGHTS}")
+        results = results_of(checks) if last is None else _updated(last[1], last[2], checks)
+        self._last = (_index(answer), results, checks)
+        return results
+
+    def _get(self, api: NomadApi, path: str, decoder: "msgspec.json.Decoder[Any]") -> ApiAnswer:
+        params = {"dc": self._settings.datacenter} if self._settings.datacenter else {}
+        answer = api.get(path, params, decode=decoder.decode)
+        if answer.headers.get("X-Consul-Results-Filtered-By-ACLs") == "true":
+            raise ApiError(403, f"Consul's ACLs hide some checks; {_RIGHTS}")
+        return answer
+
+    def _connected(self) -> NomadApi:
+        """Return a session with the token that its file holds now."""
+        access, token = self._settings.access, _token(self._settings.access.token_file)
+        if self._api is None or self._api.settings.token != token:
+            self.close()
+            self._api = NomadApi(
+                ApiSettings(
+                    address=f"{access.scheme}://{self._settings.server}",
+                    token=token,
+                    token_header=_HEADER,
+                    ca_cert=access.ca_file,
+                    client_cert=access.cert_file,
+                    client_key=access.key_file,
+                    tls_server_name=access.server_name,
+                    timeout_seconds=self._settings.timeout_seconds,
+                )
+            )
+        return self._api
+
+
+def _token(file: str) -> str:
+    if not file:
+        return ""
+    remedy = "name a file with the token in consul_checks.token_file"
+    try:
+        return read_token(Path(file), CONSUL_NAMES)
+    except OSError as error:
+        raise ApiFailure(f"{shown_path(file)}: Consul's token cannot be read ({error.strerror}); {remedy}") from None
+    except TokenError as error:
+        raise ApiFailure(f"{error} (consul_checks.token_file)") from None
+
+
+def _index(answer: ApiAnswer) -> int:
+    text = answer.headers.get("X-Consul-Index", "")
+    if not (text.isascii() and text.isdigit()):
+        raise BodyError("the answer has no header X-Consul-Index; is this the address of a Consul agent?")
+    return int(text)

@@ -1,0 +1,255 @@
+"""Keeps the jobs of a region current, and knows when they are not.
+
+The reader opens the stream of events, then reads the lists, so that nothing falls between them. It probes the server every
+two seconds: a stream says nothing when its token expires, its server loses the leader or a namespace is created. From time
+to time it compares the lists again. Where Nomad gives no stream, it reads the lists whenever they change.
+"""
+
+import logging
+from dataclasses import dataclass, field
+from functools import partial
+
+from telemetry.apis.nomad_api import ApiError, ApiUnreachable, NomadApi
+from telemetry.exporting.polling.event_stream import LINES_MAX, SILENCE_SECONDS, TOPICS, Stream
+from telemetry.exporting.polling.job_lists import ANY_NAMESPACE, PAGE_ITEMS, JobLists, NoLeader, T
+from telemetry.exporting.polling.readers import AVOIDED_SECONDS, Reading
+from telemetry.exporting.state.journal import DENIED, Trouble
+from telemetry.exporting.state.settings import LEADERLESS_POLL_SECONDS, LIST_TIMEOUT_SECONDS, ExporterSettings
+from telemetry.exporting.state.source import Source
+from telemetry.jobs.job_table import subjects_of
+from telemetry.jobs.jobs import JobKey
+from telemetry.jobs.sight import STALE_SECONDS, Blindness
+from telemetry.jobs.workload import Workload
+from telemetry.nomad.job_bodies import decode_events
+from telemetry.nomad.refusals import is_refusal
+
+__all__ = ["LINES_MAX", "PAGE_ITEMS", "SILENCE_SECONDS", "TOPICS", "JobsReader", "T"]
+
+log = logging.getLogger(__name__)
+
+WAIT_SECONDS = 1.0
+PROBE_SECONDS = 2.0
+PROBE_TIMEOUT_SECONDS = 5.0
+AGAIN_SECONDS = 5.0
+"""Between two tries after the first has failed: reading the lists costs the servers more than all other reads."""
+DENIED_SECONDS = 5.0
+COMPARE_SHARE = 0.01
+"""The share of the time that comparisons may take, so that a large cluster is compared less often."""
+STREAM_AGAIN_SECONDS = 60.0
+"""Until a stream that was refused is asked for again."""
+DELETED_SECONDS = 3_600.0
+"""How long a deleted namespace still counts as seen, so that every Prometheus learns that its pages have ended."""
+
+
+@dataclass(slots=True)
+class _Connection:
+    """What is read from one server. *news* is what the last comparison found that the stream has not brought yet."""
+
+    lists: JobLists
+    probes: JobLists
+    listed: frozenset[str] = frozenset()
+    allowed: frozenset[str] = frozenset()
+    stream: Stream | None = None
+    indexes: tuple[int, ...] = ()
+    probe_due: float = 0.0
+    renew_due: float = 0.0
+    news: set[str | JobKey] = field(default_factory=set)
+
+
+class JobsReader:
+    """Keeps the board's workload as the servers have it; belongs to one thread."""
+
+    task = "jobs"
+
+    def __init__(self, settings: ExporterSettings, reading: Reading) -> None:
+        self._settings = settings
+        self._reading = reading
+        self._sight = reading.board.sight
+        memory = reading.board.memory()
+        self._workload = reading.board.workload or Workload((), memory.groups, reading.board.ledger, memory.vanished)
+        self._workload.configure(settings.job_defaults, settings.elastic_pools, has_consul=settings.consul is not None)
+        self._connection: _Connection | None = None
+        self._server = ""
+        self._failed_at: dict[str, float] = {}
+        self._started = reading.clock.monotonic()
+        self._listed_at = dict.fromkeys(self._sight.watched | self._sight.denied, self._started)
+        self._logged = ""
+
+    def close(self) -> None:
+        """Let go of the server."""
+        connection, self._connection = self._connection, None
+        if connection is not None:
+            connection.lists.close()
+            connection.probes.close()
+            if connection.stream is not None:
+                connection.stream.close()
+
+    def step(self) -> float:
+        """Connect, or take in what came within a second."""
+        now = self._reading.clock.monotonic()
+        was_connected = self._connection is not None
+        if not was_connected:
+            names = self._reading.board.candidates()
+            if not names:
+                if now - self._started > STALE_SECONDS:
+                    self._lose(Blindness.UNREACHABLE)
+                return LEADERLESS_POLL_SECONDS
+            self._server = min(names, key=lambda name: max(now - AVOIDED_SECONDS, self._failed_at.get(name, -now)))
+        elif self._connection is not None and self._connection.stream is not None:
+            self._connection.stream.wait(WAIT_SECONDS)
+        try:
+            read = self._reading.read(self._server, Source.WORKLOAD, self._follow if was_connected else self._connect)
+        except Exception:
+            # Events may be lost with it.
+            self.close()
+            self._lose(Blindness.UNREADABLE)
+            raise
+        if read is None:
+            return PROBE_SECONDS if self._connection is not None and self._connection.stream is None else 0.0
+        self.close()
+        self._failed_at[self._server] = now
+        reason = _blindness(read)
+        if reason is Blindness.NO_LEADER and 2 * len(self._reading.board.candidates()) <= len(self._settings.servers):
+            reason = Blindness.UNREACHABLE  # The others may have a leader, and then no other alert fires.
+        self._lose(reason)
+        if was_connected or reason in {Blindness.NO_LEADER, Blindness.UNREACHABLE}:
+            return LEADERLESS_POLL_SECONDS
+        return DENIED_SECONDS if reason is Blindness.DENIED else AGAIN_SECONDS
+
+    def _lose(self, reason: Blindness) -> None:
+        if not self._reading.is_over:
+            self._sight.lose(reason)
+
+    def _api(self, timeout_seconds: float) -> NomadApi:
+        target = next(each for each in self._settings.servers if each.name == self._server)
+        return NomadApi(self._settings.api_of(target, timeout_seconds), clock=self._reading.clock)
+
+    def _connect(self) -> None:
+        """Find out what the token may read, open the stream and read the lists."""
+        lists, probes = (
+            JobLists(self._api(seconds), lambda: self._reading.is_over, self._settings.observer)
+            for seconds in (LIST_TIMEOUT_SECONDS, PROBE_TIMEOUT_SECONDS)
+        )
+        connection = self._connection = _Connection(lists, probes)
+        connection.listed = probes.namespaces()
+        self._find_allowed(connection)
+        probes.catch_up()
+        index = max(probes.indexes())
+        is_partial = not probes.allows(ANY_NAMESPACE) or not connection.listed <= connection.allowed
+        connection.stream = None if is_partial else self._open("*", index)
+        if not is_partial and connection.stream is None:
+            one = self._open(min(connection.listed & connection.allowed), index)
+            if one is not None:
+                # Either the server was slow, or a namespace is denied by name, which no list shows.
+                one.close()
+                connection.stream = self._open("*", index)
+                is_partial = connection.stream is None
+        self._compare(connection)
+        if not self._reading.is_over:
+            self._sight.is_partial = is_partial
+            self._reading.board.workload = self._workload
+            self._log_mode(connection, is_partial=is_partial)
+        self._confirm(connection)
+
+    def _open(self, namespace: str, index: int) -> Stream | None:
+        stream = Stream(self._api(LIST_TIMEOUT_SECONDS), namespace, index)
+        return stream if stream.open() else None
+
+    def _find_allowed(self, connection: _Connection) -> None:
+        now = self._reading.clock.monotonic()
+        self._listed_at |= dict.fromkeys(connection.listed, now)
+        allowed = {name for name in self._listed_at if connection.probes.allows(name)}
+        if not allowed & connection.listed:
+            raise ApiError(DENIED, "the token cannot read jobs in any namespace")
+        for name in allowed - connection.listed:
+            if now - self._listed_at[name] > DELETED_SECONDS:
+                del self._listed_at[name]
+                allowed.discard(name)
+        connection.allowed = frozenset(allowed)
+
+    def _follow(self) -> None:
+        """Take in the events that came, and do what is due."""
+        connection, now = self._connection, self._reading.clock.monotonic()
+        assert connection is not None
+        self._take_events(connection)
+        if connection.stream is not None and now < connection.probe_due:
+            return
+        self._reading.board.differed(len(connection.news))
+        connection.news = set()
+        if connection.probes.namespaces() != connection.listed or (
+            connection.stream is None and now >= connection.renew_due
+        ):
+            # Nomad expands `*` only when a stream is opened.
+            self.close()
+            self._connect()
+            return
+        if connection.stream is None:
+            before = connection.allowed
+            self._find_allowed(connection)
+            if connection.allowed != before or connection.probes.indexes() != connection.indexes:
+                self._read_lists(connection)
+        elif now >= connection.renew_due:
+            connection.news = self._compare(connection)
+        self._confirm(connection)
+
+    def _compare(self, connection: _Connection) -> set[str | JobKey]:
+        began = self._reading.clock.monotonic()
+        news = self._read_lists(connection)
+        now = self._reading.clock.monotonic()
+        pause = max(self._settings.list_seconds, min((now - began) / COMPARE_SHARE, 600.0))
+        connection.renew_due = now + (STREAM_AGAIN_SECONDS if connection.stream is None else pause)
+        return news
+
+    def _read_lists(self, connection: _Connection) -> set[str | JobKey]:
+        if connection.stream is None:
+            connection.probes.catch_up()  # Only a stream that breaks tells that the server has restarted.
+            connection.indexes = connection.probes.indexes()
+        # The lists of a large region take longer than a view stays current.
+        meanwhile = partial(self._keep_current, connection) if connection.stream and connection.probe_due else None
+        return connection.lists.read_into(self._workload, connection.allowed, self._reading.clock.wall(), meanwhile)
+
+    def _keep_current(self, connection: _Connection) -> None:
+        if self._reading.clock.monotonic() >= connection.probe_due:
+            connection.probes.namespaces()
+            self._confirm(connection)
+
+    def _take_events(self, connection: _Connection) -> None:
+        for line in connection.stream.take() if connection.stream is not None else ():
+            events = decode_events(line)
+            self._workload.apply(events, self._reading.clock.wall())
+            if self._workload.needs_lists:
+                connection.renew_due = 0.0
+            for event in events:
+                if self._settings.observer and (item := event.Payload.allocation or event.Payload.evaluation):
+                    self._settings.observer(item)
+            connection.news.difference_update(subjects_of(events) if connection.news else ())
+
+    def _confirm(self, connection: _Connection) -> None:
+        """Confirm that the view is current."""
+        self._take_events(connection)
+        connection.probe_due = self._reading.clock.monotonic() + PROBE_SECONDS
+        if not self._reading.is_over:
+            self._sight.denied = (
+                self._sight.denied | self._sight.watched
+            ) & self._listed_at.keys() - connection.allowed
+            self._sight.confirm(connection.allowed, self._reading.clock.wall())
+
+    def _log_mode(self, connection: _Connection, *, is_partial: bool) -> None:
+        """Log how the jobs are watched, when that changes."""
+        text = ""
+        if is_partial:
+            names = ",".join(sorted(connection.allowed & connection.listed))
+            text = f"the token allows only some namespaces, so jobs in the others are not watched watched={names}"
+        elif connection.stream is None:
+            text = "the server sends no event stream, so the lists are read after every change; set enable_event_broker = true"
+        if text and text != self._logged:
+            log.warning("%s", text)
+        self._logged = text
+
+
+def _blindness(trouble: Trouble) -> Blindness:
+    if isinstance(trouble, NoLeader) or (isinstance(trouble, ApiError) and "No cluster leader" in trouble.body):
+        return Blindness.NO_LEADER
+    if isinstance(trouble, ApiUnreachable):
+        return Blindness.UNREACHABLE
+    return Blindness.DENIED if is_refusal(trouble) else Blindness.UNREADABLE

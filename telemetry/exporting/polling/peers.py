@@ -1,0 +1,95 @@
+"""Processes that watch the same region compare their records, so that one outage is one alert.
+
+Two processes that see the same outages give them the same labels. They differ when one was away: it has missed an
+incident, or a change of a job's `meta`. A process needs no other one to open or end a record.
+"""
+
+import logging
+from collections.abc import Mapping
+from contextlib import suppress
+from urllib.parse import urlsplit
+
+from telemetry.apis.job_login import own_login
+from telemetry.apis.nomad_api import ApiFailure, ApiSettings, NomadApi
+from telemetry.exporting.polling.readers import Reading
+from telemetry.exporting.state.board import Board
+from telemetry.exporting.state.memory import Memory, decoded, encoded
+from telemetry.exporting.state.settings import ExporterSettings
+from telemetry.scrape.endpoint import query_of
+
+log = logging.getLogger(__name__)
+
+ROUND_SECONDS = 1.0
+RECORDS_PER_SECOND = 1_000
+TIMEOUT_SECONDS = 1.0
+"""Short, because a process asks its own address too before it serves."""
+
+
+def state_for_peer(board: Board, query: Mapping[str, str], now: float) -> bytes:
+    """Return the body of `/state`: the whole memory, or with `only=records` the current records."""
+    if query.get("only") == "records":
+        return encoded(Memory(board.ledger.current(now), started_at=board.started_at))
+    return encoded(board.memory())
+
+
+def with_peers(settings: ExporterSettings) -> Memory:
+    """Return the memory with which a process starts. A running process knows more than the state file."""
+    memory = settings.memory or Memory()
+    for url in settings.peers:
+        with suppress(ValueError):  # `PeerReader` reports it
+            theirs = _read(url)
+            groups = {each.key: each for each in (*memory.groups, *theirs.groups)}
+            subjects = {(each.alert, each.subject) for each in theirs.records}
+            memory = Memory(
+                [*(each for each in memory.records if (each.alert, each.subject) not in subjects), *theirs.records],
+                list(groups.values()),
+                memory.servers | theirs.servers,
+                memory.clients | theirs.clients,
+                theirs.client_addresses or memory.client_addresses,
+                vanished=theirs.vanished or memory.vanished,
+                drivers=memory.drivers | theirs.drivers,
+            )
+    return memory
+
+
+class PeerReader:
+    """Gives the ledger the records of one process. Its own records change nothing."""
+
+    task = "peers"
+
+    def __init__(self, url: str, reading: Reading) -> None:
+        self._url = url
+        self._reading = reading
+        self._has_failed = False
+
+    def close(self) -> None:
+        """Nothing stays open."""
+
+    def step(self) -> float:
+        """Read them once."""
+        try:
+            theirs = _read(self._url, only="records")
+        except ValueError as error:
+            if not self._has_failed:
+                log.warning(
+                    "cannot compare alerts with %s, so one outage may page twice error=%r", self._url, str(error)
+                )
+            self._has_failed = True
+            return ROUND_SECONDS
+        self._has_failed = False
+        board, now = self._reading.board, self._reading.clock.wall()
+        board.ledger.learn(theirs.records, now)
+        if 0 < theirs.started_at < board.started_at:
+            board.ledger.older_seen_at = now
+        return max(ROUND_SECONDS, len(theirs.records) / RECORDS_PER_SECOND)
+
+
+def _read(url: str, **query: str) -> Memory:
+    """Raises ValueError."""
+    parts = urlsplit(url)
+    try:
+        peer = ApiSettings(address=f"http://{parts.netloc}", timeout_seconds=TIMEOUT_SECONDS, http_auth=own_login())
+        with NomadApi(peer) as api:
+            return decoded(api.get(parts.path, query_of(parts.query) | query, decode=bytes).value or b"")
+    except ApiFailure as error:
+        raise ValueError(str(error)) from None

@@ -1,0 +1,223 @@
+"""The readers behind the verdicts. Asking for the leader needs no token, and costs a server almost nothing."""
+
+from collections.abc import Collection
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
+from functools import partial
+from http import HTTPStatus
+from urllib.parse import quote
+
+from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiMalformed, ApiUnreachable, NomadApi, Params
+from telemetry.exporting.polling.readers import Reading
+from telemetry.exporting.state.settings import CLIENTS_ASKED, ExporterSettings
+from telemetry.exporting.state.source import Source
+from telemetry.judging.servers import Answer
+from telemetry.nomad import bodies
+from telemetry.nomad.bodies import BodyError
+from telemetry.scrape.description import Target
+from telemetry.shared.address import is_host_port
+
+PROBE_SECONDS = 1.0
+
+_DENIALS = {HTTPStatus.BAD_REQUEST, HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN}
+"""Nomad answers 400 to plain HTTP on a TLS port."""
+_HEALTH = "/v1/agent/health"
+_AT_ONCE = 32
+"""Clients that are asked at a time. A server accepts 100 connections from one host."""
+
+
+class ServerProbe:
+    """Asks one server for the leader every second. `ServerReader` asks the same less often, and logs what goes wrong."""
+
+    task = "probe"
+
+    def __init__(self, target: Target, settings: ExporterSettings, reading: Reading) -> None:
+        self._name = target.name
+        self._reading = reading
+        self._api = NomadApi(settings.api_of(target, settings.timeout_seconds), clock=reading.clock)
+
+    def close(self) -> None:
+        """Close the connection."""
+        self._api.close()
+
+    def step(self) -> float:
+        """Ask once."""
+        began = self._reading.clock.monotonic()
+        try:
+            answer = _ask_for_leader(self._api)
+        except ApiUnreachable as error:
+            answer = Answer.REFUSED if error.is_refused else Answer.DENIED if error.is_about_tls else Answer.SILENT
+        except (ApiFailure, BodyError) as error:
+            answer = Answer.DENIED if isinstance(error, ApiError) and error.status in _DENIALS else Answer.UNCLEAR
+        now = self._reading.clock.monotonic()
+        if not self._reading.is_over:
+            self._reading.board.probed(self._name, answer, now)
+        return max(0.0, began + PROBE_SECONDS - now)
+
+
+class ClientsProbe:
+    """Asks a few clients' agents for the leader while servers are missing and no other server reports one.
+
+    Clients that report a leader show that the exporter is cut off from the servers. Clients that answer and have no leader
+    show an outage.
+    """
+
+    task = "probe"
+
+    def __init__(self, settings: ExporterSettings, reading: Reading) -> None:
+        self._settings = settings
+        self._reading = reading
+
+    def close(self) -> None:
+        """Nothing stays open."""
+
+    def step(self) -> float:
+        """Ask the clients if that is needed; otherwise look up their addresses while a server can tell."""
+        board = self._reading.board
+        answer = Answer.UNCLEAR
+        if board.needs_clients(self._reading.clock.monotonic()):
+            answer = self._best_answer()
+        else:
+            self._look_up()
+        if not self._reading.is_over:
+            board.clients_probed(answer, self._reading.clock.monotonic())
+        return PROBE_SECONDS
+
+    def _best_answer(self) -> Answer:
+        known = (*self._reading.board.client_addresses.values(), *(each.address for each in self._settings.clients))
+        servers = {server.address for server in self._settings.servers}
+        addresses = [each for each in dict.fromkeys(known) if each and each not in servers][:CLIENTS_ASKED]
+        with ThreadPoolExecutor(CLIENTS_ASKED) as pool:
+            answers = set(pool.map(self._ask, addresses))
+        return next((each for each in (Answer.LEADER, Answer.NO_LEADER) if each in answers), Answer.SILENT)
+
+    def _ask(self, address: str) -> Answer:
+        with _client_api(self._settings, address) as api:
+            if not _answers(api, _HEALTH, accept={HTTPStatus.INTERNAL_SERVER_ERROR}):
+                return Answer.SILENT
+            try:
+                return _ask_for_leader(api)
+            except ApiUnreachable:
+                # A client that reaches no server keeps trying for longer than the timeout.
+                return Answer.NO_LEADER
+            except (ApiFailure, BodyError) as error:
+                failed = isinstance(error, ApiError) and error.status == HTTPStatus.INTERNAL_SERVER_ERROR
+                return Answer.NO_LEADER if failed else Answer.UNCLEAR
+
+    def _look_up(self) -> None:
+        """Read the HTTP address of each chosen client once; Nomad's list has no port."""
+        board = self._reading.board
+        known, chosen = board.client_addresses, board.ready_clients()
+        server = answering_server(self._settings, self._reading)
+        if not chosen or server is None or known.keys() == set(chosen):
+            return
+        with NomadApi(self._settings.api_of(server, self._settings.timeout_seconds)) as api:
+            try:
+                board.client_addresses = {
+                    each: known[each] if each in known else _address(api, each) for each in chosen
+                }
+            except ApiUnreachable:
+                return  # `ServerReader` logs it, and the next step tries again.
+
+
+class ZonesProbe:
+    """Asks for a few clients of each zone in which no server answers.
+
+    It asks each client through a server and directly. So neither a firewall in front of this process, nor a client
+    that still waits for its dead server, makes a zone look dead.
+    """
+
+    task = "probe"
+
+    def __init__(self, settings: ExporterSettings, reading: Reading) -> None:
+        self._settings = settings
+        self._reading = reading
+
+    def close(self) -> None:
+        """Nothing stays open."""
+
+    def step(self) -> float:
+        """Ask once."""
+        reached = {}
+        if server := answering_server(self._settings, self._reading):
+            for zone, clients in self._reading.board.suspects().items():
+                with ThreadPoolExecutor(CLIENTS_ASKED) as pool:
+                    answers = list(pool.map(partial(self._is_reached, server), clients[:CLIENTS_ASKED]))
+                if any(answers) or None not in answers:
+                    reached[zone] = any(answers)
+        if not self._reading.is_over:
+            self._reading.board.zones_probed(reached)
+        return PROBE_SECONDS
+
+    def _is_reached(self, server: Target, node_id: str) -> bool | None:
+        """None if *server* does not answer."""
+        with NomadApi(self._settings.api_of(server, self._settings.timeout_seconds)) as api:
+            try:
+                address = _address(api, node_id)
+            except ApiUnreachable:
+                return None
+            if is_connected(api, node_id):
+                return True
+        return is_alive(self._settings, address) if address else None
+
+
+class ElectionProbe(ZonesProbe):
+    """Asks in the same way for each client that has not answered after the last election."""
+
+    def step(self) -> float:
+        """Ask once."""
+        board, began = self._reading.board, self._reading.clock.wall()
+        if (clients := board.doubted()) and (server := answering_server(self._settings, self._reading)):
+            with ThreadPoolExecutor(_AT_ONCE) as pool:
+                reached = dict(zip(clients, pool.map(partial(self._is_reached, server), clients), strict=True))
+                others = filter(None, board.client_addresses.values()) if False in reached.values() else ()
+                has_route = any(pool.map(partial(is_alive, self._settings), others))
+            board.doubted_probed(reached, began, has_route=has_route)
+        return max(PROBE_SECONDS, len(clients) / _AT_ONCE)
+
+
+def is_connected(server: NomadApi, node_id: str) -> bool:
+    """Say whether a client answers through *server*."""
+    return _answers(server, "/v1/client/stats", {"node_id": node_id})
+
+
+def is_alive(settings: ExporterSettings, address: str) -> bool:
+    """Say whether the agent of a client answers this process."""
+    with _client_api(settings, address) as api:
+        return _answers(api, _HEALTH, accept={HTTPStatus.INTERNAL_SERVER_ERROR})
+
+
+def answering_server(settings: ExporterSettings, reading: Reading) -> Target | None:
+    """Return the best server to ask."""
+    servers = {server.name: server for server in settings.servers}
+    return next((servers[name] for name in reading.board.candidates() if name in servers), None)
+
+
+def _client_api(settings: ExporterSettings, address: str) -> NomadApi:
+    """A client gets no token, because only Nomad's list vouches for its address."""
+    api = settings.api_of(Target(name=address, address=address), settings.timeout_seconds)
+    name = settings.client_tls_name or api.tls_server_name
+    return NomadApi(replace(api, token="", http_auth="", tls_server_name=name))
+
+
+def _answers(api: NomadApi, path: str, params: Params | None = None, accept: Collection[int] = ()) -> bool:
+    try:
+        api.get(path, params, accept=accept)
+    except ApiFailure:
+        return False
+    return True
+
+
+def _ask_for_leader(api: NomadApi) -> Answer:
+    """Raises ApiFailure and BodyError."""
+    leader = bodies.leader_address(api.get(Source.LEADER.path, stale=True).value)
+    return Answer.LEADER if leader else Answer.NO_LEADER
+
+
+def _address(api: NomadApi, node_id: str) -> str:
+    """Return the HTTP address of a client; empty if Nomad has none, so that it is not asked again every second."""
+    try:
+        address = bodies.http_address(api.get(f"/v1/node/{quote(node_id, safe='')}", stale=True).value)
+    except (ApiError, ApiMalformed, BodyError):
+        return ""
+    return address if is_host_port(address) else ""

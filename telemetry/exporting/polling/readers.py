@@ -1,0 +1,307 @@
+"""Readers of an API: one for each server, and two for what any server can say. Each belongs to one thread.
+
+A reader's `step()` reads what is due, puts it on the board and returns for how many seconds there is nothing to do.
+All reads but those of autopilot and the nodes are stale: a server without a leader answers them at once and from its own state, where any
+other read would hang for 5 s. Source: measured on Nomad 2.0.5.
+"""
+
+import threading
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import replace
+from typing import Any, TypeVar
+
+from telemetry.apis.certificate import CertificateError, authority_of, shown_by
+from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiUnreachable, NomadApi
+from telemetry.exporting.state.board import Board
+from telemetry.exporting.state.journal import Journal, Trouble, is_denied, is_final
+from telemetry.exporting.state.region_clock import RegionClock
+from telemetry.exporting.state.series import Expiry, Found, ServerView
+from telemetry.exporting.state.settings import LEADERLESS_POLL_SECONDS, LIST_TIMEOUT_SECONDS, ExporterSettings
+from telemetry.exporting.state.source import LISTS, Source, index_only
+from telemetry.nomad import bodies
+from telemetry.nomad.bodies import BodyError, NotAServer
+from telemetry.scrape.description import Target
+from telemetry.shared.clock import Clock
+
+T = TypeVar("T")
+
+PAGE_ITEMS = 200
+"""A page of 200 nodes is 0.3 MB of JSON and a few MB once decoded: the exporter stays small beside a large cluster."""
+
+NODES_PER_SECOND = 500
+LONG_ITEMS = 5_000
+"""A longer list is counted half as often."""
+
+TRIES = 2
+"""Servers that are asked for one thing before it is left for the next time."""
+
+AVOIDED_SECONDS = 30.0
+"""For how long a server that failed at a read of the cluster is asked last."""
+
+CERTIFICATE_SECONDS = 60.0
+"""How often a certificate is read: it takes a handshake, and a renewed one should end its alert soon."""
+
+UNHEALTHY = 429
+"""How autopilot answers when not all is well; the body is the usual one."""
+
+_ALL_NAMESPACES = {"namespace": "*"}
+_CSI = {Source.PLUGINS: {"type": "csi"}, Source.VOLUMES: {**_ALL_NAMESPACES, "type": "csi"}}
+
+
+class Reading:
+    """Reads: timed, counted, told of when they go wrong. Once *stop* is set, nothing is taken down any more.
+
+    So a reader that hung while others were told to watch in its place does not write over what they found.
+    """
+
+    def __init__(self, board: Board, journal: Journal, clock: Clock, stop: threading.Event | None = None) -> None:
+        self.board = board
+        self.journal = journal
+        self.clock = clock
+        self.region_clock = clock if isinstance(clock, RegionClock) else RegionClock(clock)
+        self._stop = stop or threading.Event()
+
+    @property
+    def is_over(self) -> bool:
+        """Whether nobody wants to know any more."""
+        return self._stop.is_set()
+
+    def read(self, server: str, source: Source, ask: Callable[[], T]) -> T | Trouble:
+        """Return what *ask* returns, or the trouble it raised."""
+        began = self.clock.monotonic()
+        try:
+            value = ask()
+        except (ApiFailure, BodyError) as error:
+            if not self.is_over:
+                now = self.clock.monotonic()
+                self.board.ended(server, source, now, now - began, failed=True, denied=is_denied(error))
+                self.journal.failed(server, source, error)
+            return error
+        if not self.is_over:
+            now = self.clock.monotonic()
+            self.board.ended(server, source, now, now - began, failed=False, denied=False)
+            self.journal.succeeded(server, source)
+        return value
+
+
+class Sessions(dict[str, NomadApi]):
+    """A session with each server, by its name. A session connects at its first request."""
+
+    def __init__(self, settings: ExporterSettings, timeout_seconds: float, clock: Clock) -> None:
+        for server in settings.servers:
+            self[server.name] = NomadApi(settings.api_of(server, timeout_seconds), clock=clock)
+
+    def close(self) -> None:
+        """Close the connections."""
+        for api in self.values():
+            api.close()
+
+
+class ServerReader:
+    """Reads what one server says of the leader and of itself, and when its certificate expires."""
+
+    task = "server"
+
+    def __init__(self, target: Target, settings: ExporterSettings, reading: Reading) -> None:
+        self._name = target.name
+        self._settings = settings
+        self._reading = reading
+        self._api = NomadApi(settings.api_of(target, settings.timeout_seconds), clock=reading.clock)
+        self._certificate_due = 0.0
+
+    def close(self) -> None:
+        """Close the connection."""
+        self._api.close()
+
+    def step(self) -> float:
+        """Poll the server once."""
+        clock, board = self._reading.clock, self._reading.board
+        began = clock.monotonic()
+        view, reachable = self._view()
+        now = clock.monotonic()
+        if not self._reading.is_over:
+            board.polled(self._name, view, now, reachable=reachable)
+            if view.own is not None:
+                self._reading.journal.led(self._name, view.own.term, leads=view.leads)
+            if self._settings.scheme == "https" and now >= self._certificate_due:
+                expiry = self._expiry()
+                board.certified(self._name, expiry)
+                self._certificate_due = now + CERTIFICATE_SECONDS if expiry is not None else 0.0
+        interval = self._settings.poll_seconds
+        if view.has_leader is False:
+            interval = min(interval, LEADERLESS_POLL_SECONDS)
+        return max(0.0, began + interval - now)
+
+    def _view(self) -> tuple[ServerView, bool]:
+        """Return what the server said, and whether it said anything at all."""
+        leader = self._read(Source.LEADER, bodies.leader_address, stale=True)
+        if isinstance(leader, ApiUnreachable):
+            return ServerView(), False
+        own = self._read(Source.SELF, bodies.own_view)
+        if isinstance(own, NotAServer):
+            return ServerView(), True
+        return ServerView(
+            None if isinstance(leader, Exception) else leader, None if isinstance(own, Exception) else own
+        ), True
+
+    def _expiry(self) -> Expiry | None:
+        """Return when the server's certificate expires, None when it shows none; an expired one is read as well."""
+        api, clock = self._api.settings, self._reading.clock
+        try:
+            certificate = shown_by(api)
+        except CertificateError:
+            # A server that does not answer is told of by the poll.
+            return None
+        authority = authority_of(certificate, api)
+        ahead = clock.monotonic() - clock.wall()
+        signed_until = None if authority is None else authority.expires_at + ahead
+        return Expiry(certificate.expires_at + ahead, signed_until, certificate.lifetime)
+
+    def _read(self, source: Source, understand: Callable[[Any], T], *, stale: bool = False) -> T | Trouble:
+        def ask() -> T:
+            clock = self._reading.region_clock
+            began, answer = clock.monotonic(), self._api.get(source.path, stale=stale)
+            clock.heard(self._name, answer.served_at, clock.monotonic() - began)
+            return understand(answer.value)
+
+        return self._reading.read(self._name, source, ask)
+
+
+class _ClusterReader:
+    """Reads from one server what any of them can say: the leader first, another one after a failure."""
+
+    def __init__(self, settings: ExporterSettings, reading: Reading, timeout_seconds: float) -> None:
+        self._settings = settings
+        self._reading = reading
+        self._apis = Sessions(settings, timeout_seconds, reading.clock)
+        self._failed_at: dict[str, float] = {}
+
+    def close(self) -> None:
+        """Close the connections."""
+        self._apis.close()
+
+    def read(self, source: Source, ask: Callable[[str, NomadApi], Found]) -> bool:
+        """Put what *ask* finds on the board; return False when another try soon may find more."""
+        now = self._reading.clock.monotonic()
+        avoided = {name for name, at in self._failed_at.items() if now - at < AVOIDED_SECONDS}
+        names = [name for name in self._reading.board.candidates() if name in self._apis]
+        for name in sorted(names, key=avoided.__contains__)[:TRIES]:
+            found = self._reading.read(name, source, lambda name=name: ask(name, self._apis[name]))  # type: ignore[misc]
+            if self._reading.is_over:
+                return True
+            if not isinstance(found, Exception):
+                self._reading.board.found(name, source, found, self._reading.clock.monotonic())
+                return True
+            if is_final(found):
+                self._reading.board.forget(source)
+                return True
+            self._failed_at[name] = now
+        return False
+
+
+class AutopilotReader(_ClusterReader):
+    """Reads what the leader's autopilot thinks, while any server knows of a leader: else it would hang for 5 s."""
+
+    task = "autopilot"
+
+    def __init__(self, settings: ExporterSettings, reading: Reading) -> None:
+        super().__init__(settings, reading, settings.timeout_seconds)
+
+    def step(self) -> float:
+        """Read it once."""
+        began = self._reading.clock.monotonic()
+        if not self._reading.board.knows_leader():
+            self._reading.board.forget(Source.AUTOPILOT)
+            return LEADERLESS_POLL_SECONDS
+        if not self.read(Source.AUTOPILOT, _autopilot):
+            self._reading.board.forget(Source.AUTOPILOT)
+        return max(0.0, began + self._settings.poll_seconds - self._reading.clock.monotonic())
+
+
+class ListsReader(_ClusterReader):
+    """Reads nodes, jobs, deployments, evaluations, CSI plugins and volumes, each once in `list_seconds`.
+
+    A page waits for the nodes, so they are read every second, or every ten seconds for 5,000 clients.
+
+    A list is read whole only when its index has changed, which one item of it tells. Those of CSI are always read: the
+    index of the volumes stays when their plugin fails.
+    """
+
+    task = "lists"
+
+    def __init__(self, settings: ExporterSettings, reading: Reading, sources: Iterable[Source] = LISTS) -> None:
+        super().__init__(settings, reading, LIST_TIMEOUT_SECONDS)
+        self._due = dict.fromkeys(sources, 0.0)
+        self._known: dict[Source, tuple[str, tuple[int, bool], Found]] = {}
+
+    def step(self) -> float:
+        """Read what is due."""
+        clock = self._reading.clock
+        if not self._reading.board.candidates():
+            return LEADERLESS_POLL_SECONDS
+        for source in self._due:
+            now = clock.monotonic()
+            if self._due[source] > now:
+                continue
+            done = self.read(source, lambda name, api, source=source: self._ask(source, name, api))  # type: ignore[misc]
+            self._due[source] = now + (self._settings.list_seconds if done else self._settings.poll_seconds)
+            if done and source in self._known and isinstance(counts := self._known[source][2], Mapping):
+                self._due[source] += self._settings.list_seconds * (sum(counts.values()) > LONG_ITEMS)
+            if source in self._known and isinstance(nodes := self._known[source][2], bodies.NodeCounts):
+                self._due[source] = min(self._due[source], now + max(1.0, len(nodes.clients) / NODES_PER_SECOND))
+        return max(0.0, min(self._due.values()) - clock.monotonic())
+
+    def _ask(self, source: Source, name: str, api: NomadApi) -> Found:
+        if source is Source.EVALUATIONS:
+            counts = _evaluations_counted(api)
+            if counts is not None:
+                return counts
+        if source in _CSI:
+            return _understand(source, api.pages(source.path, {**_CSI[source], "stale": ""}, per_page=PAGE_ITEMS))
+        params = {} if source is Source.NODES else _ALL_NAMESPACES
+        # A restarted server knows its leader at once, but lists the clients of the past while it replays its log.
+        is_current = source is Source.NODES and self._reading.board.knows_leader()
+        params = params if is_current else {**params, "stale": ""}
+        index = api.get(source.path, {**params, **index_only(source.path)}).index
+        known = self._known.get(source)
+        if known is not None and index and known[:2] == (name, (index, is_current)):
+            return known[2]
+        decode = bodies.decode_nodes if source is Source.NODES else bodies.decode_statuses
+        found = _understand(source, api.pages(source.path, params, per_page=PAGE_ITEMS, decode=decode))
+        found = replace(found, is_current=is_current) if isinstance(found, bodies.NodeCounts) else found
+        self._known[source] = (name, (index, is_current), found)
+        return found
+
+
+def _autopilot(_name: str, api: NomadApi) -> Found:
+    return bodies.autopilot(api.get(Source.AUTOPILOT.path, accept={UNHEALTHY}).value)
+
+
+def _understand(source: Source, items: Any) -> Found:
+    match source:
+        case Source.NODES:
+            return bodies.node_counts(items)
+        case Source.JOBS:
+            return bodies.statuses(items, bodies.JOB_STATUSES)
+        case Source.DEPLOYMENTS:
+            return bodies.statuses(items, bodies.DEPLOYMENT_STATUSES)
+        case Source.PLUGINS:
+            return bodies.plugins_missing(items)
+        case Source.VOLUMES:
+            return bodies.volumes_unschedulable(items)
+        case _:
+            return bodies.statuses(items, bodies.EVALUATION_STATUSES)
+
+
+def _evaluations_counted(api: NomadApi) -> dict[str, int] | None:
+    """Let the server count, as it keeps far more evaluations than anything else; None where it cannot."""
+    counts: dict[str, int] = {}
+    for status in bodies.EVALUATION_STATUSES:
+        query = {**_ALL_NAMESPACES, "filter": f'Status == "{status}"'}
+        try:
+            counts[status] = bodies.counted(api.get(f"{Source.EVALUATIONS.path}/count", query, stale=True).value)
+        except ApiError as error:
+            if is_denied(error):
+                raise
+            return None
+    return counts

@@ -1,0 +1,47 @@
+"""Writes an exporter's memory to its state file."""
+
+import logging
+from pathlib import Path
+
+from telemetry.exporting.polling.readers import Reading
+from telemetry.exporting.state.memory import Memory, encoded
+from telemetry.shared.whole_files import File, NotWritten, Way, write_files
+
+log = logging.getLogger(__name__)
+
+SAVE_SECONDS = 1.0
+SAVE_SECONDS_MAX = 10.0
+GROUPS_PER_SECOND = 500
+"""A large region is saved less often, because each save looks at every group."""
+
+
+class StateWriter:
+    """Writes the file when its content changes. A full disk stops no alert."""
+
+    task = "state"
+
+    def __init__(self, path: Path, reading: Reading) -> None:
+        self._path = path
+        self._reading = reading
+        self._written: Memory | None = None
+        self._has_failed = False
+
+    def close(self) -> None:
+        """Nothing is open."""
+
+    def step(self) -> float:
+        """Write it if that is needed."""
+        memory = self._reading.board.memory()
+        pause = min(max(SAVE_SECONDS, len(memory.groups) / GROUPS_PER_SECOND), SAVE_SECONDS_MAX)
+        if memory == self._written:
+            return pause
+        try:
+            write_files([File(self._path, encoded(memory), Way.REPLACE, mode=0o600)])
+        except NotWritten as error:
+            if not self._has_failed:
+                log.warning("cannot write the state file error=%r", str(error))
+            self._has_failed = True
+            self._reading.board.task_failed(self.task)
+        else:
+            self._written, self._has_failed = memory, False
+        return pause

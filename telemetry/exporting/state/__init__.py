@@ -1,0 +1,1 @@
+"""The settings of the exporter, and what it has read."""

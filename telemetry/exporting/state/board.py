@@ -1,0 +1,398 @@
+"""The latest answers from Nomad, each with its source and time. Reader threads write them; judges and scrapes read them.
+
+Holds no clock: every moment is handed in, in seconds of one monotonic clock. Records have Unix times, called *wall*.
+"""
+
+import math
+import threading
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from typing import TypeVar
+
+from telemetry.catalogue import exporter, outrider
+from telemetry.exporting.state.drivers import Had, with_lost_drivers
+from telemetry.exporting.state.memory import Memory
+from telemetry.exporting.state.series import (
+    Expiry,
+    Found,
+    ServerView,
+    certificate_series,
+    cluster_series,
+    server_series,
+)
+from telemetry.exporting.state.settings import CLIENTS_ASKED, ExporterSettings
+from telemetry.exporting.state.source import OF_EACH_SERVER, OF_THE_CLUSTER, Source
+from telemetry.exporting.state.status import Status, troubled_clients
+from telemetry.exporting.state.verdict_series import VerdictSeries
+from telemetry.jobs.sight import Sight
+from telemetry.jobs.workload import Workload
+from telemetry.judging import conditions
+from telemetry.judging.clients import Clients
+from telemetry.judging.ledger import Ledger
+from telemetry.judging.servers import Answer, Evidence, Servers
+from telemetry.metrics.registry import Sampled
+from telemetry.nomad.bodies import Autopilot, Client, NodeCounts, Troubles
+
+TASKS = (
+    "server",
+    "probe",
+    "autopilot",
+    "lists",
+    "jobs",
+    "checks",
+    "consul",
+    "state",
+    "conditions",
+    "test job",
+    "judge",
+    "peers",
+    "causes",
+)
+"""The kinds of readers; each server has one of the first two."""
+
+_Kind = TypeVar("_Kind", Autopilot, Troubles)
+
+
+@dataclass(slots=True)
+class _Server:
+    """What is known of a server."""
+
+    since: float
+    polled: bool = False
+    reachable: bool = False
+    view: ServerView = field(default_factory=ServerView)
+    viewed_at: float = 0.0
+    expiry: Expiry | None = None
+    answer: Answer = Answer.UNCLEAR
+    answered_at: float = 0.0
+
+
+@dataclass(slots=True)
+class _Reads:
+    """The reads of one source from one server."""
+
+    ended: int = 0
+    failed: int = 0
+    seconds: float = 0.0
+    succeeded_at: float | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class _Reading:
+    """What a source of the cluster gave, by which server, and when."""
+
+    server: str
+    found: Found
+    at: float
+
+
+class Board:
+    """The one value that readers and scrapes share."""
+
+    def __init__(self, settings: ExporterSettings, now: float, wall: float = 0.0) -> None:
+        self.started_at = wall
+        self._settings = settings
+        self._lock = threading.Lock()
+        self._started = now
+        self._servers: dict[str, _Server] = {}
+        self._reads: dict[tuple[str, Source], _Reads] = {}
+        self._cluster: dict[Source, _Reading] = {}
+        self._read_at: dict[Source, float] = {}
+        self._denied: set[Source] = set()
+        self._shown: dict[str, tuple[list[Sampled], float]] = {}
+        self._failures = dict.fromkeys(TASKS, 0)
+        self.workload: Workload | None = None
+        """The jobs, once they have been read. It outlives a reload and every loss of sight."""
+        self.sight = Sight()
+        self._differences = 0
+        memory = settings.memory or Memory()
+        self._stored = memory
+        self._drivers: Had = memory.drivers
+        self._listed: tuple[NodeCounts, NodeCounts] | None = None
+        """The last list of nodes, as it was read and with the lost drivers."""
+        self.ledger = Ledger(memory.records)
+        self._server_judge = Servers(self.ledger, memory.servers)
+        self._client_judge = Clients(self.ledger, self._server_judge, memory.clients)
+        self.signs = self._client_judge.signs
+        self._verdicts = VerdictSeries(self.ledger, self._server_judge)
+        self._clients_answer = Answer.UNCLEAR, now
+        self._nodes: tuple[NodeCounts, float] | None = None
+        self.client_addresses = memory.client_addresses
+        """The HTTP addresses of a few clients by their ID. They are stored, because a restart may come during an outage."""
+        self.watch(settings, now)
+
+    def watch(self, settings: ExporterSettings, now: float) -> None:
+        """Watch the servers of *settings* from now on; what is known of those that were watched before stays."""
+        names = [server.name for server in settings.servers]
+        with self._lock:
+            self._settings = settings
+            self.ledger.thresholds, self._client_judge.elastic_pools = settings.thresholds, settings.elastic_pools
+            self._client_judge.hosts = {
+                each.name: each.address.rpartition(":")[0].strip("[]") for each in settings.clients
+            }
+            self._servers = {name: self._servers.get(name) or _Server(now) for name in names}
+            self._reads = {
+                (name, source): self._reads.get((name, source)) or _Reads() for name in names for source in Source
+            }
+            self._cluster = {source: seen for source, seen in self._cluster.items() if seen.server in self._servers}
+
+    def ended(self, server: str, source: Source, now: float, seconds: float, *, failed: bool, denied: bool) -> None:
+        """Take down that a read ended."""
+        with self._lock:
+            (self._denied.add if denied else self._denied.discard)(source)
+            reads = self._reads.get((server, source))
+            if reads is None:
+                return
+            reads.ended += 1
+            reads.failed += failed
+            reads.seconds = seconds
+            if not failed:
+                reads.succeeded_at = self._read_at[source] = now
+
+    def polled(self, server: str, view: ServerView, now: float, *, reachable: bool) -> None:
+        """Take down what a poll of *server* brought."""
+        with self._lock:
+            known = self._servers.get(server)
+            if known is not None:
+                known.polled, known.reachable, known.view, known.viewed_at = True, reachable, view, now
+                if view.own is not None:
+                    self._server_judge.viewed(server, view.own)
+
+    def probed(self, server: str, answer: Answer, now: float) -> None:
+        """Take down what *server* answered when it was asked for the leader."""
+        with self._lock:
+            known = self._servers.get(server)
+            if known is not None:
+                known.answer, known.answered_at = answer, now
+
+    def clients_probed(self, answer: Answer, now: float) -> None:
+        """Take down what the clients answered when they were asked for the leader."""
+        with self._lock:
+            self._clients_answer = answer, now
+
+    def needs_clients(self, now: float) -> bool:
+        """Whether only clients can tell if there is a leader: no server reports one, and not every server answers."""
+        with self._lock:
+            answers = list(self._answers(now).values())
+            expected = max(self._settings.expected_servers, len(answers))
+            is_probed = any(server.answered_at for server in self._servers.values())
+        return is_probed and Answer.LEADER not in answers and answers.count(Answer.NO_LEADER) < expected
+
+    def ready_clients(self) -> tuple[str, ...]:
+        """Return the IDs of a few ready clients, enough of which are no servers."""
+        with self._lock:
+            return () if self._nodes is None else self._nodes[0].ready[: CLIENTS_ASKED + len(self._servers)]
+
+    def suspects(self) -> dict[str, list[str]]:
+        """Return the IDs of the ready clients of each zone in which no server answers, while the region has a leader."""
+        with self._lock:
+            return {} if self._server_judge.tolerated is None else self._client_judge.suspects()
+
+    def zones_probed(self, reached: dict[str, bool]) -> None:
+        """Take down in which of those zones a client answers."""
+        with self._lock:
+            self._client_judge.reached = reached
+
+    def doubted(self) -> list[str]:
+        """Return the IDs of the clients that have not answered after the last election, while the region has a leader."""
+        with self._lock:
+            return [] if self._server_judge.tolerated is None else list(self._client_judge.doubted)
+
+    def doubted_probed(self, reached: dict[str, bool | None], wall: float, *, has_route: bool) -> None:
+        """Take down which of those clients answer."""
+        with self._lock:
+            self._client_judge.asked(reached, wall, has_route=has_route)
+
+    def certified(self, server: str, expiry: Expiry | None) -> None:
+        """Take down when the certificate of *server* expires, None when it showed none."""
+        with self._lock:
+            known = self._servers.get(server)
+            if known is not None:
+                known.expiry = expiry
+
+    def found(self, server: str, source: Source, found: Found, now: float) -> None:
+        """Take down what *source* of the cluster gave, by *server*."""
+        with self._lock:
+            if server in self._servers:
+                found = self._with_lost_drivers(found) if isinstance(found, NodeCounts) else found
+                self._cluster[source] = _Reading(server, found, now)
+                if isinstance(found, NodeCounts) and found.is_current:
+                    self._nodes = found, now
+
+    def forget(self, source: Source) -> None:
+        """Let go of what *source* gave: it is known to be so no longer."""
+        with self._lock:
+            self._cluster.pop(source, None)
+
+    def show(self, topic: str, samples: list[Sampled], until: float = math.inf) -> None:
+        """Export *samples* in place of the earlier ones of *topic*, at most *until* that moment."""
+        with self._lock:
+            self._shown[topic] = samples, until
+
+    def draining(self) -> tuple[Client, ...]:
+        """Return the draining clients, the oldest drain first."""
+        with self._lock:
+            seen = self._cluster.get(Source.NODES)
+        return seen.found.drains if seen is not None and isinstance(seen.found, NodeCounts) else ()
+
+    def task_failed(self, task: str) -> None:
+        """Count an error that nobody expected."""
+        with self._lock:
+            self._failures[task] += 1
+
+    def differed(self, count: int) -> None:
+        """Count changes that the event stream did not bring."""
+        with self._lock:
+            self._differences += count
+
+    def knows_leader(self) -> bool:
+        """Whether any server that answers knows of a leader."""
+        with self._lock:
+            return any(server.view.has_leader for server in self._servers.values())
+
+    def candidates(self) -> list[str]:
+        """Return the servers that answer, the leader first, then those that know one; empty before the first poll."""
+        with self._lock:
+            standing = [
+                (not server.view.leads, not server.view.has_leader, place, name)
+                for place, (name, server) in enumerate(self._servers.items())
+                if server.reachable
+            ]
+        return [name for *_, name in sorted(standing)]
+
+    def judge(self, now: float, wall: float) -> None:
+        """Judge every alert that is not about a job."""
+        with self._lock:
+            settings, ledger = self._settings, self.ledger
+            nodes = self._current_nodes(now)
+            shown = [each for samples, until in self._shown.values() if now <= until for each in samples]
+            plugins, volumes = (self._current(each, Troubles, now) for each in (Source.PLUGINS, Source.VOLUMES))
+            self._server_judge.judge(self._evidence(now), wall)
+            self._client_judge.judge(nodes, wall)
+            ledger.judge(conditions.of_servers(shown, self._servers, ledger), wall)
+            ledger.judge(conditions.of_clients(nodes, shown, ledger), wall)
+            ledger.judge(conditions.of_storage(plugins, volumes, ledger), wall)
+            self._verdicts.update(nodes, wall, settings.hold_seconds)
+
+    def status(self, now: float) -> Status:
+        """Return the servers and clients as they were last judged."""
+        with self._lock:
+            tally, tolerated, nodes = self._server_judge.tally, self._server_judge.tolerated, self._current_nodes(now)
+            leaders = tally.having(Answer.LEADER).intersection(self._evidence(now).leaders)
+            clients = troubled_clients(nodes, self._client_judge) if nodes and tolerated is not None else None
+            return Status(", ".join(sorted(leaders)), bool(tally.is_leaderless), tolerated, tally.answers, clients)
+
+    def memory(self) -> Memory:
+        """Return what the next process needs to go on."""
+        groups = self._stored.groups if self.workload is None else self.workload.stored()
+        vanished = self._stored.vanished if self.workload is None else self.workload.vanished()
+        with self._lock:
+            servers, clients = dict(self._server_judge.known), dict(self._client_judge.known)
+            records, drivers = self.ledger.records(), dict(self._drivers)
+            return Memory(records, groups, servers, clients, self.client_addresses, vanished=vanished, drivers=drivers)
+
+    def sample(self, now: float) -> list[Sampled]:
+        """Return the present value of every series but those of the process, the jobs and the records."""
+        with self._lock:
+            return [*self._cluster_samples(now), *self._verdicts.samples, *self._own_samples(now)]
+
+    def records(self, wall: float) -> list[Sampled]:
+        """Return the series of the records."""
+        return self.ledger.samples(wall, self._settings.hold_seconds)
+
+    def check_invariants(self) -> None:
+        """Assert what must always hold; for tests."""
+        with self._lock:
+            assert set(self._reads) == {(name, source) for name in self._servers for source in Source}
+            assert all(seen.server in self._servers for seen in self._cluster.values())
+            assert all(0 <= reads.failed <= reads.ended for reads in self._reads.values())
+
+    def _with_lost_drivers(self, nodes: NodeCounts) -> NodeCounts:
+        if self._listed is None or self._listed[0] is not nodes:
+            completed, had = with_lost_drivers(nodes, self._drivers)
+            self._listed, self._drivers = (nodes, completed), had if nodes.is_current else self._drivers
+        return self._listed[1]
+
+    def _current_nodes(self, now: float) -> NodeCounts | None:
+        return self._nodes[0] if self._nodes and now - self._nodes[1] <= self._settings.list_kept_seconds else None
+
+    def _is_fresh(self, at: float, now: float) -> bool:
+        return now - at <= self._settings.view_kept_seconds
+
+    def _answers(self, now: float) -> dict[str, Answer]:
+        return {
+            name: server.answer if self._is_fresh(server.answered_at, now) else Answer.UNCLEAR
+            for name, server in self._servers.items()
+        }
+
+    def _views(self, now: float) -> dict[str, ServerView]:
+        return {name: each.view for name, each in self._servers.items() if self._is_fresh(each.viewed_at, now)}
+
+    def _readings(self, now: float) -> dict[Source, _Reading]:
+        views, lists = self._settings.view_kept_seconds, self._settings.list_kept_seconds
+        return {
+            source: seen
+            for source, seen in self._cluster.items()
+            if now - seen.at <= (views if source is Source.AUTOPILOT else lists)
+        }
+
+    def _current(self, source: Source, kind: type[_Kind], now: float) -> _Kind | None:
+        seen = self._readings(now).get(source)
+        return seen.found if seen is not None and isinstance(seen.found, kind) else None
+
+    def _evidence(self, now: float) -> Evidence:
+        clients, asked_at = self._clients_answer
+        leaders = {name: view.own for name, view in self._views(now).items() if view.own and view.leads}
+        return Evidence(
+            servers=self._answers(now),
+            clients=clients if now - asked_at <= self._settings.clients_kept_seconds else Answer.UNCLEAR,
+            expected=self._settings.expected_servers,
+            voters=max((own.voters for own in leaders.values()), default=0),
+            leaders=tuple(leaders),
+            autopilot=self._current(Source.AUTOPILOT, Autopilot, now),
+        )
+
+    def _cluster_samples(self, now: float) -> Iterator[Sampled]:
+        fresh, views, known = self._readings(now), self._views(now), self._current(Source.AUTOPILOT, Autopilot, now)
+        for name, view in views.items():
+            yield from server_series(name, view, known)
+        for source, seen in fresh.items():
+            yield from cluster_series(_speaker(seen, views), source, seen.found)
+        for name, server in self._servers.items():
+            if server.expiry is not None:
+                yield from certificate_series(name, server.expiry, now)
+        for samples, until in self._shown.values():
+            yield from samples if now <= until else ()
+
+    def _own_samples(self, now: float) -> Iterator[Sampled]:
+        yield Sampled(exporter.SERVERS_WATCHED, float(len(self._servers)))
+        for name, server in self._servers.items():
+            fresh = now - server.viewed_at <= self._settings.view_kept_seconds
+            is_gone = server.answer in {Answer.REFUSED, Answer.SILENT}
+            yield Sampled(exporter.SERVER_REACHABLE, float(server.reachable and fresh and not is_gone), (name,))
+            for source in OF_EACH_SERVER:
+                succeeded = self._reads[name, source].succeeded_at
+                since = server.since if succeeded is None else succeeded
+                yield Sampled(exporter.AGE_SECONDS, max(0.0, now - since), (name, source.value))
+        for source in OF_THE_CLUSTER:
+            since = self._read_at.get(source, self._started)
+            yield Sampled(exporter.SOURCE_AGE_SECONDS, max(0.0, now - since), (source.value,))
+        for source in Source:
+            yield Sampled(exporter.SOURCE_DENIED, float(source in self._denied), (source.value,))
+        for (name, source), reads in self._reads.items():
+            labels = (name, source.value)
+            yield Sampled(exporter.READS_TOTAL, float(reads.ended), labels)
+            yield Sampled(exporter.READ_FAILURES_TOTAL, float(reads.failed), labels)
+            yield Sampled(exporter.READ_SECONDS, reads.seconds, labels)
+        yield Sampled(exporter.DIFFERENCES_TOTAL, float(self._differences))
+        for task, count in self._failures.items():
+            yield Sampled(outrider.TASK_FAILURES_TOTAL, float(count), (task,))
+
+
+def _speaker(seen: _Reading, views: dict[str, ServerView]) -> str:
+    """Return whose word it is: autopilot's is the leader's, whoever passed it on."""
+    if isinstance(seen.found, Autopilot):
+        for name, view in views.items():
+            if view.own is not None and view.own.member == seen.found.leader:
+                return name
+    return seen.server

@@ -1,0 +1,81 @@
+"""What an exporter keeps across a restart, and its formats. Version 2 is written; version 1 is read too."""
+
+from collections import defaultdict
+from pathlib import Path
+
+import msgspec
+
+from telemetry.jobs.groups import GroupKey, StoredGroup
+from telemetry.jobs.outages import State, Verdict
+from telemetry.jobs.vanished import VanishedGroup
+from telemetry.judging.clients import KnownClient
+from telemetry.judging.records import Record
+from telemetry.judging.servers import KnownServer
+
+BYTES_MAX = 64 * 1024 * 1024
+
+
+class Memory(msgspec.Struct, frozen=True, tag_field="version", tag=2):
+    """The records of the alerts, and what the judges cannot read from Nomad again."""
+
+    records: list[Record] = []
+    groups: list[StoredGroup] = []
+    servers: dict[str, KnownServer] = {}
+    clients: dict[str, KnownClient] = {}
+    client_addresses: dict[str, str] = {}
+    started_at: float = 0.0
+    """When the process started. Only its peers get this."""
+    vanished: list[VanishedGroup] = []
+    drivers: dict[str, tuple[str, ...]] = {}
+
+
+class _Version1(msgspec.Struct, frozen=True, tag_field="version", tag=1):
+    """Each entry begins with namespace, job and group. *served* ends with the Raft index of a version that has served."""
+
+    passed: list[tuple[str, str, str, str]] = []
+    served: list[tuple[str, str, str, int]] = []
+    failing: list[tuple[str, str, str, str, str, float]] = []
+
+    def migrated(self) -> Memory:
+        passed, failing = (
+            defaultdict[GroupKey, list[str]](list),
+            defaultdict[GroupKey, list[tuple[str, str, float]]](list),
+        )
+        for service in self.passed:
+            passed[service[:3]].append(service[3])
+        for failure in self.failing:
+            failing[failure[:3]].append(failure[3:])
+        served, serving = {each[:3]: each[3] for each in self.served}, Verdict(State.SERVING)
+        return Memory(
+            groups=[StoredGroup(key, at, serving, (*passed[key],), (*failing[key],)) for key, at in served.items()]
+        )
+
+
+_DECODER = msgspec.json.Decoder(Memory | _Version1)
+
+
+def encoded(memory: Memory) -> bytes:
+    """Return *memory* as JSON."""
+    return msgspec.json.encode(memory)
+
+
+def decoded(content: bytes) -> Memory:
+    """Return the memory in *content*. Raises ValueError."""
+    try:
+        found: Memory | _Version1 = _DECODER.decode(content)
+    except (msgspec.MsgspecError, RecursionError) as error:
+        raise ValueError(str(error)) from None
+    return found if isinstance(found, Memory) else found.migrated()
+
+
+def read_memory(path: Path) -> Memory:
+    """Return what the file holds; nothing if there is no file. Raises ValueError for one that is not an exporter's."""
+    try:
+        with path.open("rb") as file:
+            return decoded(file.read(BYTES_MAX) or encoded(Memory()))
+    except FileNotFoundError:
+        return Memory()
+    except (OSError, ValueError) as error:
+        raise ValueError(
+            f"{path} cannot be read as an exporter's state: {error}; remove the file or name another one"
+        ) from None

@@ -1,0 +1,148 @@
+"""What an exporter is told: whom to watch, how often, and as whom."""
+
+from collections.abc import Callable
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+
+from telemetry.apis.nomad_api import ApiSettings
+from telemetry.exporting.state.memory import Memory
+from telemetry.exporting.state.source import LIST_SECONDS
+from telemetry.jobs.owner import Default
+from telemetry.judging.alerts import Thresholds
+from telemetry.nomad.job_bodies import Allocation, Evaluation
+from telemetry.nomad.reader import Reader
+from telemetry.scrape.access import Access
+from telemetry.scrape.description import Target
+
+Observer = Callable[[Allocation | Evaluation], None]
+"""Is called with each allocation and evaluation that is read. It must return at once."""
+
+LIST_TIMEOUT_SECONDS = 10.0
+"""For one page of a list: a large cluster's takes a second or two on a busy server."""
+
+CHECKS_PER_SECOND = 500.0
+"""The limit on reads of one allocation's Nomad checks. Each passes through a server to the client."""
+
+LEADERLESS_POLL_SECONDS = 1.0
+"""While a server has no leader: rules page after 9 s without one, and must not be told of a fail-over that is over."""
+
+CLIENTS_ASKED = 3
+"""Clients that are asked for the leader when no server reports one."""
+
+_SLOWEST_SECONDS = 60.0
+_MARGIN_SECONDS = 15.0
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ConsulSettings:
+    """The Consul that runs the checks of a region's services. *datacenter* is empty for that of the agent asked."""
+
+    server: str = "127.0.0.1:8500"
+    datacenter: str = ""
+    access: Access = field(default_factory=Access)
+    timeout_seconds: float = LIST_TIMEOUT_SECONDS
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SyntheticJob:
+    """Where and how the test job runs. *image* is for container drivers; an empty *node_pool* is the namespace's default."""
+
+    namespace: str
+    driver: str
+    image: str = ""
+    command: tuple[str, ...] = ("/bin/true",)
+    datacenters: tuple[str, ...] = ("*",)
+    node_pool: str = ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ExporterSettings:
+    """Whom to watch and how. *api* holds token and TLS; its address and region are not used, the scheme is *scheme*.
+
+    Raises ValueError when there is no server, a name or an address stands twice, or a time cannot be.
+    """
+
+    servers: tuple[Target, ...]
+    poll_seconds: float = 5.0
+    list_seconds: float = LIST_SECONDS
+    timeout_seconds: float = 2.0
+    scheme: str = "http"
+    api: ApiSettings = field(default_factory=ApiSettings)
+    job_defaults: tuple[Default, ...] = ()
+    """What holds for the alerts of jobs whose own `meta` says nothing."""
+    checks_per_second: float = CHECKS_PER_SECOND
+    consul: ConsulSettings | None = None
+    """Without one, the checks of services in Consul are not watched."""
+    state_file: Path | None = None
+    memory: Memory | None = None
+    """What *state_file* held at the start."""
+    peers: tuple[str, ...] = ()
+    """The URL of `/state` of each process that watches the region, if there are several. This process may be among them."""
+    thresholds: Thresholds = field(default_factory=Thresholds)
+    elastic_pools: tuple[str, ...] = ()
+    expected_servers: int = 0
+    """0 for as many as are listed, or as Raft has voters."""
+    clients: tuple[Target, ...] = ()
+    client_tls_name: str = ""
+    """The name in the clients' certificates, if it differs from that of the servers."""
+    scrape_seconds: float = _SLOWEST_SECONDS
+    evaluation_seconds: float = _SLOWEST_SECONDS
+    """The intervals at which the series are scraped, and the rules evaluated."""
+    observer: Observer | None = None
+    synthetic_job: SyntheticJob | None = None
+    """Without one, nothing is written to Nomad."""
+
+    def __post_init__(self) -> None:
+        if not self.servers:
+            raise ValueError("no server to watch: name at least one")
+        for what, words in (
+            ("name", [server.name for server in self.servers]),
+            ("address", [server.address for server in self.servers]),
+        ):
+            twice = next((word for word in words if words.count(word) > 1), None)
+            if twice is not None:
+                raise ValueError(f"the {what} {twice!r} is listed twice; give each server a different {what}")
+        for option, seconds, least in (
+            ("poll", self.poll_seconds, 1.0),
+            ("lists", self.list_seconds, 5.0),
+            ("timeout", self.timeout_seconds, 0.1),
+        ):
+            if not least <= seconds <= 600:
+                raise ValueError(f"{option} is {seconds:g}s; write {least:g}s to 600s")
+        if not 1 <= self.checks_per_second <= 500:
+            raise ValueError(f"checks-per-second is {self.checks_per_second:g}; write 1 to 500")
+
+    def api_of(self, server: Target, timeout_seconds: float) -> ApiSettings:
+        """Return how to speak to *server*."""
+        return replace(
+            self.api,
+            address=f"{self.scheme}://{server.address}",
+            region="",
+            namespace="",
+            timeout_seconds=timeout_seconds,
+            retry_seconds=0.0,
+        )
+
+    def reader(self) -> Reader:
+        """Return a reader that asks the servers in turn."""
+        return Reader(*(self.api_of(server, self.timeout_seconds) for server in self.servers))
+
+    @property
+    def view_kept_seconds(self) -> float:
+        """How old a server's view may be: two polls in which it did not answer. Only a stuck reader lets one age."""
+        return 2 * (self.poll_seconds + self.timeout_seconds)
+
+    @property
+    def clients_kept_seconds(self) -> float:
+        """How old the clients' answer may be: two rounds in which each of their two requests times out."""
+        return 2 * (1 + 2 * CLIENTS_ASKED * self.timeout_seconds)
+
+    @property
+    def hold_seconds(self) -> float:
+        """How long a verdict stays at least: until the rules have seen it, and a second scraper that comes once a minute."""
+        return max(2 * self.scrape_seconds + self.evaluation_seconds, _SLOWEST_SECONDS + _MARGIN_SECONDS)
+
+    @property
+    def list_kept_seconds(self) -> float:
+        """How old what was read of a list may be."""
+        return 2 * (self.list_seconds + LIST_TIMEOUT_SECONDS)

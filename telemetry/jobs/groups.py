@@ -1,0 +1,501 @@
+"""One task group of a service or system job: its allocations, whether it serves, what fails, what is under way. Pure.
+
+Times are Unix seconds. Most come from the clocks of Nomad's agents, which must agree within seconds.
+"""
+
+from collections import Counter, defaultdict
+from collections.abc import Mapping, Sequence
+from dataclasses import KW_ONLY, dataclass, field, replace
+
+import msgspec
+
+from telemetry.jobs.members import LOOP_SECONDS, RECOVERED_SECONDS, Loop, Member, Standing
+from telemetry.jobs.outages import REPLACED_SECONDS, History, State, Verdict, advance
+from telemetry.jobs.owner import DOWN_AFTER_SECONDS
+from telemetry.jobs.service_checks import Checks, Passes
+from telemetry.jobs.spans import OPEN, Span, union, without
+from telemetry.nomad.diagnosis import Failure
+from telemetry.nomad.job_bodies import (
+    NANOSECONDS,
+    Allocation,
+    DeploymentGroup,
+    Evaluation,
+    Job,
+    Registration,
+    Role,
+    Strategy,
+    TaskGroup,
+)
+
+WELL_SECONDS = 300.0
+"""How long an allocation has to run after a failure to be well again."""
+FIRST_PROGRESS_SECONDS = 600.0
+"""The `progress_deadline` of a job that says nothing, for a deployment that has not placed anything yet."""
+SIDECAR_SECONDS = 45.0
+"""How much longer failing sidecars can keep a page open."""
+OOM_SECONDS = 3_600.0
+REMEMBERED_MAX = 200
+"""Allocations that Nomad has collected and that a group in trouble still remembers."""
+
+UNREGISTERED = "A service is missing from Nomad's catalog."
+_NO_CLIENT = "no ready and eligible client matches its datacenters, node pool and constraints"
+
+GroupKey = tuple[str, str, str]
+"""Namespace, job and group."""
+
+
+@dataclass(slots=True)
+class Streak:
+    """Consecutive failures in one place of a group, whatever allocation has it."""
+
+    failed: int
+    last: Failure
+
+
+@dataclass(frozen=True, slots=True)
+class Change:
+    """What replaces allocations now, and when it has to be done."""
+
+    kind: str
+    deadline: float
+
+
+class StoredGroup(msgspec.Struct, frozen=True, omit_defaults=True):
+    """What is stored about a group. Nomad collects the allocations that served, and keeps no history of checks."""
+
+    key: GroupKey
+    index: int
+    """The Raft index of the job's version at the time of the verdict."""
+    verdict: Verdict
+    passed: tuple[str, ...] = ()
+    failing: tuple[tuple[str, str, float], ...] = ()
+    """An allocation, a service that fails there, and from when."""
+    unusable: tuple[tuple[str, str, str], ...] = ()
+    floor: int = 0
+    """Nomad keeps six versions of a job, so it can forget a stop and keep a failed allocation from before."""
+
+
+@dataclass(slots=True)
+class Group:
+    """One task group. Tell it of every allocation, deployment and check, let it `look`, then ask.
+
+    *at_maximum_since* is when its autoscaler reached its maximum. *unplaced* is why the scheduler last found no client.
+    """
+
+    kind: str
+    wanted: int
+    queued: int = 0
+    _: KW_ONLY
+    unplaced: str = ""
+    down_after_seconds: float = DOWN_AFTER_SECONDS
+    at_maximum_since: float | None = None
+    deployment: DeploymentGroup | None = None
+    deployed_at: float = 0.0
+    spec: TaskGroup = field(default_factory=lambda: TaskGroup(""))
+    roles: dict[str, Role] = field(default_factory=dict)
+    """Of all versions that were seen: allocations of an earlier one may still run."""
+    members: dict[str, Member] = field(default_factory=dict)
+    checks: Checks = field(default_factory=Checks)
+    floor: int = 0
+    """The Raft index at which the group was last created, stopped or scaled to zero. Earlier allocations do not count."""
+    was_stable: bool | None = None
+    """Whether Nomad deployed a version after *floor* with success; None if versions were missed and are not read yet."""
+    unplaced_at: float = OPEN
+    verdict: Verdict = field(default_factory=lambda: Verdict(State.STARTING))
+    streaks: dict[str, Streak] = field(default_factory=dict)
+    ooms: list[float] = field(default_factory=list)
+    loop: Loop | None = None
+    is_stopped_by_revert: bool = False
+    is_elastic: bool = False
+    """Whether its node pool may be empty. A system job may then run nowhere."""
+    _unusable: dict[tuple[str, str], str] = field(default_factory=dict)
+    """Why an allocation that runs gets no requests, by allocation and by the source that says so."""
+    _rechecked_at: float = 0.0
+    """Allocations that were healthy by then say nothing about the checks that the group has now."""
+    _index: int = 0
+    _judged_index: int = 0
+    """The Raft index of the job's version, now and at the last verdict. Only a stop after that verdict ends its page."""
+
+    @property
+    def is_system(self) -> bool:
+        """Whether it runs on every client."""
+        return self.kind == "system"
+
+    @property
+    def asked(self) -> int:
+        """How many allocations there should be: those of a system job are where Nomad placed or wants to place one."""
+        paused = sum(each.is_paused for each in self.members.values())
+        if not self.is_system:
+            return max(0, self.wanted - paused)
+        return max(self._system_slots(), bool(self.wanted) and not self.is_elastic) - paused
+
+    @property
+    def blocked(self) -> tuple[int, str] | None:
+        """How many allocations find no client, and why. Nomad queues none for a system job that matches no client."""
+        if self.is_system and self.asked and not self._system_slots():
+            return 1, self.unplaced or _NO_CLIENT
+        return (self.queued, self.unplaced) if self.queued and self.unplaced else None
+
+    @property
+    def unusable(self) -> dict[str, str]:
+        """The allocations that run and get no requests, each with a sentence."""
+        return {
+            name: why for (name, _), why in self._unusable.items() if name in self.members and self.members[name].serves
+        }
+
+    def _system_slots(self) -> int:
+        # Nomad replaces no failed allocation of a system job: it stays wanted until it is collected.
+        placed = (each for each in self.members.values() if each.desired == "run" and not each.is_collected)
+        slots = {each.standing.slot for each in placed if each.is_wanted or each.client_status == "failed"}
+        return len(slots) + self.queued
+
+    @property
+    def running(self) -> int:
+        """How many serve."""
+        return sum(each.serves for each in self.members.values())
+
+    @property
+    def pending(self) -> int:
+        """How many are placed and do not serve."""
+        return len(self._pending())
+
+    @property
+    def unknown(self) -> int:
+        """How many are on disconnected clients."""
+        return sum(each.is_unknown for each in self.members.values())
+
+    @property
+    def is_calm(self) -> bool:
+        """Whether there is nothing to say but the counts, until something changes."""
+        if (
+            self.streaks
+            or self.ooms
+            or self.loop
+            or self.unusable
+            or self.deployment
+            or self.at_maximum_since is not None
+        ):
+            return False
+        return (
+            (self.verdict.state is State.SERVING or not self.asked)
+            and not self.verdict.state.is_paged
+            and not self.blocked
+            and self.running >= self.asked
+            and not any(
+                each.is_wanted and (each.dead_sidecars or not (each.serves or each.is_paused))
+                for each in self.members.values()
+            )
+            and not self.checks.is_in_trouble(self.members)
+        )
+
+    @property
+    def is_tried(self) -> bool:
+        """Whether it serves again after a break, and not yet for long enough."""
+        return self.verdict.state in {State.INTERRUPTED, State.RECOVERING} and self.running > 0
+
+    @property
+    def lost_client(self) -> bool:
+        """Whether an allocation is missing because it was lost with its client."""
+        served = {each.standing.slot for each in self.members.values() if each.serves}
+        ended = sorted((each for each in self.counted() if not each.is_wanted), key=lambda each: each.since)
+        last = {each.standing.slot: each for each in ended if each.standing.slot not in served}
+        return any(each.client_status == "lost" for each in last.values())
+
+    def counted(self) -> list[Member]:
+        """Return the allocations of the group's present life."""
+        return [each for each in self.members.values() if each.is_wanted or each.created_index >= self.floor]
+
+    def specify(self, spec: TaskGroup, index: int) -> None:
+        """Take in the group as the job has it at Raft *index*."""
+        if not spec.Count or not self.wanted:
+            self.begin(index)
+        if _health_tests(spec) - _health_tests(self.spec):
+            healthy = (each.healthy_at for each in self.members.values() if each.was_healthy)
+            self._rechecked_at = max(healthy, default=0.0)
+        if (spec.checked_services, spec.registrations) != (self.spec.checked_services, self.spec.registrations):
+            self._unusable = {}
+        self.spec, self.wanted, self._index = spec, spec.Count, index
+        self.roles = {name: role for name, role in self.roles.items() if name not in spec.main_tasks} | spec.roles
+        self.checks.specify(spec.checked_services)
+
+    def begin(self, index: int) -> None:
+        """Take in that nobody wanted the group at Raft *index*: it has not served, and an open page ends."""
+        if index > self.floor:
+            self.floor, self.was_stable, self.unplaced_at, self.verdict = index, False, OPEN, Verdict(State.STARTING)
+            self.checks = Checks(self.checks.services)
+
+    def stored(self, key: GroupKey) -> StoredGroup:
+        """Return what the next process needs to go on."""
+        spans = sorted((*place, since) for place, since in self.checks.failing_since(self.members).items())
+        passed, unusable = sorted(self.checks.passed), ((*place, why) for place, why in self._unusable.items())
+        return StoredGroup(key, self._judged_index, self.verdict, (*passed,), (*spans,), (*unusable,), self.floor)
+
+    def restore(self, stored: StoredGroup) -> None:
+        """Go on where an earlier process was, unless the job has been created again."""
+        if stored.index >= self.floor:
+            self.verdict, self._judged_index, self.checks.passed = stored.verdict, stored.index, set(stored.passed)
+            self.checks.failing_before = {each[:2]: each[2] for each in stored.failing}
+            self._unusable = {each[:2]: each[2] for each in stored.unusable}
+            self.floor = max(self.floor, stored.floor)
+
+    def versions(self, versions: Sequence[Job]) -> None:
+        """Take in the versions that Nomad keeps of the job, the oldest first."""
+        floor, was_stable, is_copied = 0, False, False
+        for job in versions:
+            spec = next((each for each in job.TaskGroups or () if each.Name == self.spec.Name), None)
+            if spec is not None:
+                self.roles = {
+                    name: role for name, role in spec.roles.items() if name not in self.spec.main_tasks
+                } | self.roles
+            if spec is None or job.Stop or not spec.Count:
+                # Scaling copies the flag `Stable`, also up from zero.
+                floor, was_stable, is_copied = job.JobModifyIndex, False, job.Stable
+            else:
+                is_copied = is_copied and job.Stable
+                was_stable = was_stable or (job.Stable and not is_copied)
+        if floor > self._judged_index:
+            self.begin(floor)
+        self.floor, self.was_stable = max(self.floor, floor), was_stable
+
+    def allocation(self, allocation: Allocation, now: float) -> None:
+        """Take in a state of an allocation, unless a newer one is known."""
+        member = self.members.get(allocation.ID)
+        if member is None:
+            slot = allocation.NodeID if self.is_system else allocation.Name
+            created_at = allocation.CreateTime / NANOSECONDS or now
+            member = self.members[allocation.ID] = Member(Standing(slot, "", created_at, 0.0, 0, has_started=False))
+        if allocation.ModifyIndex >= member.standing.modified:
+            member.take(allocation, self.roles)
+
+    def evaluation(self, evaluation: Evaluation) -> None:
+        """Take in what the scheduler came to."""
+        name = self.spec.Name
+        queued, failure = evaluation.QueuedAllocations or {}, (evaluation.FailedTGAllocs or {}).get(name)
+        if name not in queued and not (self.is_system and failure):
+            return
+        self.queued = queued.get(name, 0)
+        self.unplaced = "" if failure is None else failure.reason or "no client fits"
+        if failure is not None and not self.members and evaluation.CreateTime:
+            self.unplaced_at = min(self.unplaced_at, evaluation.CreateTime / NANOSECONDS)
+
+    def needs_versions(self, now: float) -> bool:
+        """Say whether only the earlier versions of the job can tell if the group has served."""
+        steady = (each.serves and now - each.standing.started_at >= RECOVERED_SECONDS for each in self.members.values())
+        return bool(self.wanted) and self.was_stable is None and sum(steady) < self.asked
+
+    def checked(self, provider: str, results: Mapping[str, Passes | None], now: float) -> bool:
+        """Take in whether each service passes on some allocations, None where that is unknown; return whether it is news."""
+        checks, is_news = self.checks, False
+        if not checks.uses(provider):
+            return False
+        for name, passes in results.items():
+            if name in self.members and self.members[name].serves:
+                is_news |= checks.take((name, provider), self.members[name], passes, now)
+        if self.spec.is_judged_by_checks and any(each and False in each.values() for each in results.values()):
+            healthy = [
+                name
+                for name, each in self.members.items()
+                if self._rechecked_at < each.healthy_at < OPEN and each.created_index >= self.floor
+            ]
+            is_news |= checks.vouch(healthy, self.members, now)
+        for name, passes in results.items():
+            if name in self.members and passes and None not in passes.values():
+                failed = (each for each in checks.passed if passes.get(each) is False and self.must_pass(name, each))
+                service = min(failed, default="")
+                is_news |= self._note((name, provider), service and f"The checks of service {service:.200} fail.")
+        return is_news
+
+    def must_pass(self, allocation: str, service: str) -> bool:
+        """Say whether Nomad expects *service* to pass there. A replica that fails by design could not be deployed so."""
+        is_judged = self.spec.is_judged_by_checks and self.checks.decides_health(service)
+        return is_judged and (self.spec.is_deployed or self.members[allocation].was_healthy)
+
+    def registered(self, catalog: Sequence[Registration], now: float) -> bool:
+        """Take in the job's entries in Nomad's catalog; return whether they are news."""
+        counts, wanted, is_news = Counter(each.AllocID for each in catalog), self.spec.registrations, False
+        for name, each in self.members.items():
+            is_due = each.serves and now - each.standing.started_at >= RECOVERED_SECONDS
+            is_news |= self._note((name, "catalog"), UNREGISTERED * (is_due and counts[name] < wanted))
+        return is_news
+
+    def _note(self, place: tuple[str, str], why: str) -> bool:
+        before = self._unusable.pop(place, "")
+        if why:
+            self._unusable[place] = why
+        return why != before
+
+    def look(self, now: float) -> None:
+        """Judge the group as it is at *now*."""
+        members = self.counted()
+        for member in members:
+            member.is_stopped_by_revert |= self.is_stopped_by_revert and member.desired == "stop"
+            if member.replacement in self.members:
+                member.replaced_at(self.members[member.replacement].standing.created_at)
+        if any(each.is_paused for each in members):
+            self.checks.keep_only({name: each for name, each in self.members.items() if not each.is_paused})
+        if self._is_emptied_on_purpose(members):
+            self.begin(max(each.created_index for each in members) + 1)
+        elif self.wanted:
+            self._judge(members, now)
+        loops = (each.loop for each in members if each.is_wanted and each.loop)
+        self.loop = min(
+            (each for each in loops if each.first_at < each.last_at and now - each.last_at <= LOOP_SECONDS),
+            key=lambda each: each.first_at,
+            default=None,
+        )
+        self._judged_index = self._index
+        self.streaks = _streaks(members, self.verdict.recovered_at, now) if self.wanted else {}
+        self.ooms = [
+            at
+            for each in self.members.values()
+            for failure in each.failures
+            if failure.is_out_of_memory and now - (at := failure.at / NANOSECONDS) < OOM_SECONDS
+        ]
+        if any(each.is_collected for each in self.members.values()):
+            self._forget_collected()
+
+    def change(self, now: float) -> Change | None:
+        """Return what is under way and within its deadline."""
+        if self.deployment is not None:
+            deadline = self.deployment.deadline or self.deployed_at + FIRST_PROGRESS_SECONDS
+            if deadline > now:
+                return Change("deployment", deadline)
+        started = [each.standing.created_at for each in self._pending() if each.standing.slot not in self.streaks]
+        deadline = max(started, default=0.0) + REPLACED_SECONDS
+        if deadline <= now:
+            return None
+        drained = {each.standing.slot for each in self.members.values() if each.is_migrated}
+        return Change(
+            "drain" if any(each.standing.slot in drained for each in self._pending()) else "replacement", deadline
+        )
+
+    def down_seconds(self, now: float) -> float | None:
+        """Return how long ago its outage began; None without one, and while it is being replaced or unknown."""
+        state = self.verdict.state
+        return now - self.verdict.since if state.is_paged or state is State.INTERRUPTED else None
+
+    def missing(self, now: float) -> int:
+        """Return how many allocations are known to be missing or unusable, while nothing is under way."""
+        return max(0, self.asked - self.running - self.unknown + len(self.unusable)) if self.change(now) is None else 0
+
+    def pending_seconds(self, now: float) -> float:
+        """Return how long ago the oldest was placed whose main tasks never started; 0 for none."""
+        waiting = (each.standing for each in self._pending() if not each.standing.has_started)
+        return max((now - each.created_at for each in waiting if each.slot not in self.streaks), default=0.0)
+
+    def worst_streak(self) -> Streak | None:
+        """Return the longest streak of failures."""
+        return max(self.streaks.values(), key=lambda streak: (streak.failed, streak.last), default=None)
+
+    def _pending(self) -> list[Member]:
+        return [each for each in self.members.values() if each.is_wanted and each.standing.status == "pending"]
+
+    def _is_emptied_on_purpose(self, members: list[Member]) -> bool:
+        """Say whether a drain, `alloc stop` or an autoscaler took the last allocation of a system job."""
+        if not self.is_system or not members or self.verdict.state.is_paged or self._system_slots():
+            return False
+        last = max(members, key=lambda each: each.spans[-1].end if each.spans else 0.0)
+        return self.is_elastic or last.is_migrated
+
+    def _judge(self, members: list[Member], now: float) -> None:
+        served = union(span for each in members for span in each.spans)
+        if dark := self.checks.dark(self.members):
+            served = without(served, union(span for spans in dark.values() for span in spans))
+        if self.verdict.state.is_paged or any(spans[-1].end == OPEN for spans in dark.values()):
+            now = min(now, self.checks.known_until(self.members))  # Old results neither open a page nor end one.
+        was_healthy = any(each.has_forgotten and each.healthy_at < each.failed_at for each in members)
+        signs = (each.failed_at if each.has_forgotten else each.standing.created_at for each in members)
+        history = History(
+            now=now,
+            served=served,
+            members=members,
+            was_healthy=was_healthy or (bool(self.was_stable) and not any(each.was_healthy for each in members)),
+            began_at=min(now, min(signs, default=self.unplaced_at)),
+            down_after_seconds=self.down_after_seconds,
+            broken_at=self.checks.broken_at,
+            wanted_since=max(_wanted_since(members, now), self.checks.proven_from),
+            recovered_since=-OPEN if self.checks.services else _recovered_since(members),
+            update_deadline_seconds=_deadline(self.spec.Update),
+            migrate_deadline_seconds=_deadline(self.spec.Migrate),
+        )
+        self.verdict = advance(replace(self.verdict, since=self.verdict.since or history.began_at), history)
+
+    def _forget_collected(self) -> None:
+        """Forget collected allocations, unless they tell how a present trouble began."""
+        collected = sorted(
+            (name for name, each in self.members.items() if each.is_collected),
+            key=lambda name: self.members[name].standing.created_at,
+        )
+        is_well = self.verdict.state is State.SERVING or not self.wanted
+        if not is_well or self.streaks or self.ooms:
+            half = REMEMBERED_MAX // 2
+            collected = collected[half:-half]
+        for name in collected:
+            del self.members[name]
+        self.checks.keep_only(self.members)
+        self._unusable = {place: why for place, why in self._unusable.items() if place[0] in self.members}
+
+
+def _health_tests(spec: TaskGroup) -> set[str]:
+    """Return the services that must pass before Nomad calls an allocation healthy."""
+    return {each.Name for each in spec.checked_services if each.decides_health and spec.is_judged_by_checks}
+
+
+def _wanted_since(members: Sequence[Member], now: float) -> float:
+    """Return from when the present service counts towards the end of a page; `OPEN` if there is none.
+
+    A sidecar that keeps failing usually ends its allocation: by Nomad's defaults, after about 35 s.
+    """
+    # Nomad stops a failed allocation when it replaces it, but its client had reported its times before.
+    trusted = (each for each in members if each.desired == "run" or each.client_status == "failed")
+    wanted = union(span for each in trusted for span in each.spans)
+    if not wanted or wanted[-1].end <= now:
+        return OPEN
+    failures = (_last_sidecar_failure(each) for each in members if each.serves)
+    return max(wanted[-1].start, min([*failures, wanted[-1].start + SIDECAR_SECONDS]))
+
+
+def _last_sidecar_failure(member: Member) -> float:
+    """Return when a task last failed beside the present run of the main tasks; 0 if none has."""
+    failed_at = member.failures[-1].at / NANOSECONDS if member.failures else 0.0
+    return failed_at if member.dead_sidecars or failed_at >= member.standing.started_at else 0.0
+
+
+def _recovered_since(members: Sequence[Member]) -> float:
+    """Return the start of the last allocation that served for 30 s before Nomad stopped and replaced it.
+
+    What its client reports for the time after that proves nothing: the client may have been dead.
+    """
+    ends = (
+        (span.start, min(span.end, each.stopped_at))
+        for each in members
+        for span in each.spans[-1:]
+        if each.replacement and each.was_stopped_at(span.end)
+    )
+    return max((start for start, end in ends if end - start >= RECOVERED_SECONDS), default=-OPEN)
+
+
+def _deadline(strategy: Strategy | None) -> float:
+    return (strategy.HealthyDeadline / NANOSECONDS if strategy is not None else 0.0) or REPLACED_SECONDS
+
+
+def _streaks(members: Sequence[Member], forgiven_at: float, now: float) -> dict[str, Streak]:
+    """Return the failures in each place since an allocation last ran well there; none for a place that was given up."""
+    if not any(each.failures for each in members):
+        return {}
+    slots: dict[str, list[Member]] = defaultdict(list)
+    for member in members:
+        slots[member.standing.slot].append(member)
+    found = {}
+    for slot, taken in slots.items():
+        newest = max(taken, key=lambda each: each.standing.created_at)
+        if not newest.replacement and not any(each.desired == "run" and not each.is_collected for each in taken):
+            continue
+        failed = sorted(failure for each in taken for failure in each.failures)
+        # A sidecar may fail while the main tasks go on, so a good time is one without any failure.
+        moments = [Span(at, at) for failure in failed if (at := failure.at / NANOSECONDS)]
+        runs = without((Span(start, min(end, now)) for each in taken for start, end in each.spans), moments)
+        well_at = max((start + WELL_SECONDS for start, end in runs if end - start >= WELL_SECONDS), default=0.0)
+        if recent := [failure for failure in failed if failure.at / NANOSECONDS >= max(well_at, forgiven_at)]:
+            found[slot] = Streak(len(recent), recent[-1])
+    return found

@@ -1,0 +1,424 @@
+"""The jobs of a region as Nomad has them: built from lists, and kept current by events. Pure but for its lock."""
+
+import math
+import threading
+from collections import Counter
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+
+from telemetry.jobs import skipped
+from telemetry.jobs.deployments import as_intended, versions_as_intended
+from telemetry.jobs.groups import Group, GroupKey, StoredGroup
+from telemetry.jobs.jobs import JobKey, Known
+from telemetry.jobs.outages import State
+from telemetry.jobs.owner import Default, Owner, owner_of
+from telemetry.jobs.runs import Runs, lineage
+from telemetry.jobs.skipped import GROUPS_MAX, Skip
+from telemetry.jobs.vanished import VanishedGroup
+from telemetry.judging import alerts
+from telemetry.nomad.job_bodies import (
+    Allocation,
+    Deployment,
+    Evaluation,
+    Event,
+    Job,
+    JobStub,
+)
+
+_SERVICES = frozenset({"service", "system"})
+
+
+def _version(stub: JobStub) -> tuple[str, str, int]:
+    return stub.Namespace, stub.ID, stub.JobModifyIndex
+
+
+def subjects_of(events: Iterable[Event]) -> Iterator[str | JobKey]:
+    """Yield the keys of the jobs, and the IDs of the allocations and deployments, that *events* are about."""
+    for payload in (event.Payload for event in events):
+        if payload.job is not None:
+            yield payload.job.Namespace, payload.job.ID
+        elif (subject := payload.allocation or payload.deployment) is not None:
+            yield subject.ID
+
+
+class JobTable:
+    """Lists and events may say the same many times, and older things than are known."""
+
+    def __init__(
+        self,
+        defaults: tuple[Default, ...] = (),
+        stored: Iterable[StoredGroup] = (),
+        vanished: Iterable[VanishedGroup] = (),
+    ) -> None:
+        self._defaults = defaults
+        self._stored = {each.key: each for each in stored}
+        """The stored groups of namespaces that have not been read yet."""
+        self._vanished = {each.key: each for each in vanished}
+        self.index = max((each.index for each in self._stored.values()), default=0)
+        """The highest known Raft index of the list of jobs."""
+        self.needs_lists = False
+        """Whether a skipped job is watched again, whose allocations are not known yet."""
+        self._streamed: set[str | JobKey] | None = None
+        """What events have brought while the lists are read."""
+        self._elastic_pools: Collection[str] = ()
+        self._providers = {"nomad"}
+        self._lock = threading.Lock()
+        self._jobs: dict[JobKey, Known] = {}
+        self._restless: set[JobKey] = set()
+        self._left_out: dict[JobKey, Skip] = {}
+        self._registering: set[JobKey] = set()
+        self._stopped: set[tuple[str, str, int]] = set()
+        """The stopped jobs of the last list, with the Raft index of their version."""
+        self._sizes: Counter[str] = Counter()
+        self._checked: dict[GroupKey, Group] = {}
+        self._touched: set[JobKey] = set()
+        """Jobs that changed after Consul's last results."""
+
+    def configure(
+        self, defaults: tuple[Default, ...], elastic_pools: Collection[str] = (), *, has_consul: bool
+    ) -> None:
+        """Take in the settings, at the start and after a reload."""
+        with self._lock:
+            self._defaults, self._providers = defaults, {"nomad", "consul"} if has_consul else {"nomad"}
+            self._elastic_pools = elastic_pools
+            for key, known in self._jobs.items():
+                known.choose(key, defaults, elastic_pools)
+                if known.kind == "system":
+                    self._touch(key)
+            for group in self._checked.values():
+                group.checks.keep_providers(self._providers)
+            for name in self._checked:
+                self._touch(name[:2])
+
+    def vanished(self) -> list[VanishedGroup]:
+        """Return the groups that Nomad has lost."""
+        with self._lock:
+            return list(self._vanished.values())
+
+    def stored(self) -> list[StoredGroup]:
+        """Return what the next process needs to go on."""
+        with self._lock:
+            found = list(self._stored.values())
+            for key, job in self._jobs.items():
+                if job.saved is None or key in self._restless:
+                    job.saved = [each.stored((*key, name)) for name, each in job.groups.items()]
+                found += job.saved
+            return found
+
+    # What Nomad says.
+
+    def indexed(self, index: int, stubs: Iterable[JobStub], now: float) -> None:
+        """Take in the list of jobs and its Raft index, before `load`. If the index has fallen, Nomad has lost data."""
+        groups = self.stored() if 0 < index < self.index else []
+        listed = {(stub.Namespace, stub.ID): stub for stub in stubs} if groups or self._vanished else {}
+        with self._lock:
+            self.index = index
+            for each in groups:
+                key = each.key[:2]
+                owner = self._jobs[key].owner if key in self._jobs else owner_of(*key, {}, self._defaults)
+                if key not in listed and owner.alerts and each.verdict.state is not State.STARTING:
+                    self._vanished[each.key] = VanishedGroup(each.key, now, owner.labels)
+            self._stored = {} if groups else self._stored
+            stopped = {key for key, stub in listed.items() if stub.Stop}
+            self._vanished = {
+                key: each
+                for key, each in self._vanished.items()
+                if key[:2] not in stopped and now - each.since < alerts.MEMORY_SECONDS
+            }
+
+    def unreadable(self, key: JobKey, now: float) -> None:
+        """Take in that a job cannot be read, although other jobs can."""
+        with self._lock:
+            self._skip(key, Skip(skipped.UNREADABLE, 0, now))
+
+    def changed(self, stubs: Iterable[JobStub], now: float = 0.0) -> list[JobStub]:
+        """Return the jobs that must be read, because their present version is not known.
+
+        A stopped service job is read once, because only its versions tell whether a person stopped it.
+        """
+        with self._lock:
+            wanted = (
+                stub
+                for stub in stubs
+                if not stub.ParentID
+                and (not stub.Stop or (stub.Type == "service" and _version(stub) not in self._stopped))
+            )
+            return [stub for stub in wanted if self._needs_read(stub, now)]
+
+    def _needs_read(self, stub: JobStub, now: float) -> bool:
+        key = (stub.Namespace, stub.ID)
+        if key in self._jobs:
+            return self._jobs[key].modified != stub.JobModifyIndex
+        if reason := skipped.past_limit(stub) or skipped.FULL * (self._sizes[key[0]] >= GROUPS_MAX):
+            self._skip(key, Skip(reason, stub.JobModifyIndex, now))
+            return False
+        if (skip := self._left_out.get(key)) and skip.reason in {skipped.FULL, skipped.UNREADABLE}:
+            return now - skip.at >= skipped.AGAIN_SECONDS
+        return skip is None or skip.modified != stub.JobModifyIndex
+
+    def load(
+        self,
+        jobs: Iterable[Job],
+        stubs: Iterable[JobStub],
+        allocations: Iterable[Allocation],
+        deployments: Iterable[Deployment],
+        now: float,
+        namespaces: Collection[str] | None = None,
+    ) -> set[str | JobKey]:
+        """Take in the complete lists of *namespaces*, None for all, and the *jobs* that `changed` names.
+
+        Returns what they had that was not known: the keys of jobs, and the IDs of allocations and deployments. The
+        lists may be read as they are iterated, so the lock is held for one item at a time.
+        """
+
+        def is_listed(namespace: str) -> bool:
+            return namespaces is None or namespace in namespaces
+
+        news: set[str | JobKey] = set()
+        self._streamed, self.needs_lists = set(), False
+        listed = [stub for stub in stubs if is_listed(stub.Namespace)]
+        for job in jobs:
+            with self._lock:
+                self._register(job, now, is_followed=False)
+            if not job.Stop:
+                news.add((job.Namespace, job.ID))
+        with self._lock:
+            self._stopped = {_version(stub) for stub in listed if stub.Stop}
+            alive = {(stub.Namespace, stub.ID) for stub in listed if not stub.Stop}
+            # A stopped job is known only if a revert has stopped it.
+            alive.update(
+                each[:2] for each in self._stopped if (known := self._jobs.get(each[:2])) and known.modified >= each[2]
+            )
+            gone = [key for key in (*self._jobs, *self._left_out) if is_listed(key[0]) and key not in alive]
+            # No event tells that a finished batch job was collected together with its children.
+            news.update(key for key in gone if key in self._jobs and self._jobs[key].runs is None)
+            for key in gone:
+                self._forget(key)
+            news -= self._left_out.keys()
+            for stub in sorted(listed, key=lambda each: len(each.ParentID)):
+                self._summarised(stub)
+        allocation_ids = set()
+        for allocation in allocations:
+            allocation_ids.add(allocation.ID)
+            with self._lock:
+                if is_listed(allocation.Namespace) and self._allocated(allocation, now):
+                    news.add(allocation.ID)
+        ordered = sorted((each for each in deployments if is_listed(each.Namespace)), key=lambda each: each.CreateIndex)
+        with self._lock:
+            streamed, self._streamed = self._streamed, None
+            ids = {
+                *allocation_ids,
+                *(each.ID for each in ordered),
+                *(each for each in streamed if isinstance(each, str)),
+            }
+            keys = [(each.Namespace, each.ID) for each in listed] + [
+                each for each in streamed if isinstance(each, tuple)
+            ]
+            self._collect(is_listed, keys, ids, now)
+            news.update(each.ID for each in ordered if self._deployed(each, now))
+            self._stored = {
+                key: each for key, each in self._stored.items() if not is_listed(key[0]) or key[:2] in self._left_out
+            }
+        return news - streamed
+
+    def without_versions(self, now: float) -> list[JobKey]:
+        """Return the jobs whose earlier versions are needed to judge them."""
+        with self._lock:
+            groups = ((key, group) for key in self._restless for group in self._jobs[key].groups.values())
+            return list({key for key, group in groups if group.needs_versions(now)})
+
+    def versions(self, key: JobKey, versions: Sequence[Job]) -> bool:
+        """Take in the versions of a job; return whether they change what its allocations mean."""
+        with self._lock:
+            has_changed = False
+            for group in self._jobs[key].groups.values() if key in self._jobs else ():
+                roles = group.roles
+                group.versions(versions_as_intended(versions))
+                has_changed |= group.roles != roles
+            return has_changed
+
+    def take(self, items: Iterable[Allocation | Evaluation], now: float) -> None:
+        """Take in allocations and evaluations that were read for one job."""
+        with self._lock:
+            for item in items:
+                if isinstance(item, Allocation):
+                    self._allocated(item, now, is_forced=True)
+                else:
+                    self._evaluated(item)
+
+    def apply(self, events: Iterable[Event], now: float) -> None:
+        """Take in events in their order."""
+        with self._lock:
+            for event in events:
+                if self._streamed is not None:
+                    self._streamed.update(subjects_of([event]))
+                match event.Payload:
+                    case _ if event.unreadable_job is not None:
+                        self._skip(event.unreadable_job, Skip(skipped.UNREADABLE, 0, now))
+                    case payload if payload.job is not None:
+                        key = (payload.job.Namespace, payload.job.ID)
+                        # An operator's "JobDeregistered", or "JobBatchDeregistered" of the garbage collection.
+                        if not event.Type.endswith("Deregistered"):
+                            self._register(payload.job, now, is_followed=True)
+                        elif payload.job.ParentID and (runs := self._runs_of(*key)):
+                            runs.deregistered(payload.job.ID, event.Index)
+                        elif key not in self._jobs or self._jobs[key].modified <= event.Index:
+                            self._forget(key)
+                    case payload if payload.allocation is not None:
+                        self._allocated(payload.allocation, now, is_forced=True)
+                    case payload if payload.deployment is not None:
+                        self._deployed(payload.deployment, now)
+                    case payload if payload.evaluation is not None:
+                        self._evaluated(payload.evaluation)
+
+    # Changes, under the lock.
+
+    def _runs_of(self, namespace: str, job: str) -> Runs | None:
+        """Return the runs of the batch job that *job* is, or descends from."""
+        for name in lineage(job):
+            known = self._jobs.get((namespace, name))
+            if known is not None and known.runs is not None and known.runs.has(job):
+                return known.runs
+        return None
+
+    def _register(self, job: Job, now: float, *, is_followed: bool) -> None:
+        key = (job.Namespace, job.ID)
+        self.index = max(self.index, job.JobModifyIndex)
+        if job.ParentID:
+            if runs := self._runs_of(job.Namespace, job.ParentID):
+                runs.listed(job)
+            return
+        known = self._jobs.get(key)
+        # Nomad sends an event each time the status of a job changes, too. A list is right even if its index is lower, as
+        # after a snapshot was restored.
+        if known is not None and is_followed and job.JobModifyIndex <= known.modified:
+            if known.runs is not None:
+                known.runs.register(job, now)
+            return
+        is_new = known is None or known.created != job.CreateIndex
+        if known is not None and is_followed:
+            job = as_intended(job, known.submitted)
+        reason = "" if job.Stop else self._past_limit(job)
+        if key in self._left_out and is_followed and not job.Stop and not reason:
+            self._left_out[key], self.needs_lists = Skip(self._left_out[key].reason, 0, -math.inf), True
+            return
+        if job.Stop or is_new:
+            self._forget(key)
+        if reason:
+            self._skip(key, Skip(reason, job.JobModifyIndex, now))
+        elif not job.Stop:
+            self._watch(job, now, is_followed=is_followed)
+
+    def _past_limit(self, job: Job) -> str:
+        known = self._jobs.get((job.Namespace, job.ID))
+        size = self._sizes[job.Namespace] - (known.size if known else 0) + skipped.size_of(job)
+        return skipped.past_limit(job) or skipped.FULL * (size > GROUPS_MAX)
+
+    def _watch(self, job: Job, now: float, *, is_followed: bool) -> None:
+        key, runs = (job.Namespace, job.ID), None if job.Type in _SERVICES else Runs()
+        known = self._jobs.get(key) or Known(job.JobModifyIndex, Owner(), job.Type, runs=runs)
+        self._forget(key)
+        known.register(job, now, is_followed=is_followed)
+        known.choose(key, self._defaults, self._elastic_pools)
+        self._jobs[key] = known
+        self._sizes[key[0]] += known.size
+        for name, group in known.groups.items():
+            if stored := self._stored.pop((*key, name), None):
+                group.restore(stored)
+            if vanished := self._vanished.pop((*key, name), None):
+                vanished.hand_over(group)
+            if group.spec.registrations:
+                self._registering.add(key)
+            if group.checks.services:
+                group.checks.keep_providers(self._providers)
+                self._checked[*key, name] = group
+        self._touch(key)
+
+    def _skip(self, key: JobKey, skip: Skip) -> None:
+        """Stop watching a job. Its verdicts and open alerts stay as they are."""
+        for name, group in self._jobs[key].groups.items() if key in self._jobs else ():
+            self._stored[*key, name] = group.stored((*key, name))
+        self._forget(key)
+        self._left_out[key] = skip
+
+    def _forget(self, key: JobKey) -> None:
+        known = self._jobs.pop(key, None)
+        self._left_out.pop(key, None)
+        self._registering.discard(key)
+        self._restless.discard(key)
+        self._touched.discard(key)
+        if known is not None:
+            self._sizes[key[0]] -= known.size
+            for name in known.groups:
+                self._checked.pop((*key, name), None)
+
+    def _summarised(self, stub: JobStub) -> None:
+        key = (stub.Namespace, stub.ID)
+        summaries = (stub.JobSummary.Summary if stub.JobSummary is not None else None) or {}
+        for name, group in self._jobs[key].groups.items() if key in self._jobs else ():
+            summary = summaries.get(name)
+            if summary is not None and group.queued != summary.Queued:
+                group.queued = summary.Queued
+                self._touch(key)
+        if runs := self._runs_of(stub.Namespace, stub.ParentID or stub.ID):
+            runs.listed(stub)
+
+    def _collect(self, is_listed: Callable[[str], bool], jobs: list[JobKey], present: set[str], now: float) -> None:
+        """Take in what the lists no longer have: no event tells that an allocation or a deployment was collected."""
+        children: dict[str, set[str]] = {}
+        for namespace, job in jobs:
+            children.setdefault(namespace, set()).add(job)
+        for key, known in self._jobs.items():
+            if not is_listed(key[0]):
+                continue
+            if known.runs is not None:
+                known.runs.keep_only(children.get(key[0], ()), present)
+            if known.progress is not None and known.progress.deployment.ID not in present:
+                known.forget_deployment()
+                self._touch(key)
+            for group in known.groups.values():
+                for name, member in group.members.items():
+                    if name not in present:
+                        member.collect(now)
+                        self._touch(key)
+
+    def _allocated(self, allocation: Allocation, now: float, *, is_forced: bool = False) -> bool:
+        """Return whether the allocation of a service or system job is newer than what was known."""
+        key = (allocation.Namespace, allocation.JobID)
+        known = self._jobs.get(key)
+        group = None if known is None else known.groups.get(allocation.TaskGroup)
+        if group is None:
+            if runs := self._runs_of(*key):
+                runs.allocation(allocation, now)
+            return False
+        member = group.members.get(allocation.ID)
+        is_news = member is None or member.is_collected or allocation.ModifyIndex > member.standing.modified
+        if is_news or is_forced:
+            group.allocation(allocation, now)
+            self._touch(key)
+        return is_news
+
+    def _deployed(self, deployment: Deployment, now: float) -> bool:
+        key = (deployment.Namespace, deployment.JobID)
+        is_news = key in self._jobs and self._jobs[key].deployed(deployment, now)
+        if is_news:
+            self._touch(key)
+        return is_news
+
+    def _evaluated(self, evaluation: Evaluation) -> None:
+        key = (evaluation.Namespace, evaluation.JobID)
+        # Nomad 1.6 sends no event about a job that is purged, only this evaluation.
+        is_stop = evaluation.TriggeredBy == "job-deregister"
+        if is_stop and key in self._jobs and evaluation.CreateIndex >= self._jobs[key].modified:
+            self._forget(key)
+        elif runs := self._runs_of(*key):
+            runs.evaluation(evaluation)
+        elif key in self._jobs:
+            for group in self._jobs[key].groups.values():
+                group.evaluation(evaluation)
+            self._touch(key)
+
+    def _touch(self, key: JobKey) -> None:
+        """Have the next judgement look at a job that has changed."""
+        self._jobs[key].lines = None
+        self._touched.add(key)
+        self._restless.add(key)

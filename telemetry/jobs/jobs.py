@@ -1,0 +1,179 @@
+"""What is known of one job, and its series. Pure."""
+
+from collections.abc import Container, Iterable, Iterator
+from dataclasses import dataclass, field
+from functools import lru_cache
+
+from telemetry.catalogue import workload as series
+from telemetry.catalogue.metric import Metric
+from telemetry.jobs.deployments import ENDED, ROLLED_BACK_SECONDS, UNFINISHED, Progress, progressed_at, steps_of
+from telemetry.jobs.group_series import group_samples, lacks_secrets
+from telemetry.jobs.groups import Group, StoredGroup
+from telemetry.jobs.owner import PREFIX, Default, Owner, owner_of, problems
+from telemetry.jobs.runs import Runs
+from telemetry.jobs.skipped import is_long, size_of
+from telemetry.judging.causes import JobKey as JobKey  # noqa: PLC0414
+from telemetry.metrics import exposition
+from telemetry.metrics.registry import Sampled
+from telemetry.nomad.job_bodies import NANOSECONDS, Deployment, DeploymentGroup, Job
+
+PROBLEM_LETTERS_MAX = 500
+COUNTS = (series.WANTED, series.RUNNING, series.PENDING)
+"""What is said of every group."""
+
+
+@dataclass(slots=True)
+class Known:
+    """What is known of one job; a batch job has runs, any other has groups."""
+
+    modified: int
+    owner: Owner
+    kind: str
+    groups: dict[str, Group] = field(default_factory=dict)
+    runs: Runs | None = None
+    progress: Progress | None = None
+    rolled_back: Progress | None = None
+    problems: str = ""
+    """What is wrong with the settings in its `meta`."""
+    lines: list[str] | None = None
+    saved: list[StoredGroup] | None = None
+    """Both are kept until the job changes."""
+    created: int = 0
+    meta: dict[str, str] = field(default_factory=dict)
+    name: str = ""
+    """Empty unless it differs from the ID."""
+    submitted: int = 0
+    pool: str = ""
+    size: int = 0
+    """How much of its namespace's limit it takes."""
+
+    @property
+    def is_deployed(self) -> bool:
+        """Whether no deployment has left allocations of an earlier version running."""
+        return self.progress is None or self.progress.status in ENDED
+
+    @property
+    def is_calm(self) -> bool:
+        """Whether there is nothing to say but the counts of its groups."""
+        return (
+            self.is_deployed
+            and self.rolled_back is None
+            and not self.problems
+            and self.runs is None
+            and all(group.is_calm for group in self.groups.values())
+        )
+
+    def register(self, job: Job, now: float, *, is_followed: bool) -> None:
+        """Take in a version of the job. *is_followed* says that no version before it was missed."""
+        self.modified, self.created, self.submitted = job.JobModifyIndex, job.CreateIndex, job.SubmitTime
+        self.meta = {name: value for name, value in (job.Meta or {}).items() if name.startswith(PREFIX)}
+        self.pool, self.size = job.NodePool or "default", size_of(job)
+        self.name = "" if job.Name == job.ID or is_long(job.Name) else job.Name
+        self.problems = "; ".join(problems(self.meta))[:PROBLEM_LETTERS_MAX]
+        if self.runs is not None:
+            self.runs.register(job, now)
+            return
+        before, self.groups = self.groups, {}
+        for spec in job.TaskGroups or ():
+            group = self.groups[spec.Name] = before.get(spec.Name) or Group(self.kind, spec.Count)
+            if spec.Name not in before:
+                group.begin(job.JobModifyIndex if is_followed else job.CreateIndex)
+            group.specify(spec, job.JobModifyIndex)
+            group.is_stopped_by_revert = job.is_stopped_by_revert
+            if not is_followed:
+                group.was_stable = None if job.Version else job.Stable
+            since = group.at_maximum_since or job.SubmitTime / NANOSECONDS
+            group.at_maximum_since = since if spec.is_at_maximum else None
+
+    def choose(self, key: JobKey, defaults: tuple[Default, ...], elastic_pools: Container[str] = ()) -> None:
+        """Take in what its owner chose, over *defaults*."""
+        self.owner = owner_of(*key, self.meta, defaults)
+        for group in self.groups.values():
+            group.down_after_seconds = self.owner.down_after_seconds
+            group.is_elastic = self.pool in elastic_pools
+
+    def deployed(self, deployment: Deployment, now: float) -> bool:
+        """Take in a state of a deployment; return whether it was newer than what is known."""
+        last = self.progress
+        if last is not None and _order(deployment) <= _order(last.deployment):
+            return False
+        if last is not None and last.deployment.ID != deployment.ID:
+            self.rolled_back = last if last.reverted_to else None
+        is_same_step = last is not None and steps_of(last.deployment) == steps_of(deployment)
+        at = last.at if last is not None and is_same_step else progressed_at(deployment, self.groups, now) or now
+        self.progress = Progress(deployment, at)
+        for name, group in self.groups.items():
+            state = (deployment.TaskGroups or {}).get(name, DeploymentGroup())
+            is_under_way = deployment.Status in UNFINISHED and state.HealthyAllocs < state.DesiredTotal
+            group.deployment, group.deployed_at = state if is_under_way else None, at
+        return True
+
+    def forget_deployment(self) -> None:
+        """Take in that Nomad has collected its newest deployment."""
+        self.progress = None
+        for group in self.groups.values():
+            group.deployment = None
+
+    def look(self, now: float) -> None:
+        """Judge it as it is at *now*."""
+        self.saved = None
+        for group in self.groups.values():
+            group.look(now)
+        if self.rolled_back is not None and now - self.rolled_back.at > ROLLED_BACK_SECONDS:
+            self.rolled_back = None
+
+    def counts(self, key: JobKey) -> Iterator[Sampled]:
+        """Yield the counts of each group."""
+        for name, group in self.groups.items():
+            for metric, count in zip(COUNTS, (group.asked, group.running, group.pending), strict=True):
+                yield Sampled(metric, count, (*key, name))
+
+    def count_lines(self, key: JobKey) -> list[str]:
+        """Return the lines of each of `COUNTS`, made once a change: most jobs have none between two scrapes."""
+        if self.lines is None:
+            lines = dict.fromkeys((metric.name for metric in COUNTS), "")
+            for metric, count, labels in self.counts(key):
+                lines[metric.name] += line_of(metric, count, labels)
+            self.lines = list(lines.values())
+        return self.lines
+
+    def troubles(self, key: JobKey, now: float) -> Iterator[Sampled]:
+        """Yield what is under way or in trouble at *now*, apart from pages."""
+        for name, group in self.groups.items():
+            yield from group_samples((*key, name), group, self.owner, now)
+        if self.problems:
+            yield Sampled(series.SETTING_REFUSED, 1.0, (*key, self.problems))
+        if self.runs is not None:
+            yield from self.runs.samples(key, self.owner, now)
+        if any(map(lacks_secrets, self.groups.values())) or (self.runs is not None and self.runs.lacks_secrets):
+            yield Sampled(series.WITHOUT_SECRETS, 1.0, key)
+        for progress in (self.rolled_back, self.progress):
+            if progress is not None and progress.status in {*UNFINISHED, "promotion", "failed"} and self.owner.alerts:
+                labels = (*key, progress.status, progress.reverted_to, *self.owner.labels)
+                yield Sampled(series.DEPLOYMENT_SECONDS, max(0.0, now - progress.at), labels)
+                return
+
+
+def text_of(samples: Iterable[Sampled]) -> str:
+    """Return *samples* in Prometheus' text format."""
+    rows: dict[str, list[str]] = {}
+    for metric, value, labels in samples:
+        if metric.name not in rows:
+            rows[metric.name] = [exposition.header(metric, metric.name)]
+        rows[metric.name].append(line_of(metric, value, labels))
+    return "".join([line for lines in rows.values() for line in lines])
+
+
+def line_of(metric: Metric, value: float, labels: tuple[str, ...]) -> str:
+    """Return a series in Prometheus' text format, without its empty labels."""
+    return _prefix(metric.name, metric.labels, labels) + exposition.format_value(value)
+
+
+@lru_cache(maxsize=2**15)
+def _prefix(name: str, names: tuple[str, ...], labels: tuple[str, ...]) -> str:
+    """In a large outage, escaping the same labels again would be most of a scrape's work."""
+    return exposition.prefix(name, [pair for pair in zip(names, labels, strict=True) if pair[1]])
+
+
+def _order(deployment: Deployment) -> tuple[int, int]:
+    return deployment.CreateIndex, deployment.ModifyIndex

@@ -1,0 +1,276 @@
+"""The life of one allocation of a service or system job: when it served, failed and ended. Pure.
+
+Everything comes from Nomad's task states and their times, so an exporter that starts later finds the same. A client keeps
+ten events of each task; what was seen of earlier ones is remembered.
+"""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from functools import reduce
+from sys import intern
+from typing import NamedTuple
+
+from telemetry.jobs.spans import OPEN, Span, overlap, union
+from telemetry.judging.causes import Cause, cause_in
+from telemetry.nomad.diagnosis import BY_TEMPLATE, Failure, Kind, diagnose, waiting
+from telemetry.nomad.job_bodies import (
+    NANOSECONDS,
+    Allocation,
+    Role,
+    TaskState,
+    seconds_of,
+)
+
+LOST_SECONDS = 15.0
+"""An allocation stopped serving this long before Nomad marked it lost: a missed heartbeat takes 10 to 30 s to notice."""
+EVENTS_KEPT = 10
+RECOVERED_SECONDS = 30.0
+"""How long a group has to serve to end an outage: a task that lives for seconds serves nobody."""
+LOOP_SECONDS = 90.0
+HISTORY_MAX = 30
+"""Runs of a task, and failures of an allocation, that are remembered."""
+
+_ENDS = frozenset({"Terminated", "Killed", "Restarting", "Not Restarting", "Failed Restoring Task"})
+_OVER = frozenset({"complete", "failed", "lost"})
+
+
+@dataclass(slots=True)
+class Standing:
+    """An allocation as it is now. *status* is Nomad's, but "running" only while all its main tasks run, or "paused"."""
+
+    slot: str
+    status: str
+    created_at: float
+    started_at: float
+    modified: int
+    has_started: bool
+
+
+class Loop(NamedTuple):
+    """Restarts of a task by its templates, each within `LOOP_SECONDS` of the last."""
+
+    task: str
+    first_at: float
+    last_at: float
+
+
+@dataclass(slots=True, eq=False)
+class Member:
+    """One allocation. *since* is when its client status and its desired status last changed."""
+
+    standing: Standing
+    created_index: int = 0
+    node: str = ""
+    desired: str = "run"
+    client_status: str = ""
+    since: float = 0.0
+    replacement: str = ""
+    is_rescheduled: bool = False
+    is_migrated: bool = False
+    is_collected: bool = False
+    is_stopped_by_revert: bool = False
+    """Whether it ended because a revert stopped the job, which is no replacement and earns no grace."""
+    has_forgotten: bool = False
+    """Whether Nomad had dropped events of it before the exporter saw them."""
+    stopped_at: float = OPEN
+    """The earliest sign that Nomad has stopped it."""
+    healthy_at: float = OPEN
+    unhealthy_at: float = OPEN
+    spans: list[Span] = field(default_factory=list)
+    """When all its main tasks ran."""
+    failures: list[Failure] = field(default_factory=list)
+    ended_by: str = ""
+    """What ended it as a whole, as a sentence."""
+    restarts: tuple[tuple[float, str], ...] = ()
+    """The restarts of main tasks that a person or a template asked for: when, and a sentence."""
+    loop: Loop | None = None
+    waiting: str = ""
+    """Which main task does not run, as a sentence."""
+    dead_sidecars: tuple[str, ...] = ()
+    origin: Cause | None = None
+    """The last cause in its events that other jobs can share."""
+    _is_loss_undated: bool = False
+    """Whether it is lost, and its client had returned before the exporter saw that."""
+    _runs: dict[str, list[Span]] = field(default_factory=dict)
+
+    @property
+    def is_wanted(self) -> bool:
+        """Whether Nomad wants it to run, and it has not ended."""
+        return self.desired == "run" and self.client_status not in _OVER
+
+    @property
+    def serves(self) -> bool:
+        """Whether it is wanted and all its main tasks run."""
+        return self.desired == "run" and self.standing.status == "running"
+
+    @property
+    def is_paused(self) -> bool:
+        """Whether a main task is paused on purpose, and the others run. Its `spans` go on meanwhile."""
+        return self.is_wanted and self.standing.status == "paused"
+
+    @property
+    def was_healthy(self) -> bool:
+        """Whether Nomad has called it healthy."""
+        return self.healthy_at != OPEN
+
+    @property
+    def is_unknown(self) -> bool:
+        """Whether it is wanted on a client that is disconnected."""
+        return self.desired == "run" and self.client_status == "unknown"
+
+    @property
+    def failed_at(self) -> float:
+        """When it first failed, or was lost or found unhealthy; `OPEN` if it never was."""
+        ended = self.since if self.client_status in {"failed", "lost"} else OPEN
+        return min(self.failures[0].at / NANOSECONDS if self.failures else OPEN, self.unhealthy_at, ended)
+
+    def was_stopped_at(self, moment: float) -> bool:
+        """Say whether it served until *moment*, and ended then only because Nomad stopped it on purpose."""
+        if self.is_stopped_by_revert or self.desired != "stop" or self.client_status in {"failed", "lost", "unknown"}:
+            return False
+        has_crashed = bool(self.failures) and self.failures[-1].at / NANOSECONDS >= moment
+        return bool(self.spans) and self.spans[-1].end == moment and not has_crashed
+
+    def take(self, allocation: Allocation, roles: Mapping[str, Role]) -> None:
+        """Take in a newer state; *roles* has the tasks with a `lifecycle`."""
+        self.is_collected, self.standing.modified = False, allocation.ModifyIndex
+        self.replacement = allocation.NextAllocation or ""
+        if self.client_status == "lost":
+            # A client that returns reports its tasks as ending now, although they may have died with it.
+            self.desired = allocation.DesiredStatus
+            return
+        status = "lost" if allocation.was_lost else allocation.ClientStatus
+        # The missed heartbeat of a disconnected client is long past, and its tasks may have run ever since.
+        unnoticed = LOST_SECONDS if status == "lost" and self.client_status != "unknown" else 0.0
+        self._is_loss_undated = status != allocation.ClientStatus
+        if (status, allocation.DesiredStatus) != (self.client_status, self.desired):
+            # Nomad stops a failed or lost allocation when it replaces it, which does not end it a second time.
+            if self.client_status not in _OVER or status not in _OVER:
+                self.since = allocation.ModifyTime / NANOSECONDS
+            self.client_status, self.desired = intern(status), intern(allocation.DesiredStatus)
+            self.stopped_at = OPEN if self.desired == "run" else min(self.stopped_at, self.since)
+        self.node, self.created_index = intern(allocation.NodeID), allocation.CreateIndex or allocation.ModifyIndex
+        self.is_rescheduled = allocation.RescheduleTracker is not None
+        self.is_migrated = allocation.DesiredTransition is not None and bool(allocation.DesiredTransition.Migrate)
+        if (health := allocation.DeploymentStatus) is not None and health.Healthy is not None:
+            judged_at = seconds_of(health.Timestamp) or self.since
+            self.healthy_at = min(self.healthy_at, judged_at if health.Healthy else OPEN)
+            if self.desired == "run":  # Nomad also calls one unhealthy that it stops during its start.
+                self.unhealthy_at = OPEN if health.Healthy else judged_at
+        self._take_faults(allocation, roles)
+        states = allocation.TaskStates or {}
+        main = {name: state for name, state in states.items() if name not in roles}
+        is_running = self.client_status == "running" and all(state.State == "running" for state in main.values())
+        standing = self.standing
+        standing.status = "pending" if self.client_status == "running" and not is_running else self.client_status
+        stopped = [state.is_paused for state in main.values() if state.is_paused or state.State != "running"]
+        if stopped and all(stopped) and self.client_status in {"pending", "running"}:
+            standing.status = "paused"
+        self._take_runs(main, allocation, self.since - unnoticed)
+        standing.started_at = self.spans[-1].start if is_running and self.spans else 0.0
+        standing.has_started = bool(main) and all(seconds_of(state.StartedAt) for state in main.values())
+        self.waiting = wait.reason if not is_running and (wait := waiting(allocation, roles)) else ""
+        self.dead_sidecars = tuple(
+            name
+            for name, state in states.items()
+            if roles.get(name) is Role.SIDECAR and state.State != "running" and not state.is_paused
+            # A task that has finished well was no sidecar in this allocation's version of the job.
+            if state.State != "dead" or any(each.task == name for each in self.failures)
+        )
+
+    def replaced_at(self, moment: float) -> None:
+        """Take in when its replacement was placed: it was lost by then, whatever its client reported later."""
+        self.stopped_at = min(self.stopped_at, moment)
+        if self._is_loss_undated and moment < self.since:
+            self.since, last = moment, moment - LOST_SECONDS
+            self.spans = [Span(start, max(start, min(end, last))) for start, end in self.spans if start <= moment]
+
+    def collect(self, now: float) -> None:
+        """Take in that Nomad no longer has it. If its end was not seen, that is *now*."""
+        self.is_collected = True
+        if self.client_status not in _OVER:
+            self.client_status = self.standing.status = "complete"
+            self.since = now
+            self.spans = [Span(start, min(end, now)) for start, end in self.spans]
+
+    def _take_faults(self, allocation: Allocation, roles: Mapping[str, Role]) -> None:
+        faults = diagnose(allocation)
+        counted = (Failure(each.counted_at, each.task, each.reason) for each in faults if each.counted_at)
+        # The first diagnosis of a failure stays: Nomad drops the event with the cause before that of the restart.
+        self.failures = sorted({each[:2]: each for each in (*counted, *self.failures)}.values())[-HISTORY_MAX:]
+        self.origin = next(filter(None, map(cause_in, reversed(faults))), self.origin)
+        self.ended_by = next((each.reason for each in faults if not each.task), "")
+        restarts = (each for each in faults if each.kind is Kind.RESTART and each.task not in roles)
+        self.restarts = tuple((each.at, f"Task {each.task} was {each.reason}.") for each in restarts)
+        for each in faults:
+            last = self.loop or Loop("", 0.0, 0.0)
+            if each.reason == BY_TEMPLATE and each.at > last.last_at:
+                self.loop = Loop(
+                    each.task, last.first_at if each.at - last.last_at <= LOOP_SECONDS else each.at, each.at
+                )
+
+    def _take_runs(self, main: Mapping[str, TaskState], allocation: Allocation, ended_at: float) -> None:
+        """Tasks whose end the client has not reported ran until *ended_at*, unless the allocation is wanted and runs.
+
+        That includes a stopped allocation: a dead client never reports its end, and Nomad does not mark it lost.
+        """
+        created_at, changed_at = allocation.CreateTime / NANOSECONDS, allocation.ModifyTime / NANOSECONDS
+        for name, state in main.items():
+            if name not in self._runs and state.Restarts and len(state.Events or ()) >= EVENTS_KEPT:
+                self.has_forgotten = True
+            self._runs[name] = _runs(self._runs.get(name, []), state, self.since, created_at)
+        if main:
+            spans = reduce(overlap, (_with_pauses(self._runs[name], state, changed_at) for name, state in main.items()))
+        else:
+            spans = [Span(created_at, OPEN)] if self.client_status == "running" else self.spans
+        goes_on = self.desired == "run" and (self.client_status == "running" or self.is_paused)
+        if spans and spans[-1].end == OPEN and not goes_on:
+            start = spans[-1].start
+            spans = [*spans[:-1], Span(start, max(start, ended_at))]
+        self.spans = spans
+
+
+def _with_pauses(runs: list[Span], state: TaskState, changed_at: float) -> list[Span]:
+    """Count a pause as a run, because it is no outage. Source: nomad/structs/task_sched.go; not tried on Enterprise."""
+    events, pauses = state.Events or (), []
+    for start in (each.Time for each in events if each.Type == "Pausing"):
+        ends = (each.Time / NANOSECONDS for each in events if each.Type in {"Running", "Started"} and each.Time > start)
+        pauses.append(Span(start / NANOSECONDS, min(ends, default=OPEN if state.is_paused else changed_at)))
+    if state.is_paused:
+        pauses.append(Span(min(changed_at, runs[-1].end if runs else OPEN), OPEN))
+    return union([*runs, *pauses]) if pauses else runs
+
+
+def _runs(known: list[Span], state: TaskState, changed_at: float, created_at: float) -> list[Span]:
+    """Return when a task ran, by its *state* and the runs that are *known* from earlier states."""
+    marks = [(span.start, True) for span in known if span.start < span.end]
+    marks += [(span.end, False) for span in known if span.end != OPEN]
+    events = (event for event in state.Events or () if event.Type == "Started" or event.Type in _ENDS)
+    marks += [(event.Time / NANOSECONDS, event.Type == "Started") for event in events]
+    if started_at := seconds_of(state.StartedAt):
+        # The event of this start may be forgotten. Where it is not, the two times differ by microseconds.
+        is_listed = any(is_start and abs(at - started_at) < 1 for at, is_start in marks)
+        marks += [] if is_listed else [(started_at, True)]
+    elif state.State == "running":
+        marks.append((created_at, True))
+    runs: list[Span] = []
+    for at, is_start in sorted(marks):
+        is_open = bool(runs) and runs[-1].end == OPEN
+        if is_start and not is_open:
+            runs.append(Span(at, OPEN))
+        elif is_open and not is_start:
+            runs[-1] = Span(runs[-1].start, at)
+        elif not runs:
+            runs.append(Span(at, at))  # a run whose start is forgotten
+    # Where events and state disagree, the state is right.
+    if runs and state.State == "running":
+        runs[-1] = Span(runs[-1].start, OPEN)
+    elif runs and runs[-1].end == OPEN:
+        last_event = max((event.Time for event in state.Events or ()), default=0) / NANOSECONDS
+        end = seconds_of(state.FinishedAt) or last_event or changed_at
+        runs[-1] = Span(runs[-1].start, max(runs[-1].start, end))
+    if len(runs) <= HISTORY_MAX:
+        return runs
+    # An outage counts from the last long run, however many short ones follow.
+    last_long = max(runs[:-HISTORY_MAX], key=lambda run: (min(run.end - run.start, RECOVERED_SECONDS), run.start))
+    return [last_long, *runs[-HISTORY_MAX:]]

@@ -1,0 +1,70 @@
+"""Finds the cause of a group's trouble that other jobs can share. Without evidence, there is none. Pure."""
+
+from typing import NamedTuple
+
+from telemetry.jobs.groups import Group
+from telemetry.jobs.members import Member
+from telemetry.jobs.outages import State
+from telemetry.judging.causes import Cause, CauseKind, JobKey, Signs
+from telemetry.judging.incidents import CAUSE_SECONDS
+from telemetry.nomad.job_bodies import NANOSECONDS
+
+SKEW_SECONDS = 2.0
+"""Between the clocks of servers and clients."""
+
+
+class Break(NamedTuple):
+    """When a group last broke, and the allocations that broke then."""
+
+    at: float
+    members: list[Member]
+
+
+def last_break(group: Group) -> Break | None:
+    """Return the start of the group's outage, or else its latest failure."""
+    members = group.counted()
+    if group.verdict.state.is_paged or group.verdict.state is State.INTERRUPTED:
+        at = group.verdict.since
+        ended = [each for each in members if any(abs(span.end - at) <= SKEW_SECONDS for span in each.spans)]
+        return Break(at, ended or [each for each in members if each.is_wanted])
+    latest = max(members, key=_broke_at, default=None)
+    is_troubled = group.streaks or group.running < group.asked
+    return Break(_broke_at(latest), [latest]) if is_troubled and latest and _broke_at(latest) else None
+
+
+def origin_of(job: JobKey, group: Group, signs: Signs) -> Cause | None:
+    """Return the cause of the group's last break. Nomad's own statements come before coincidences in time or place."""
+    if (broken := last_break(group)) is None:
+        return None
+    if lost := [each for each in broken.members if each.client_status in {"lost", "unknown"}]:
+        return signs.lost.get(lost[0].node) or Cause(CauseKind.CLIENTS, since=lost[0].since)
+    failed = [each for each in group.counted() if each.failures and _broke_at(each) >= broken.at - SKEW_SECONDS]
+    # An allocation that was stopped for an update says nothing about its client.
+    nodes = {each.node for each in (*failed, *broken.members) if not each.was_stopped_at(broken.at)}
+    drivers = sorted({task.Driver for task in group.spec.Tasks or ()})
+    found = [
+        *(
+            Cause(CauseKind.DRIVER, name)
+            for name in drivers
+            if nodes and all((node, name) in signs.drivers for node in nodes)
+        ),
+        *(each.origin for each in group.counted() if each.origin and each.origin.since >= broken.at - SKEW_SECONDS),
+    ]
+    if nodes and all(node in signs.full_disks for node in nodes):
+        found.append(Cause(CauseKind.DISK, min(signs.names.get(node, node) for node in nodes)))
+    if found:
+        return found[0]._replace(since=broken.at)
+    variable = signs.variables.get(job)
+    return variable if variable and could_break(variable.since, broken.at) else None
+
+
+def could_break(changed_at: float, broken_at: float) -> bool:
+    """Say whether a change came just before a break."""
+    return -SKEW_SECONDS <= broken_at - changed_at <= CAUSE_SECONDS
+
+
+def _broke_at(member: Member) -> float:
+    """Return 0 if it never broke."""
+    failed_at = member.failures[-1].at / NANOSECONDS if member.failures else 0.0
+    lost_at = member.since if member.client_status in {"lost", "unknown"} else 0.0
+    return max(failed_at, lost_at, member.origin.since if member.origin else 0.0)

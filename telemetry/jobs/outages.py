@@ -1,0 +1,226 @@
+"""Whether a service group serves: one table of states and events, `TRANSITIONS`. Pure.
+
+The verdict is stored. Events are read from the times that Nomad has for the group's allocations, so a verdict catches up
+after blindness or a restart.
+"""
+
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass, replace
+from enum import Enum
+
+from telemetry.jobs.members import RECOVERED_SECONDS, Member
+from telemetry.jobs.spans import OPEN, Span
+from telemetry.nomad.job_bodies import NANOSECONDS, STEADY_SECONDS
+
+REPLACED_SECONDS = 300.0
+"""How long a replacement may take to start: the `healthy_deadline` of a job that says nothing."""
+
+
+class State(Enum):
+    """What a group does; the value is the label `state`."""
+
+    STARTING = "starting"
+    SERVING = "serving"
+    REPLACING = "replacing"
+    UNKNOWN = "unknown"
+    INTERRUPTED = "interrupted"
+    DOWN = "down"
+    RECOVERING = "recovering"
+
+    @property
+    def is_paged(self) -> bool:
+        """Whether NomadJobDown fires."""
+        return self in {State.DOWN, State.RECOVERING}
+
+
+class Event(Enum):
+    """What can be true of a group."""
+
+    HAS_SERVED = "It has served for 10 s, or Nomad has called it healthy."
+    STOPPED = "Its last service has ended."
+    STEADY = "It has been serving for 30 s."
+    DUE = "Nothing served at a moment when the outage had lasted `down_after`, and no client was disconnected."
+    IN_GRACE = "Nomad stopped it on purpose and placed a replacement, which has neither failed nor passed its deadline."
+    DISCONNECTED = "Nothing serves, and an allocation is on a disconnected client."
+    RECOVERED = "Allocations that Nomad wants have served for 30 s, and no sidecar keeps failing."
+    RUNS = "An allocation serves."
+    OTHERWISE = "Always true."
+
+
+_BEFORE_THE_PAGE = {
+    Event.STEADY: State.SERVING,
+    Event.DUE: State.DOWN,
+    Event.IN_GRACE: State.REPLACING,
+    Event.DISCONNECTED: State.UNKNOWN,
+    Event.OTHERWISE: State.INTERRUPTED,
+}
+_PAGED = {
+    Event.RECOVERED: State.SERVING,
+    Event.RUNS: State.RECOVERING,
+    Event.OTHERWISE: State.DOWN,
+}
+TRANSITIONS: Mapping[State, Mapping[Event, State]] = {
+    State.STARTING: {Event.HAS_SERVED: State.SERVING},
+    State.SERVING: {Event.STOPPED: State.INTERRUPTED},
+    State.INTERRUPTED: _BEFORE_THE_PAGE,
+    State.REPLACING: _BEFORE_THE_PAGE,
+    State.UNKNOWN: _BEFORE_THE_PAGE,
+    State.DOWN: _PAGED,
+    State.RECOVERING: _PAGED,
+}
+"""In each state, the first event that is true gives the next state. DOWN opens the page, and RECOVERING keeps it open.
+
+A group that a person stops, purges or scales to zero is a new group afterwards, and begins in STARTING.
+"""
+
+
+@dataclass(frozen=True, slots=True)
+class Verdict:
+    """A state and its times, in Unix seconds."""
+
+    state: State
+    since: float = 0.0
+    """When its outage began. In STARTING, when the group began."""
+    due_at: float = 0.0
+    """When the page about the outage is or was due."""
+    served_from: float = 0.0
+    """When its last service began; 0 if Nomad has no times of it."""
+    recovered_at: float = 0.0
+    """When the service began that ended its last page. Earlier failures are no news."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class History:
+    """What is known of a group at the moment *now*."""
+
+    now: float
+    served: list[Span]
+    members: Collection[Member]
+    was_healthy: bool
+    """Whether Nomad vouches for a service of which it has no times left."""
+    began_at: float
+    """The oldest sign of the allocations that Nomad still has."""
+    down_after_seconds: float
+    broken_at: Collection[float] = ()
+    """When checks failed that had passed on the same allocation."""
+    wanted_since: float = 0.0
+    """From when allocations serve that Nomad has not stopped. Only they end a page: a client that comes back reports
+    stopped ones as ending now, although they may have died with it."""
+    recovered_since: float = -OPEN
+    """The start of the last allocation that served for 30 s, and that Nomad then replaced on purpose."""
+    update_deadline_seconds: float = REPLACED_SECONDS
+    migrate_deadline_seconds: float = REPLACED_SECONDS
+
+    @property
+    def running_since(self) -> float:
+        """When the present run began; `OPEN` while nothing serves."""
+        return next((start for start, end in self.served if start <= self.now < end), OPEN)
+
+
+def advance(verdict: Verdict, history: History) -> Verdict:
+    """Return the verdict that follows. After blindness that can take several transitions."""
+    for _ in State:
+        events, before = dict(_events(verdict, history)), verdict.state
+        for event, state in TRANSITIONS[before].items():
+            if event in events:
+                verdict = replace(events[event], state=state)
+                break
+        if verdict.state is before:
+            break
+    return verdict
+
+
+def _events(last: Verdict, history: History) -> Iterator[tuple[Event, Verdict]]:
+    """Yield each event that is true, with the times that the verdict has after it."""
+    now, running_since = history.now, history.running_since
+    if last.state is State.STARTING:
+        if (start := _first_service(history)) is not None or history.was_healthy:
+            yield Event.HAS_SERVED, replace(last, served_from=start or 0.0)
+    elif last.state.is_paged:
+        if now - max(running_since, history.wanted_since) >= RECOVERED_SECONDS:
+            yield Event.RECOVERED, replace(last, served_from=running_since, recovered_at=running_since)
+        elif (start := history.recovered_since) > last.since:
+            yield Event.RECOVERED, replace(last, served_from=start, recovered_at=start)
+        if running_since != OPEN:
+            yield Event.RUNS, last
+        yield Event.OTHERWISE, last
+    elif (outage := _outage(last, history)) is None:
+        yield Event.STEADY, replace(last, served_from=running_since)
+    else:
+        unknown_since = min((each.since for each in history.members if each.is_unknown), default=OPEN)
+        yield Event.STOPPED, outage
+        if outage.due_at <= min(now, running_since, unknown_since):
+            yield Event.DUE, outage
+        if now < outage.due_at - history.down_after_seconds:
+            yield Event.IN_GRACE, outage
+        if unknown_since != OPEN and running_since == OPEN:
+            yield Event.DISCONNECTED, outage
+        yield Event.OTHERWISE, outage
+
+
+def _first_service(history: History) -> float | None:
+    """Return when the group first served. Nomad may call a shorter run healthy, as the job's `min_healthy_time` allows."""
+    for start, end in history.served:
+        is_healthy = any(start <= each.healthy_at <= min(end, history.now) for each in history.members)
+        if is_healthy or min(end, history.now) - start >= STEADY_SECONDS:
+            return start
+    return None
+
+
+def _outage(last: Verdict, history: History) -> Verdict | None:
+    """Return *last* with the times of the present outage; None if there is none.
+
+    They are read again until the page opens, because a client can report the end of a task late.
+    """
+    ended = [span for span in history.served if last.served_from <= span.end <= history.now]
+    is_unbroken = last.state is State.SERVING and history.running_since != OPEN and not ended
+    if is_unbroken or history.now - history.running_since >= RECOVERED_SECONDS:
+        return None
+    # A short run within an outage is no service.
+    ends = [end for start, end in ended if start <= last.served_from or end - start >= RECOVERED_SECONDS]
+    if not ends and last.state in {State.INTERRUPTED, State.UNKNOWN}:
+        return last
+    since, grace_until = _last_grace(history, ended, max(ends, default=None))
+    if since is None:
+        since = last.since if last.state is State.REPLACING else max(history.began_at, last.served_from)
+    return replace(last, since=since, due_at=max(since, grace_until) + history.down_after_seconds)
+
+
+def _last_grace(history: History, served: list[Span], since: float | None) -> tuple[float | None, float]:
+    """Return when the group last served, and the end of the grace that followed.
+
+    A replacement that starts within the grace is service however short its run, because no outage had begun.
+    """
+    until = _grace_until(history, since)
+    # A check that fails at its first read may never have passed, so that ends no run.
+    ends = {span.end for each in history.members for span in each.spans} | set(history.broken_at) if until else ()
+    for start, end in served:
+        if start < end and start <= until and (since is None or start > since) and end in ends:
+            since, until = end, _grace_until(history, end)
+    return since, until
+
+
+def _grace_until(history: History, since: float | None) -> float:
+    """Return until when a healthy group is being replaced that served until *since*, None if that is not known."""
+    if since is None:
+        # Nomad has collected the allocation that served. One that replaces a failure says so itself.
+        if any(each.is_rescheduled for each in history.members):
+            return 0.0
+        since, stopped = history.began_at, []
+    elif not (stopped := [each for each in history.members if each.was_stopped_at(since)]):
+        return 0.0
+    is_migrated = any(each.is_migrated for each in stopped)
+    deadline = since + (history.migrate_deadline_seconds if is_migrated else history.update_deadline_seconds)
+    # Any failure ends the grace, also one beside the replacement: the group is no longer healthy.
+    failures = [failure.at / NANOSECONDS for each in history.members for failure in each.failures]
+    deadline = min([deadline, *(at for at in (*failures, *history.broken_at) if at >= since)])
+    until = since
+    for member in sorted(history.members, key=lambda each: each.standing.created_at):
+        is_in_time = member.standing.created_at < until + history.down_after_seconds
+        is_new = not member.spans or (
+            member.spans[0].start > since - RECOVERED_SECONDS and member.spans[-1].end > since
+        )
+        if is_in_time and is_new and member.failed_at >= since:
+            deadline = min(deadline, member.failed_at)
+            until = max(until, OPEN if member.is_wanted else member.since, *(span.end for span in member.spans))
+    return min(until, deadline)

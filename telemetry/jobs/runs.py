@@ -1,0 +1,287 @@
+"""The runs of a batch job: its own, and those of the children that a periodic or parameterized job starts. Pure.
+
+Verdicts and ages come from Nomad's own times, so a restarted exporter reaches the same ones for every run that Nomad
+still has. Only the results of runs that Nomad has collected are lost with the exporter.
+"""
+
+from collections.abc import Container, Iterator
+from dataclasses import dataclass, field
+
+from telemetry.catalogue import workload as series
+from telemetry.jobs.attempts import SETTLED_SECONDS, FailedRun, Result, Run, Wait
+from telemetry.jobs.owner import Owner
+from telemetry.metrics.registry import Sampled
+from telemetry.nomad.diagnosis import NO_SECRET, is_about_vault
+from telemetry.nomad.job_bodies import (
+    NANOSECONDS,
+    Allocation,
+    Evaluation,
+    Job,
+    JobStub,
+    Schedule,
+)
+from telemetry.shared.cron import Cron, CronError
+
+__all__ = ["SETTLED_SECONDS", "FailedRun", "Run", "Runs", "lineage"]
+
+FAILED_SECONDS = 3_600.0
+USUAL_MIN, USUAL_MAX = 3, 10
+ENDED_MAX = 1_000
+"""Failed runs of the last hour that are counted for one job."""
+_WAIT_SECONDS_MIN = 5.0
+"""Every run waits for a moment, and each would make a new series."""
+_LAST_INDEX = 2**64
+
+
+def lineage(job: str) -> Iterator[str]:
+    """Yield *job* and the IDs that its parents can have: Nomad begins a child's ID with its parent's and a slash."""
+    while job:
+        yield job
+        job = job.rpartition("/")[0]
+
+
+@dataclass(slots=True)
+class Runs:
+    """All runs of a job. Tell it of the job, then of children, then of allocations and evaluations, as often as you like."""
+
+    cron: tuple[Cron, ...] = ()
+    may_overlap: bool = True
+    started_at: float = 0.0
+    ended_at: float = 0.0
+    registered_at: float = 0.0
+    known_at: float = 0.0
+    duration: float | None = None
+    last_failed: bool = False
+    last_failure: FailedRun = field(default_factory=FailedRun)
+    failed: list[float] = field(default_factory=list)
+    usual: list[float] = field(default_factory=list)
+    open: dict[str, Run] = field(default_factory=dict)
+    """The runs that are not over, or that changed since the last `look`."""
+    name: str = ""
+    problem: str = ""
+    """Why the schedule cannot be read."""
+    _runs: dict[str, Run] = field(default_factory=dict)
+    _launchers: set[str] = field(default_factory=set)
+    """Dispatched children of a job that is also periodic: they do not run, but start runs."""
+    _results: dict[str, list[Result]] = field(default_factory=dict)
+    _main_tasks: dict[str, frozenset[str]] = field(default_factory=dict)
+    """By group, for the groups that ask for allocations."""
+    _modified: int = -1
+    _is_parameterized: bool = False
+    """Nomad then starts the job only when it is dispatched, whatever its schedule says."""
+    _has_finished_children: bool = True
+    _dequeued_at: float = 0.0
+    _due: tuple[float, float] | None = None
+
+    def has(self, job: str) -> bool:
+        """Return whether *job* is this job, or descends from it by `ParentID`."""
+        return job == self.name or job in self._runs or job in self._launchers
+
+    def register(self, job: Job, now: float) -> None:
+        """Take in the job itself, after any change of it or of its status."""
+        if job.JobModifyIndex > self._modified:
+            self.name, self._modified = job.ID, job.JobModifyIndex
+            self._main_tasks = {group.Name: group.main_tasks for group in job.TaskGroups or () if group.Count}
+            self._is_parameterized = job.ParameterizedJob is not None
+            self.schedule(job.Periodic, job.SubmitTime / NANOSECONDS, now)
+            if job.Periodic is None and job.ParameterizedJob is None:
+                run = self.open[job.ID] = self._runs.setdefault(job.ID, Run(job.ID, self.registered_at))
+                run.started_at = self.registered_at
+        self.listed(job)
+
+    def schedule(self, periodic: Schedule | None, registered_at: float, now: float) -> None:
+        """Take in when the job is to run. A schedule that cannot be read sets `problem`."""
+        self.cron, self.problem = (), ""
+        if periodic is not None and periodic.Enabled:
+            try:
+                self.cron = _crons(periodic)
+            except CronError as error:
+                self.problem = f"periodic: missed runs are not reported, because {error}"
+        self.may_overlap = periodic is None or not periodic.ProhibitOverlap
+        self.registered_at, self.known_at, self._due = registered_at, now, None
+
+    def listed(self, job: Job | JobStub) -> None:
+        """Take in the status of this job, or of a job whose `ParentID` it `has`."""
+        if self.name == job.ID:
+            if isinstance(job, JobStub) and job.JobSummary is not None and job.JobSummary.Children is not None:
+                self._has_finished_children = job.JobSummary.Children.Dead > 0
+        elif job.Periodic:
+            self._launchers.add(job.ID)
+        elif job.ID not in self._runs:
+            self.open[job.ID] = self._runs[job.ID] = Run(job.ID, job.SubmitTime / NANOSECONDS, is_child=True)
+            self.begun(job.SubmitTime / NANOSECONDS)
+        run = self._runs.get(job.ID)
+        if run is not None and run.status(job):
+            self.open[job.ID] = run
+
+    def deregistered(self, job: str, index: int) -> None:
+        """Take in that a child was stopped, purged or collected. A run that was over keeps its result."""
+        run = self.open.get(job)
+        if run is not None and run.is_active:
+            run.stop(index)
+
+    def begun(self, at: float) -> None:
+        """Take in that a run was started."""
+        self.started_at = max(self.started_at, at)
+
+    def allocation(self, allocation: Allocation, now: float) -> None:
+        """Take in an allocation of a job that it `has`."""
+        run = self._runs.get(allocation.JobID)
+        if run is not None and run.allocation(allocation, now):
+            self.open[run.job] = run
+
+    def evaluation(self, evaluation: Evaluation) -> None:
+        """Take in an evaluation of a job that it `has`."""
+        run = self._runs.get(evaluation.JobID)
+        if run is not None and run.evaluation(evaluation):
+            self.open[run.job] = run
+
+    def keep_only(self, child_ids: Container[str], allocation_ids: Container[str]) -> None:
+        """Forget the children and allocations that Nomad no longer has. Both may also hold the IDs of other jobs."""
+        self._launchers = {job for job in self._launchers if job in child_ids}
+        for job, run in list(self._runs.items()):
+            if job != self.name and job not in child_ids:
+                self.deregistered(job, _LAST_INDEX)
+                del self._runs[job]
+            if job not in self.open or run.is_active or run.is_stopped:
+                run.attempts = {name: each for name, each in run.attempts.items() if name in allocation_ids}
+
+    def look(self, now: float) -> None:
+        """Close the runs that are over."""
+        has_changed = False
+        for job, run in list(self.open.items()):
+            has_changed |= self._judge(run, now)
+            if run.is_over(now):
+                del self.open[job]
+        if has_changed:
+            self._digest(now)
+        self.failed = [at for at in self.failed if now - at < FAILED_SECONDS]
+
+    @property
+    def failures(self) -> int:
+        """How many failed lately, the last one whenever that was."""
+        return max(len(self.failed), int(self.last_failed))
+
+    @property
+    def lacks_secrets(self) -> bool:
+        """Whether a run waits for Vault, or the last run failed because of Vault within the last hour."""
+        waits = (wait for run in self.open.values() for wait in run.pending(self._main_tasks))
+        has_failed = self.last_failed and bool(self.failed) and self.last_failure.reason == NO_SECRET
+        return has_failed or any(is_about_vault(wait.reason) for wait in waits)
+
+    @property
+    def usual_seconds(self) -> float | None:
+        """The longest of the last good ones, None before there are some."""
+        return max(self.usual) if len(self.usual) >= USUAL_MIN else None
+
+    def running_seconds(self, now: float) -> float:
+        """Return how long the oldest run has taken that is placed and not over."""
+        placed = (run.placed_at() for run in self.open.values())
+        return max((now - at for at in placed if at is not None), default=0.0)
+
+    def longest_wait(self) -> Wait | None:
+        """Return the run that has waited longest to start. A queue waits only from the time that it last moved."""
+        waits: list[Wait] = []
+        for run in self.open.values():
+            waits += run.pending(self._main_tasks)
+            waits += (wait._replace(since=max(wait.since, self._dequeued_at)) for wait in run.unplaced())
+        return min(waits, default=None)
+
+    def late_seconds(self, now: float) -> float:
+        """Return how long ago a run was due that did not start, unless it gave way to a run that has a client."""
+        if not self.cron or self._is_parameterized:
+            return 0.0
+        since = max(self.registered_at, self.started_at)
+        if not self.may_overlap:
+            # Nomad skips the starts that fall into a run, as the job asks.
+            if any(run.attempts or not run.is_active for run in self.open.values()):
+                return 0.0
+            since = max(since, self.ended_at)
+        # Nomad collects finished runs, oldest first. If it has none left, the last start is not known.
+        is_last_start_known = self.ended_at or not self._has_finished_children or (self.open and not self.may_overlap)
+        return self._overdue_seconds(since if is_last_start_known else max(since, self.known_at), now)
+
+    def blocked_seconds(self, now: float) -> float:
+        """Return how long ago Nomad first skipped a start, because a run that got a client has not ended."""
+        if not self.cron or self.may_overlap:
+            return 0.0
+        starts = [run.started_at for run in self.open.values() if run.attempts and run.is_active]
+        return self._overdue_seconds(min(starts), now) if starts else 0.0
+
+    def samples(self, key: tuple[str, str], owner: Owner, now: float) -> Iterator[Sampled]:
+        """Yield the series of the job, whose namespace and ID are *key*."""
+        self.look(now)
+        if self.started_at:
+            yield Sampled(series.RUN_START, self.started_at, key)
+        if self.duration is not None:
+            yield Sampled(series.RUN_DURATION, self.duration, key)
+        if self.usual_seconds is not None:
+            yield Sampled(series.RUN_USUAL, self.usual_seconds, key)
+        if not owner.alerts:
+            return
+        if self.problem:
+            yield Sampled(series.SETTING_REFUSED, 1.0, (*key, self.problem))
+        if self.failures:
+            yield Sampled(series.RUNS_FAILED, float(self.failures), (*key, *self.last_failure, *owner.labels))
+        if (wait := self.longest_wait()) is not None and now - wait.since >= _WAIT_SECONDS_MIN:
+            yield Sampled(series.RUN_WAITING_SECONDS, now - wait.since, (*key, *wait[1:], *owner.labels))
+        for metric, seconds in (
+            (series.RUN_SECONDS, self.running_seconds(now)),
+            (series.LATE_SECONDS, self.late_seconds(now)),
+            (series.BLOCKED_SECONDS, self.blocked_seconds(now)),
+        ):
+            if seconds > 0:
+                yield Sampled(metric, seconds, (*key, *owner.labels))
+
+    def _judge(self, run: Run, now: float) -> bool:
+        """Replace the results of *run* with what its allocations say now; return whether they differ."""
+        rounds, is_over = run.rounds(), run.is_over(now)
+        if rounds and not run.is_child:
+            self.begun(rounds[-1][0].created_at)
+        elif rounds and rounds[0][0].created_at - run.started_at >= SETTLED_SECONDS:
+            self._dequeued_at = max(self._dequeued_at, rounds[0][0].created_at)
+        if not (is_over or run.is_active):
+            return False
+        before = self._results.get(run.job, [])
+        # The earlier runs of a plain job outlive their allocations.
+        after = [each for each in before if not rounds or each.ended_at < rounds[0][0].created_at]
+        after += [run.result(attempts) for attempts in (rounds if run.placed_at() is None else rounds[:-1])]
+        if is_over and not rounds and run.is_stopped:
+            self.ended_at = max(self.ended_at, now)  # Nomad does not say when.
+        elif is_over and not run.was_placed and self._main_tasks:
+            after = [run.never_placed(min(self._main_tasks))]
+        if after != before:
+            self._results[run.job] = after
+        return after != before
+
+    def _digest(self, now: float) -> None:
+        """Sum up the results, and drop those that no longer count."""
+        results = sorted((result, job) for job, own in self._results.items() for result in own)
+        good = [each for each in results if not each[0].failures and not each[0].was_stopped][-USUAL_MAX:]
+        failed = [each for each in results if each[0].failures]
+        recent = [each for each in failed if now - each[0].ended_at < FAILED_SECONDS][-ENDED_MAX:]
+        self._results = {}
+        for result, job in sorted({*good, *recent, *results[-1:]}):
+            self._results.setdefault(job, []).append(result)
+        last = results[-1][0] if results else None
+        self.ended_at = max(self.ended_at, last.ended_at if last else 0.0)
+        self.duration = last.ended_at - last.started_at if last else None
+        self.last_failed = last is not None and bool(last.failures)
+        self.last_failure = failed[-1][0].failures[0] if failed else FailedRun()
+        self.failed = [result.ended_at for result, _ in recent]
+        self.usual = [result.ended_at - result.started_at for result, _ in good]
+
+    def _overdue_seconds(self, since: float, now: float) -> float:
+        """Return how long ago the first start after *since* was due."""
+        if self._due is None or self._due[0] != since:
+            self._due = since, min(cron.next(since) for cron in self.cron)
+        return max(0.0, now - self._due[1])
+
+
+def _crons(periodic: Schedule) -> tuple[Cron, ...]:
+    if periodic.TimeZone == "Local":
+        raise CronError(
+            "the exporter does not know the leader's time zone, which 'Local' stands for: write the name of the time "
+            "zone"
+        )
+    return tuple(Cron(spec, periodic.TimeZone) for spec in periodic.Specs or [periodic.Spec])

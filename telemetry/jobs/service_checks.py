@@ -1,0 +1,238 @@
+"""The checks of one group's services: when a service passed on no allocation, and which allocation to ask next. Pure.
+
+Each service is judged by itself, because in a pair of primary and replica every allocation fails one. An allocation
+whose checks were not read counts as passing: only a result can make a service fail.
+"""
+
+import math
+from collections import Counter
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass, field
+
+from telemetry.jobs.members import HISTORY_MAX, Member
+from telemetry.jobs.spans import OPEN, Span, union, without
+from telemetry.nomad.job_bodies import Service
+
+READ_SECONDS = 4.0
+"""The least time between two reads of an allocation's checks."""
+HOLDS_SECONDS = 2 * READ_SECONDS
+"""How long a result holds."""
+UNREADABLE_SECONDS = 60.0
+"""How long reads may fail before the services count as not watched; a dead client is marked lost sooner."""
+YOUNG_SECONDS = 60.0
+"""An allocation that fails its first check within this time after its start has never passed."""
+
+NO_CONSUL, UNREADABLE = "no consul", "unreadable"
+
+Passes = Mapping[str, bool | None]
+"""Whether each service of an allocation passes its checks; None while one is pending."""
+
+
+@dataclass(slots=True)
+class _Results:
+    """What the checks of one allocation said."""
+
+    passes: dict[str, bool] = field(default_factory=dict)
+    failing: dict[str, list[Span]] = field(default_factory=dict)
+    asked_at: float = -math.inf
+    unreadable_since: float = OPEN
+
+
+@dataclass(slots=True)
+class Checks:
+    """The services of a group that have checks."""
+
+    services: tuple[Service, ...] = ()
+    passed: set[str] = field(default_factory=set)
+    """The services that are known to have passed. The others cannot make an outage."""
+    failing_before: dict[tuple[str, str], float] = field(default_factory=dict)
+    """By allocation and service: the stored start of a failure. It counts if the first read fails too."""
+    first_read_at: float = OPEN
+    """When this process got its first result. Nomad keeps only the last one, so nothing is proven before that."""
+    broken_at: tuple[float, ...] = ()
+    """When a service last failed on an allocation on which it had passed."""
+    _results: dict[tuple[str, str], _Results] = field(default_factory=dict)
+    """By allocation and provider."""
+
+    @property
+    def proven_from(self) -> float:
+        """From when the results can show that the group serves."""
+        return self.first_read_at if self.services and self.passed else 0.0
+
+    def failing_since(self, members: Mapping[str, Member]) -> dict[tuple[str, str], float]:
+        """Return what is stored as `failing_before`, for the services that fail on every allocation."""
+        found = {key: since for key, since in self.failing_before.items() if key[0] in members}
+        for service in self.failing(members).keys() & self.passed:
+            for (name, _), results in self._results.items():
+                if (spans := results.failing.get(service)) and spans[-1].end == OPEN:
+                    found[name, service] = spans[-1].start
+        return found
+
+    def specify(self, services: tuple[Service, ...]) -> None:
+        """Take in the services with checks that the job has now."""
+        if {each.Name for each in self.services} - {each.Name for each in services}:
+            self._results.clear()
+        self.services = services
+
+    def uses(self, provider: str) -> bool:
+        """Say whether *provider*, "nomad" or "consul", runs checks of the group."""
+        return any(each.provider == provider for each in self.services)
+
+    def keep_only(self, members: Mapping[str, Member]) -> None:
+        """Forget the results of other allocations."""
+        self._results = {key: results for key, results in self._results.items() if key[0] in members}
+
+    def keep_providers(self, providers: set[str]) -> None:
+        """Forget the results of providers that are no longer read."""
+        self._results = {key: results for key, results in self._results.items() if key[1] in providers}
+        if not any(map(self.uses, providers)):
+            self.first_read_at = 0.0
+
+    def take(self, key: tuple[str, str], member: Member, passes: Passes | None, now: float) -> bool:
+        """Take in whether each service passes, None if that could not be read; return whether that is news.
+
+        *key* is the allocation and the provider.
+        """
+        results = self._results.setdefault(key, _Results())
+        asked_before, results.asked_at = results.asked_at, now
+        is_young = not member.was_healthy and now - member.standing.started_at < YOUNG_SECONDS
+        # A client that restarts, or takes in a changed check, calls it pending for half its interval. That is no result.
+        pending = {name for name, each in (passes or {}).items() if each is None}
+        if not passes or (pending - results.passes.keys() and not is_young):
+            results.unreadable_since = min(results.unreadable_since, now)
+            return True
+        self.first_read_at = min(self.first_read_at, now)
+        was_unreadable, results.unreadable_since = results.unreadable_since != OPEN, OPEN
+        passes = {name: results.passes.get(name, False) if each is None else each for name, each in passes.items()}
+        if passes == results.passes:
+            return was_unreadable
+        for service in {*passes, *results.passes}:
+            spans = results.failing.setdefault(service, [])
+            is_failing = bool(spans) and spans[-1].end == OPEN
+            since = self.failing_before.pop((key[0], service), now)
+            if passes.get(service, True) and is_failing:
+                # While another allocation passed, this one was not asked.
+                spans[-1] = Span(spans[-1].start, min(now, asked_before + HOLDS_SECONDS))
+            elif not passes.get(service, True) and not is_failing:
+                has_never_passed = is_young and service not in results.passes
+                spans.append(Span(member.standing.started_at if has_never_passed else since, OPEN))
+                del spans[:-HISTORY_MAX]
+                if results.passes.get(service):
+                    self.broken_at = (*self.broken_at[-HISTORY_MAX:], now)
+            if passes.get(service):
+                self._has_passed(service, now)
+        results.passes = {name: bool(each) for name, each in passes.items()}
+        return True
+
+    def vouch(self, healthy: Collection[str], members: Mapping[str, Member], now: float) -> bool:
+        """Take in that Nomad found the allocations *healthy* by their checks; return whether that is news.
+
+        That proves that a failing service has passed, although no read saw it. Its outage counts from *now*.
+        """
+        unseen = self.failing(members).keys() - self.passed if healthy else set()
+        proven = set(filter(self.decides_health, unseen))
+        self.passed |= proven
+        for results in (each for name in healthy for each in self._of(name)):
+            for service in proven:
+                results.failing[service] = without(results.failing.get(service, ()), [Span(-OPEN, now)])
+        return bool(proven)
+
+    def dark(self, members: Mapping[str, Member]) -> dict[str, list[Span]]:
+        """Return, for each service that once passed, when it failed on every allocation that ran."""
+        found = {}
+        for service in self.passed:
+            failing: list[Span] = []
+            passing: list[Span] = []
+            for name, member in members.items():
+                known = [each for each in self._of(name) if each.passes]
+                spans = [span for each in known for span in each.failing.get(service, ())]
+                failing += [Span(span.start, min(span.end, _end(member))) for span in spans]
+                if any(service in each.passes for each in known) or not known:
+                    passing += without(member.spans, spans)
+            if dark := without(union(failing), union(passing)):
+                found[service] = dark
+        return found
+
+    def failing(self, members: Mapping[str, Member]) -> dict[str, int]:
+        """Return the services that pass on no serving allocation now, each with the number on which it fails."""
+        fails, passes = Counter[str](), set[str]()
+        for (name, _), results in self._results.items():
+            if members[name].serves:
+                fails.update(service for service, is_passing in results.passes.items() if not is_passing)
+                passes.update(service for service, is_passing in results.passes.items() if is_passing)
+        return {service: count for service, count in fails.items() if service not in passes}
+
+    def known_until(self, members: Mapping[str, Member]) -> float:
+        """Return until when the results of the serving allocations hold without another read."""
+        read = (
+            min(results.asked_at, results.unreadable_since)
+            for (name, _), results in self._results.items()
+            if results.passes and members[name].serves
+        )
+        return max(read, default=OPEN) + HOLDS_SECONDS
+
+    def next_read(self, members: Mapping[str, Member], now: float) -> str | None:
+        """Return an allocation whose Nomad checks should be read now.
+
+        One passing allocation for each service proves that it serves. While all pass, they take turns at that.
+        Otherwise the passing ones are read each time, and the others take turns beside them.
+        """
+        serving = {name: self._results.get((name, "nomad")) for name, each in members.items() if each.serves}
+        known = {name: results for name, results in serving.items() if results is not None}
+        unproven = {service for results in known.values() for service in results.passes}
+        witnesses = []
+        for name, results in known.items():
+            proven = {service for service in unproven if results.passes.get(service)}
+            if proven and results.unreadable_since == OPEN:
+                witnesses.append(name)
+                unproven -= proven
+        asked_at = {name: known[name].asked_at if name in known else -math.inf for name in serving}
+        if not witnesses or unproven:
+            witnesses = list(serving)
+        elif all(each.unreadable_since == OPEN and all(each.passes.values()) for each in known.values()):
+            witnesses = []
+        others = serving.keys() - witnesses
+        due = [name for name in witnesses if now - asked_at[name] >= READ_SECONDS]
+        if not due and all(now - asked_at[name] >= READ_SECONDS for name in others):
+            due = sorted(others)
+        return min(due, key=asked_at.__getitem__, default=None)
+
+    def is_in_trouble(self, members: Mapping[str, Member]) -> bool:
+        """Say whether a service fails everywhere, or its checks cannot be read."""
+        return bool(self.failing(members)) or any(self.unwatched(members, OPEN, has_consul=True))
+
+    def unwatched(self, members: Mapping[str, Member], now: float, *, has_consul: bool) -> Iterator[tuple[str, str]]:
+        """Yield each service whose results are missing, and why."""
+        for service in self.services:
+            if service.provider == "consul" and not has_consul:
+                yield service.Name, NO_CONSUL
+                continue
+            asked = [
+                results.unreadable_since
+                for (name, provider), results in self._results.items()
+                if provider == service.provider and members[name].serves
+            ]
+            if asked and max(asked) < now - UNREADABLE_SECONDS:
+                yield service.Name, UNREADABLE
+
+    def _of(self, allocation: str) -> Iterator[_Results]:
+        for provider in ("nomad", "consul"):
+            if (results := self._results.get((allocation, provider))) is not None:
+                yield results
+
+    def _has_passed(self, service: str, now: float) -> None:
+        if service not in self.passed:
+            # The time before its first pass was a start, not an outage.
+            self.passed.add(service)
+            for results in self._results.values():
+                results.failing[service] = without(results.failing.get(service, ()), [Span(-OPEN, now)])
+
+    def decides_health(self, service: str) -> bool:
+        """Say whether Nomad calls an allocation healthy only if *service* passes. Its name may be made from variables."""
+        named = [each for each in self.services if each.Name == service] or self.services
+        return all(each.decides_health for each in named)
+
+
+def _end(member: Member) -> float:
+    """Return when the results of an allocation stopped to matter."""
+    return member.spans[-1].end if member.spans else member.standing.created_at

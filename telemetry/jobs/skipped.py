@@ -1,0 +1,77 @@
+"""The limits of one job and of one namespace, and the jobs that are not watched. No limit spans namespaces. Pure."""
+
+from collections.abc import Iterator, Mapping
+from typing import NamedTuple
+
+from telemetry.catalogue import workload as series
+from telemetry.jobs.sight import Sight
+from telemetry.judging.causes import JobKey
+from telemetry.metrics.registry import Sampled
+from telemetry.nomad.job_bodies import Job, JobStub
+
+GROUPS_MAX = 25_000
+"""Task groups of one namespace. Each has three series while all is well."""
+JOB_GROUPS_MAX = 2_000
+SCHEDULES_MAX = 100
+NAME_BYTES_MAX = 500
+"""Of a name that becomes a label. Mimir allows 2,048 bytes, and titles are shorter still."""
+NAMED_MAX = 5
+AGAIN_SECONDS = 60.0
+"""Until a job that could not be read is tried again."""
+
+FULL = f"its namespace has more than {GROUPS_MAX:,} groups"
+UNREADABLE = "it cannot be read"
+_LONG = f"it has an ID or a name of more than {NAME_BYTES_MAX} bytes"
+_LARGE = f"it has more than {JOB_GROUPS_MAX:,} groups"
+_GROUP_BYTES = 128
+
+
+class Skip(NamedTuple):
+    """Why a job is not watched, the Raft index of its version, and from when."""
+
+    reason: str
+    modified: int
+    at: float
+
+
+def is_long(name: str) -> bool:
+    """Say whether *name* is too long for a label."""
+    return len(name[: NAME_BYTES_MAX + 1].encode()) > NAME_BYTES_MAX
+
+
+def past_limit(job: Job | JobStub) -> str:
+    """Return why *job* cannot be watched; nothing if it can. A stub tells less than the whole job."""
+    if job.ID in {".", ".."}:
+        return "no URL of Nomad's API can name its ID"
+    if isinstance(job, JobStub):
+        # A summary also has the groups of earlier versions, so only the whole job shows their number.
+        return _LONG * is_long(job.ID)
+    groups = job.TaskGroups or []
+    parts = (part.Name for group in groups for part in (*(group.Tasks or ()), *group.checked_services))
+    if len(groups) > JOB_GROUPS_MAX:
+        return _LARGE
+    if any(map(is_long, (job.ID, *(group.Name for group in groups), *parts))):
+        return _LONG
+    schedules = (job.Periodic.Specs or [job.Periodic.Spec]) if job.Periodic else []
+    if len(schedules) > SCHEDULES_MAX or any(map(is_long, schedules)):
+        return f"it has more than {SCHEDULES_MAX} schedules, or one of more than {NAME_BYTES_MAX} bytes"
+    return ""
+
+
+def size_of(job: Job) -> int:
+    """Return how much of `GROUPS_MAX` a job takes. Long names count as more groups, because they lengthen each scrape."""
+    return sum(1 + len((job.ID + group.Name).encode()) // _GROUP_BYTES for group in job.TaskGroups or ()) or 1
+
+
+def skipped_samples(skipped: Mapping[JobKey, Skip], sight: Sight) -> Iterator[Sampled]:
+    """Yield the series of each namespace."""
+    found: dict[str, list[tuple[float, str, str]]] = {}
+    for (namespace, job), each in skipped.items():
+        found.setdefault(namespace, []).append((-each.modified, job[:60], each.reason))
+    for namespace, jobs in found.items():
+        text = " ".join(f"Job {job!r:.70} is skipped, because {why}." for _, job, why in sorted(jobs)[:NAMED_MAX])
+        yield Sampled(series.SKIPPED, float(len(jobs)), (namespace, "skipped", text))
+    for namespace, count in sight.behind.items():
+        yield Sampled(series.SKIPPED, float(count), (namespace, "behind", "Health checks are read too late."))
+    for namespace, count in sight.catalog_unread.items():
+        yield Sampled(series.SKIPPED, float(count), (namespace, "catalog", "Nomad's service catalog cannot be read."))

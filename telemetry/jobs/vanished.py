@@ -1,0 +1,38 @@
+"""Groups that had served, and that Nomad has lost with its data. Pure.
+
+A purge raises the Raft index of the list of jobs. So a job that is gone while that index has fallen was not purged.
+"""
+
+from collections.abc import Iterable, Iterator
+
+import msgspec
+
+from telemetry.jobs.groups import Group, GroupKey
+from telemetry.jobs.outages import State, Verdict
+from telemetry.jobs.owner import DOWN_AFTER_SECONDS
+from telemetry.judging.alerts import MEMORY_SECONDS
+from telemetry.judging.causes import Cause, CauseKind
+from telemetry.judging.records import Finding
+
+_CAUSE = "The job is gone from Nomad, but nobody purged it. The servers lost their data, or got an older snapshot."
+
+
+class VanishedGroup(msgspec.Struct, frozen=True):
+    """What is stored about one. *owner* has team, severity and runbook."""
+
+    key: GroupKey
+    since: float
+    owner: tuple[str, str, str]
+
+    def hand_over(self, group: Group) -> None:
+        """Keep the page open until *group*, which was submitted again, has served."""
+        if group.wanted:
+            group.verdict = Verdict(State.DOWN, self.since, self.since + DOWN_AFTER_SECONDS)
+
+
+def vanished_findings(groups: Iterable[VanishedGroup], now: float) -> Iterator[Finding]:
+    """Yield the findings of NomadJobDown. A job that nobody submits again within a day counts as unwanted."""
+    for each in groups:
+        if now - each.since < MEMORY_SECONDS:
+            origin, age = Cause(CauseKind.DATA, since=each.since), now - each.since
+            yield Finding(each.key, _CAUSE, "", each.owner, origin, age, wait_seconds=DOWN_AFTER_SECONDS)

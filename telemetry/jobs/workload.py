@@ -1,0 +1,281 @@
+"""Judges a region's jobs every second, and gives their series. Pure but for its lock.
+
+A job is judged only while the view of its namespace is current. Otherwise its time stands still, and its last verdict stays.
+"""
+
+import logging
+import math
+from collections import Counter
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from functools import partial
+
+from telemetry.catalogue import workload as series
+from telemetry.jobs import skipped
+from telemetry.jobs.deployments import ROLLED_BACK_SECONDS, Progress
+from telemetry.jobs.groups import UNREGISTERED, GroupKey, StoredGroup
+from telemetry.jobs.job_table import JobTable
+from telemetry.jobs.jobs import COUNTS, PROBLEM_LETTERS_MAX, JobKey, Known, text_of
+from telemetry.jobs.origins import last_break
+from telemetry.jobs.outages import State
+from telemetry.jobs.owner import Default
+from telemetry.jobs.pages import judge_jobs, page_samples
+from telemetry.jobs.service_checks import UNREADABLE, Passes
+from telemetry.jobs.sight import Blindness, Sight
+from telemetry.jobs.skipped import GROUPS_MAX, Skip
+from telemetry.jobs.vanished import VanishedGroup, vanished_findings
+from telemetry.judging import alerts
+from telemetry.judging.causes import Signs
+from telemetry.judging.incidents import WAVE_SECONDS
+from telemetry.judging.ledger import Ledger
+from telemetry.judging.records import Subject
+from telemetry.metrics import exposition
+from telemetry.metrics.registry import Sampled
+from telemetry.nomad.job_bodies import (
+    NANOSECONDS,
+    Registration,
+)
+
+__all__ = ["COUNTS", "GROUPS_MAX", "PROBLEM_LETTERS_MAX", "ROLLED_BACK_SECONDS", "Known", "Progress", "Workload"]
+
+log = logging.getLogger(__name__)
+
+UNWATCHED_MAX = 100
+WARM_UP_SECONDS = 45.0
+"""How long a process without state ends no page. By then it has read the checks, and has opened its own page."""
+
+
+class Workload(JobTable):
+    """The jobs, with the results of their checks and their alerts."""
+
+    def __init__(
+        self,
+        defaults: tuple[Default, ...] = (),
+        stored: Iterable[StoredGroup] = (),
+        ledger: Ledger | None = None,
+        vanished: Iterable[VanishedGroup] = (),
+    ) -> None:
+        super().__init__(defaults, stored, vanished)
+        self.ledger = ledger or Ledger()
+        self._warm_up_seconds = 0.0 if any(each.verdict.since for each in self._stored.values()) else WARM_UP_SECONDS
+        self._first_judged_at = math.inf
+        self._troubles: dict[JobKey, list[Sampled]] = {}
+        self._pages: list[Sampled] = []
+        """The series of the last judgement."""
+        self._in_consul: Mapping[str, Mapping[str, bool]] = {}
+
+    # What checks say.
+
+    def checked_groups(self, *, in_trouble: bool) -> list[GroupKey]:
+        """Return the groups whose checks Nomad runs: all, or only those of jobs that are changing or in trouble."""
+        with self._lock:
+            keys = (key for key in self._checked if not in_trouble or key[:2] in self._restless)
+            return [key for key in keys if self._checked[key].checks.uses("nomad")]
+
+    def next_check(self, key: GroupKey, now: float) -> tuple[str, str] | None:
+        """Return the allocation of a group whose checks should be read now, and its client."""
+        with self._lock:
+            group = self._checked.get(key)
+            name = None if group is None else group.checks.next_read(group.members, now)
+            return None if group is None or name is None else (name, group.members[name].node)
+
+    def checked(self, key: GroupKey, allocation: str, passes: Passes | None, now: float) -> None:
+        """Take in whether each service of an allocation passes Nomad's checks, None if that could not be read."""
+        with self._lock:
+            if key in self._checked and self._checked[key].checked("nomad", {allocation: passes}, now):
+                self._restless.add(key[:2])
+
+    def checked_in_consul(self, results: Mapping[str, Mapping[str, bool]], now: float) -> None:
+        """Take in whether each service passes Consul's checks, for every allocation."""
+        with self._lock:
+            before, self._in_consul = self._in_consul, results
+            changed = (
+                set()
+                if results is before
+                else {name for name in {*before, *results} if before.get(name) != results.get(name)}
+            )
+            jobs, self._touched = self._touched | self._restless, set()
+            for key, group in self._checked.items():
+                is_same = key[:2] not in jobs and changed.isdisjoint(group.members)
+                if not is_same and group.checked("consul", {name: results.get(name) for name in group.members}, now):
+                    self._restless.add(key[:2])
+
+    def registering(self) -> tuple[list[JobKey], set[JobKey]]:
+        """Return the jobs with services in Nomad's catalog, and those of them that are missing an entry."""
+        with self._lock:
+            groups = (
+                (key, each) for key in self._restless & self._registering for each in self._jobs[key].groups.values()
+            )
+            return list(self._registering), {key for key, each in groups if UNREGISTERED in each.unusable.values()}
+
+    def registered(self, key: JobKey, catalog: Sequence[Registration], now: float) -> None:
+        """Take in the entries of a job in Nomad's catalog. An earlier version may have had fewer services."""
+        with self._lock:
+            known = self._jobs.get(key)
+            for group in known.groups.values() if known and known.is_deployed else ():
+                if group.registered(catalog, now):
+                    self._restless.add(key)
+
+    def breaks(self, since: float) -> list[tuple[float, JobKey, set[str]]]:
+        """Return the time, the job and the clients of each group's last break after *since*, the newest first."""
+        with self._lock:
+            found = (
+                (
+                    broken.at,
+                    key,
+                    {each.node for each in (*broken.members, *group.counted()[-1:]) if each.client_status != "lost"},
+                )
+                for key in self._restless
+                for group in self._jobs[key].groups.values()
+                if (broken := last_break(group)) and broken.at >= since
+            )
+            return sorted(found, key=lambda each: -each[0])
+
+    def jobs_on(self, nodes: Collection[str], lost_at: float) -> set[JobKey]:
+        """Return the service jobs that had an allocation on one of *nodes* until it was lost."""
+        found = set()
+        with self._lock:
+            for key, known in self._jobs.items():
+                groups = known.groups.values() if known.kind == "service" and known.owner.alerts else ()
+                for each in (each for group in groups for each in group.members.values() if each.node in nodes):
+                    if each.is_wanted or (each.client_status == "lost" and each.since >= lost_at - WAVE_SECONDS):
+                        found.add(key)
+        return found
+
+    def serving(self, key: JobKey) -> tuple[int, int]:
+        """Return how many allocations of a job serve, and how many should."""
+        with self._lock:
+            groups = self._jobs[key].groups.values() if key in self._jobs else ()
+            return sum(each.running for each in groups), sum(each.asked for each in groups)
+
+    def submitted(self, since: float = 0.0) -> dict[JobKey, float]:
+        """Return when each job was last submitted, in Unix seconds, if that was after *since*."""
+        with self._lock:
+            return {
+                key: known.submitted / NANOSECONDS
+                for key, known in self._jobs.items()
+                if known.submitted >= since * NANOSECONDS
+            }
+
+    def judge(self, now: float, sight: Sight | None = None, signs: Signs | None = None) -> float:
+        """Judge the jobs that can be seen; return when the next page is due. Without *sight*, the view counts as current."""
+        if sight is not None and sight.blindness(now) is not None:
+            return math.inf
+        with self._lock:
+            self._first_judged_at = min(self._first_judged_at, now)
+            seen = {key: self._jobs[key] for key in self._restless if sight is None or key[0] in sight.watched}
+            for key, known in seen.items():
+                self._look(key, known, now)
+            self._troubles = {key: samples for key, samples in self._troubles.items() if key in self._restless}
+            troubled = {key: (known, self._troubles[key]) for key, known in seen.items() if key in self._restless}
+            is_warm = now - self._first_judged_at >= self._warm_up_seconds
+            judge_jobs(
+                troubled,
+                partial(self._is_unseen, sight, now),
+                self.ledger,
+                now,
+                is_complete=is_warm,
+                signs=signs or Signs(),
+                vanished=vanished_findings(self._vanished.values(), now),
+            )
+            namespaces = sight.watched - {key[0] for key in self._left_out} if sight and is_warm else ()
+            self._pages = list(
+                page_samples({key: self._jobs[key] for key in self._restless}, namespaces, self.ledger, now)
+            )
+            verdicts = (group.verdict for known in seen.values() for group in known.groups.values())
+            due = (each.due_at for each in verdicts if each.state is State.INTERRUPTED and each.due_at > now)
+            return min(due, default=math.inf)
+
+    def _look(self, key: JobKey, known: Known, now: float) -> None:
+        try:
+            known.look(now)
+            if known.is_calm:
+                self._restless.discard(key)
+            else:
+                self._troubles[key] = list(known.troubles(key, now))
+        except Exception:
+            # Whatever a job contains, the others are still judged.
+            log.exception("cannot judge a job namespace=%s job=%.100r", *key)
+            self._skip(key, Skip(skipped.UNREADABLE, 0, now))
+
+    def _is_unseen(self, sight: Sight | None, now: float, alert: alerts.Alert, subject: Subject) -> bool:
+        """Say whether there is no evidence about a record, although other jobs can be seen."""
+        namespace, job = subject[:2]
+        if sight is not None and namespace not in sight.watched:
+            is_hidden = sight.is_partial and now - self._first_judged_at < alerts.MEMORY_SECONDS
+            return is_hidden or namespace in sight.denied
+        group = self._checked.get((namespace, job, subject[-1])) if alert is alerts.SERVICE_FAILING else None
+        is_unread = group is not None and group.running > 0 and group.checks.first_read_at > now
+        return is_unread or (namespace, job) in self._left_out
+
+    # The series.
+
+    def text(self, now: float, sight: Sight | None = None) -> str:
+        """Judge, and return every series in Prometheus' text format."""
+        self.judge(now, sight)
+        return self.scraped(now, sight)
+
+    def scraped(self, now: float, sight: Sight | None) -> str:
+        """Return every series of the last judgement in Prometheus' text format."""
+        with self._lock:
+            troubles = list(self._samples(now, sight))
+            counts = [known.count_lines(key) for key, known in self._jobs.items()]
+        rows = {metric.name: [exposition.header(metric, metric.name)] for metric in COUNTS if counts}
+        for lines, column in zip(rows.values(), zip(*counts, strict=True), strict=False):
+            lines.extend(column)
+        return "".join([line for lines in rows.values() for line in lines]) + text_of(troubles)
+
+    def samples(self, now: float, sight: Sight | None = None) -> list[Sampled]:
+        """Judge, and return every series: the counts of all groups, and what is under way or in trouble."""
+        self.judge(now, sight)
+        with self._lock:
+            troubles = self._samples(now, sight)
+            return [*(sample for key, known in self._jobs.items() for sample in known.counts(key)), *troubles]
+
+    def blindness(self, now: float, sight: Sight) -> list[Blindness]:
+        """Return each reason why something is not watched."""
+        with self._lock:
+            return self._blindness(now, sight, list(self._unwatched(now)))
+
+    def _samples(self, now: float, sight: Sight | None) -> Iterator[Sampled]:
+        for samples in self._troubles.values():
+            yield from samples
+        is_blind = sight is not None and sight.blindness(now) is not None
+        yield from (each for each in self._pages if not (is_blind and each.metric is series.NAMESPACE_SEEN))
+        yield from (Sampled(series.NAME, 1.0, (*key, known.name)) for key, known in self._jobs.items() if known.name)
+        if sight is None or self._first_judged_at != math.inf:
+            yield Sampled(series.LEFT_OUT, float(len(self._left_out)))
+        yield from skipped.skipped_samples(self._left_out, sight or Sight())
+        if sight is not None:
+            yield from self._sight_samples(now, sight)
+
+    def _sight_samples(self, now: float, sight: Sight) -> Iterator[Sampled]:
+        unwatched = list(self._unwatched(now))
+        for reason in self._blindness(now, sight, unwatched):
+            yield Sampled(series.BLIND, 1.0, (reason.value,))
+        if sight.is_partial:
+            yield Sampled(series.PARTIAL, float(len(sight.watched)))
+        for why, count in Counter(labels[-1] for labels in unwatched).items():
+            yield Sampled(series.SERVICES_UNWATCHED, float(count), (why,))
+        for labels in list(dict.fromkeys(unwatched))[:UNWATCHED_MAX]:
+            yield Sampled(series.SERVICE_UNWATCHED, 1.0, labels)
+        if sight.checks_round_seconds is not None:
+            yield Sampled(series.CHECKS_ROUND_SECONDS, sight.checks_round_seconds)
+
+    def _blindness(self, now: float, sight: Sight, unwatched: list[tuple[str, ...]]) -> list[Blindness]:
+        if (reason := sight.blindness(now)) is not None:
+            return [reason]
+        reasons = {
+            Blindness.DENIED: bool(sight.denied),
+            Blindness.CLOCK: sight.repeats_the_past,
+            Blindness.CHECKS: any(labels[-1] == UNREADABLE for labels in unwatched),
+            Blindness.CONSUL: sight.is_consul_lost,
+        }
+        return [reason for reason, holds in reasons.items() if holds]
+
+    def _unwatched(self, now: float) -> Iterator[tuple[str, ...]]:
+        has_consul = "consul" in self._providers
+        for key, group in self._checked.items():
+            if key[:2] in self._restless or (not has_consul and group.checks.uses("consul")):
+                for service in group.checks.unwatched(group.members, now, has_consul=has_consul):
+                    if self._jobs[key[:2]].owner.alerts:
+                        yield (*key, *service)
