@@ -43,7 +43,7 @@ class RestartTracker(msgspec.Struct, frozen=True):
 
 
 @dataclass(frozen=True, slots=True)
-class Verdict:
+class RestartDecision:
     """The decision, its reason in Nomad's words, the delay before a restart, and the new counts."""
 
     decision: Decision
@@ -60,26 +60,26 @@ def decide(
     restart_on_success: bool,
     now: float,
     rng: random.Random,
-) -> Verdict:
+) -> RestartDecision:
     """Return what happens after *outcome* at *now*, in wall-clock seconds.
 
     *restart_on_success* is set for service and system jobs, which should run for ever.
     """
     if outcome is Outcome.SUCCESS and not restart_on_success:
-        return Verdict(Decision.COMPLETE, "Restart unnecessary as task terminated successfully", tracker)
+        return RestartDecision(Decision.COMPLETE, "Restart unnecessary as task terminated successfully", tracker)
     if outcome is Outcome.START_FAILED_FOR_GOOD:
-        return Verdict(Decision.FAIL, "Error was unrecoverable", tracker)
+        return RestartDecision(Decision.FAIL, "Error was unrecoverable", tracker)
     if policy.attempts == 0 and policy.mode != MODE_DELAY:
-        return Verdict(Decision.FAIL, "Policy allows no restarts", tracker)
+        return RestartDecision(Decision.FAIL, "Policy allows no restarts", tracker)
     interval = policy.interval / SECOND_NS
     if now > tracker.since + interval:
         tracker = RestartTracker(count=0, since=now)
     tracker = RestartTracker(count=tracker.count + 1, since=tracker.since)
     if tracker.count <= policy.attempts:
         delay = policy.delay / SECOND_NS
-        return Verdict(Decision.RESTART, "Restart within policy", tracker, delay * (1 + JITTER * rng.random()))
+        return RestartDecision(Decision.RESTART, "Restart within policy", tracker, delay * (1 + JITTER * rng.random()))
     if policy.mode == MODE_DELAY:
         delay = max(0.0, tracker.since + interval - now)
-        return Verdict(Decision.RESTART, "Exceeded allowed attempts, applying a delay", tracker, delay)
+        return RestartDecision(Decision.RESTART, "Exceeded allowed attempts, applying a delay", tracker, delay)
     reason = f'Exceeded allowed attempts {policy.attempts} in interval {format_duration(interval)} and mode is "fail"'
-    return Verdict(Decision.FAIL, reason, tracker)
+    return RestartDecision(Decision.FAIL, reason, tracker)

@@ -9,7 +9,7 @@ import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
-from agent.config.schema_keys import BlockSpec, Key, Kind, Merge, State
+from agent.config.schema_keys import BlockSpec, Key, KeySupport, Kind, Merge
 from agent.config.units import parse_duration
 from agent.hcl import ast
 from agent.hcl.ast import HclError, Position
@@ -90,7 +90,7 @@ def _read_block(body: ast.Body, spec: BlockSpec, path: str, reading: Reading) ->
             continue
         if isinstance(item, ast.Attribute) and _is_null(item.value):
             continue
-        if entry.state is State.ACCEPTED:
+        if entry.state is KeySupport.ACCEPTED:
             label = f' "{item.labels[0]}"' if isinstance(item, ast.Block) and item.labels else ""
             reading.later.setdefault(f"{path}{name}{label}", item.position)
         elif isinstance(entry, BlockSpec):
@@ -179,9 +179,9 @@ def _bodies(
 
 def _read_key(item: ast.Attribute | ast.Block, key: Key, path: str, reading: Reading) -> None:
     """Convert one value and keep it, or report why it is invalid."""
-    if key.state is State.MOOT and not key.field:
+    if key.state is KeySupport.MOOT and not key.field:
         return
-    if key.state is State.REFUSED:
+    if key.state is KeySupport.REFUSED:
         reading.problems.append(Problem(item.position, f"{path}: {key.why}."))
         return
     try:
@@ -194,7 +194,7 @@ def _read_key(item: ast.Attribute | ast.Block, key: Key, path: str, reading: Rea
         shown = "" if isinstance(item, ast.Block) or _is_secret(path) else show(item.value)
         reading.problems.append(Problem(item.position, f"{path}{shown}: {error}."))
         return
-    if key.state is State.PROTECTIVE:
+    if key.state is KeySupport.PROTECTIVE:
         if value:
             shown = show_value(value) if isinstance(value, bool) else " is set"  # never the secret itself
             reading.problems.append(Problem(item.position, f"{path}{shown}: {key.why}."))

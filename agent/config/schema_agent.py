@@ -2,7 +2,7 @@
 
 from agent.config.schema_client import CLIENT, PLUGIN
 from agent.config.schema_consul import CONSUL
-from agent.config.schema_keys import BlockSpec, Kind, State, accepted, accepted_block, moot, protective, working
+from agent.config.schema_keys import BlockSpec, KeySupport, Kind, accepted, accepted_block, moot, protective, working
 from agent.config.schema_server import AUTOPILOT, SERVER
 from agent.config.schema_telemetry import TELEMETRY
 from agent.config.schema_vault import VAULT
@@ -122,5 +122,5 @@ AGENT = BlockSpec(
         AUTOPILOT,
         *map(accepted_block, _BLOCKS_WITHOUT_EFFECT),
     ),
-    state=State.WORKING,
+    state=KeySupport.WORKING,
 )

@@ -19,7 +19,7 @@ class Kind(Enum):
     ANYTHING = "a value"
 
 
-class State(Enum):
+class KeySupport(Enum):
     """What Outrider does with a key."""
 
     WORKING = "it has its effect"
@@ -51,7 +51,7 @@ class Key:
     name: str
     kind: Kind
     why: str
-    state: State = State.WORKING
+    state: KeySupport = KeySupport.WORKING
     field: str = ""
     merge: Merge = Merge.REPLACE
     minimum: float | None = None
@@ -72,7 +72,7 @@ class BlockSpec:
     why: str
     keys: tuple[Key, ...] = ()
     blocks: tuple["BlockSpec", ...] = ()
-    state: State = State.WORKING
+    state: KeySupport = KeySupport.WORKING
     labelled: bool = False
     whole: bool = False
     open: bool = False
@@ -108,24 +108,24 @@ def working(
 ) -> Key:
     """Describe a key that works; its field has the same name, for durations with _seconds."""
     named = field if field is not None else f"{name}_seconds" if kind is Kind.DURATION else name
-    return Key(name, kind, why, State.WORKING, named, merge, minimum, maximum, choices)
+    return Key(name, kind, why, KeySupport.WORKING, named, merge, minimum, maximum, choices)
 
 
 def accepted(name: str, why: str = "") -> Key:
     """Describe a key that has no effect yet, whatever its value; Nomad's reference says what it is for."""
-    return Key(name, Kind.ANYTHING, why, State.ACCEPTED)
+    return Key(name, Kind.ANYTHING, why, KeySupport.ACCEPTED)
 
 
 def moot(name: str, why: str, kind: Kind = Kind.ANYTHING) -> Key:
     """Describe a key that turns off something that Outrider does not do; with a *kind*, its value is read and kept."""
-    return Key(name, kind, why, State.MOOT, "" if kind is Kind.ANYTHING else name)
+    return Key(name, kind, why, KeySupport.MOOT, "" if kind is Kind.ANYTHING else name)
 
 
 def protective(name: str, kind: Kind, why: str) -> Key:
     """Describe a key that protects something, so that ignoring it would be dangerous."""
-    return Key(name, kind, why, State.PROTECTIVE)
+    return Key(name, kind, why, KeySupport.PROTECTIVE)
 
 
 def accepted_block(name: str, why: str = "") -> BlockSpec:
     """Describe a block that has no effect yet, whatever its contents."""
-    return BlockSpec(name, why, state=State.ACCEPTED)
+    return BlockSpec(name, why, state=KeySupport.ACCEPTED)

@@ -1,6 +1,6 @@
 """The telemetry block, key by key; its values end in telemetry.stanza. Source: Nomad's reference of the block."""
 
-from agent.config.schema_keys import BlockSpec, Key, Kind, Merge, State, moot, working
+from agent.config.schema_keys import BlockSpec, Key, KeySupport, Kind, Merge, moot, working
 
 _CIRCONUS = (
     "api_app",
@@ -103,7 +103,7 @@ TELEMETRY = BlockSpec(
                 f"circonus_{name}",
                 Kind.ANYTHING,
                 "the Circonus service has ended; use prometheus_metrics and remove the key",
-                State.REFUSED,
+                KeySupport.REFUSED,
             )
             for name in _CIRCONUS
         ),

@@ -8,7 +8,7 @@ import dataclasses
 import sys
 from pathlib import Path
 
-from agent.config.schema_keys import Key, Kind, State
+from agent.config.schema_keys import Key, KeySupport, Kind
 from agent.config.schema_telemetry import TELEMETRY
 from telemetry.stanza import TelemetryConfig
 
@@ -83,8 +83,8 @@ _TYPES = {
 def render() -> str:
     """Return the document: one row for each key, then what is pushed and which values must fit together."""
     rows = ["| Key | Type | Default | Effect |", "|---|---|---|---|"]
-    rows += [_row(key) for key in TELEMETRY.keys if key.state is not State.REFUSED]
-    refused = next(key for key in TELEMETRY.keys if key.state is State.REFUSED)
+    rows += [_row(key) for key in TELEMETRY.keys if key.state is not KeySupport.REFUSED]
+    refused = next(key for key in TELEMETRY.keys if key.state is KeySupport.REFUSED)
     rows.append(f"| `circonus_*` | | | {_effect(refused)} |")
     return _HEAD + "\n".join(rows) + "\n" + _TAIL
 
@@ -116,9 +116,9 @@ def _default(key: Key) -> str:
 def _effect(key: Key) -> str:
     effect = key.why[0].upper() + key.why[1:] + "."
     match key.state:
-        case State.REFUSED:
+        case KeySupport.REFUSED:
             return f"Refused: {key.why}."
-        case State.MOOT:
+        case KeySupport.MOOT:
             return f"Accepted; nothing to switch off: {key.why}."
         case _:
             return effect

@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 from agent.config.units import format_duration
 from agent.consensus.replicator import Peer, PeerStatus, RaftState, ReplicatorStatus
-from agent.leader.autopilot import DEFAULTS, INTERVAL_SECONDS, ServerView, Verdict, judge
+from agent.leader.autopilot import DEFAULTS, INTERVAL_SECONDS, Assessment, ServerView, judge
 from agent.model.autopilot import AutopilotConfig
 from agent.rpc import methods as m
 from agent.shared.times import rfc3339_seconds
@@ -88,7 +88,7 @@ class HealthWatch:
         return peer.server_id or peer.raft_address
 
     def _body(
-        self, status: ReplicatorStatus, verdict: Verdict, views: list[tuple[ServerView, Peer]]
+        self, status: ReplicatorStatus, verdict: Assessment, views: list[tuple[ServerView, Peer]]
     ) -> m.AutopilotHealthResponse:
         return m.AutopilotHealthResponse(
             healthy=verdict.healthy,
@@ -98,7 +98,7 @@ class HealthWatch:
             servers=[self._health(status, verdict, view, peer) for view, peer in views],
         )
 
-    def _health(self, status: ReplicatorStatus, verdict: Verdict, view: ServerView, peer: Peer) -> m.ServerHealth:
+    def _health(self, status: ReplicatorStatus, verdict: Assessment, view: ServerView, peer: Peer) -> m.ServerHealth:
         healthy = view.server_id in verdict.healthy_ids
         wall = self._clock.wall()
         was, since = self._since.get(view.server_id, (not healthy, wall))

@@ -4,7 +4,7 @@ import math
 import random
 
 from agent.gossip.broadcast import BroadcastQueue
-from agent.gossip.members import Member, State
+from agent.gossip.members import Liveness, Member
 from agent.gossip.timings import Timings
 from agent.gossip.wire import Alive, Dead, JoinIntent, LeaveIntent, Left, PacketMessage, Suspect, encode
 
@@ -72,7 +72,7 @@ class Circle:
         candidates = [
             member
             for member in sorted(self._ring, key=lambda member: member.name)
-            if not member.gone or (member.state is State.DEAD and now - member.changed_at < limit)
+            if not member.gone or (member.state is Liveness.DEAD and now - member.changed_at < limit)
         ]
         return self._rng.sample(candidates, min(len(candidates), self.timings.gossip_members))
 
@@ -95,5 +95,5 @@ class Circle:
 
     def failed(self) -> list[Member]:
         """Return those that failed, by name."""
-        failed = (member for member in self._ring if member.state is State.DEAD)
+        failed = (member for member in self._ring if member.state is Liveness.DEAD)
         return sorted(failed, key=lambda member: member.name)

@@ -12,7 +12,7 @@ incarnations start at the current time in seconds and grow by one, Lamport times
 
 import msgspec
 
-from agent.gossip.members import State
+from agent.gossip.members import Liveness
 from agent.gossip.wire import Alive, Dead, JoinIntent, LeaveIntent, Left, MemberState, PacketMessage, Suspect
 
 AHEAD = 2**32
@@ -48,7 +48,7 @@ class Horizon:
     def trim(self, state: MemberState, now: float) -> MemberState | None:
         """Return *state* without an intent above the limit, or None if its incarnation is above it."""
         is_own = state.name == self._name
-        if state.incarnation > self.latest(now, room=is_own or state.state == State.ALIVE):
+        if state.incarnation > self.latest(now, room=is_own or state.state == Liveness.ALIVE):
             return None
         if state.intent_time > self.latest(now, room=is_own or not state.leaving):
             return msgspec.structs.replace(state, intent_time=0, leaving=False)

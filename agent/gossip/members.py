@@ -42,7 +42,7 @@ MEMBERS_MAX = 1000
 """The most members: a flood of invented ones must not fill the memory."""
 
 
-class State(IntEnum):
+class Liveness(IntEnum):
     """Whether a member lives; the numbers are the wire's."""
 
     ALIVE = 0
@@ -105,7 +105,7 @@ class Member:
     address: Address
     tags: Mapping[str, str]
     incarnation: int
-    state: State = State.ALIVE
+    state: Liveness = Liveness.ALIVE
     leaving: bool = False
     intent_time: int = 0
     changed_at: float = 0.0
@@ -114,21 +114,21 @@ class Member:
     @property
     def gone(self) -> bool:
         """Whether it failed or left."""
-        return self.state >= State.DEAD
+        return self.state >= Liveness.DEAD
 
     @property
     def status(self) -> Status:
         """The status for operators, which has no word for a suspicion."""
-        if self.state is State.LEFT:
+        if self.state is Liveness.LEFT:
             return Status.LEFT
-        if self.state is State.DEAD:
+        if self.state is Liveness.DEAD:
             return Status.FAILED
         return Status.LEAVING if self.leaving else Status.ALIVE
 
     def view(self) -> MemberView:
         """Return it as it is now."""
         return MemberView(
-            self.name, self.address, self.tags, self.status, self.incarnation, self.state is State.SUSPECT
+            self.name, self.address, self.tags, self.status, self.incarnation, self.state is Liveness.SUSPECT
         )
 
     def alive_message(self) -> Alive:
@@ -205,7 +205,7 @@ class Membership:
         witnesses = Counter(
             id(self._timings_of(member))
             for member in self._members.values()
-            if member.state is State.ALIVE and member is not self.own
+            if member.state is Liveness.ALIVE and member is not self.own
         )
         return [
             (member, member.suspicion.deadline(1 + witnesses[id(self._timings_of(member))]))
@@ -252,12 +252,12 @@ class Membership:
         if address != member.address and not member.gone and not same_server:
             self._conflict(member, address)
             return
-        was_gone, was_failed, away = member.gone, member.state is State.DEAD, now - member.changed_at
+        was_gone, was_failed, away = member.gone, member.state is Liveness.DEAD, now - member.changed_at
         changed = address != member.address or dict(news.tags) != member.tags
         member.incarnation, member.address, member.tags = news.incarnation, address, dict(news.tags)
         member.suspicion = None
-        if member.state is not State.ALIVE:
-            member.state, member.changed_at = State.ALIVE, now
+        if member.state is not Liveness.ALIVE:
+            member.state, member.changed_at = Liveness.ALIVE, now
         self._news.append(news)
         if was_gone:
             member.leaving = False
@@ -289,7 +289,7 @@ class Membership:
                 self._news.append(news)
             return
         member.incarnation = max(member.incarnation, news.incarnation)
-        member.state, member.changed_at = State.SUSPECT, now
+        member.state, member.changed_at = Liveness.SUSPECT, now
         member.suspicion = suspicion_of(self._timings_of(member), self.live_count(member), news.sender, now)
         self._news.append(news)
         self.note(Event.SUSPECTED, member, news.sender)
@@ -303,20 +303,20 @@ class Membership:
             self._refute(news.incarnation, news.sender)
             return
         member.incarnation, member.changed_at, member.suspicion = news.incarnation, now, None
-        member.state = State.LEFT if member.leaving else State.DEAD
+        member.state = Liveness.LEFT if member.leaving else Liveness.DEAD
         self._news.append(news)
         self.note(Event.LEFT if member.leaving else Event.FAILED, member, news.sender)
 
     def departed(self, news: Left, now: float) -> None:
         """Process news that a member has left."""
         member = self._members.get(news.name)
-        if member is None or news.incarnation < member.incarnation or member.state is State.LEFT:
+        if member is None or news.incarnation < member.incarnation or member.state is Liveness.LEFT:
             return
         if member is self.own:
             self._refute(news.incarnation, "")
             return
         member.incarnation, member.changed_at, member.suspicion = news.incarnation, now, None
-        member.state = State.LEFT
+        member.state = Liveness.LEFT
         self._news.append(news)
         self.note(Event.LEFT, member)
 
@@ -365,8 +365,8 @@ class Membership:
             return
         member.intent_time = news.time
         self._news.append(news)
-        if member.state is State.DEAD:
-            member.state, member.changed_at = State.LEFT, now
+        if member.state is Liveness.DEAD:
+            member.state, member.changed_at = Liveness.LEFT, now
             self.note(Event.LEFT, member)
         elif not member.gone and not member.leaving:
             member.leaving = True
@@ -395,7 +395,7 @@ class Membership:
     def say_left(self, now: float) -> None:
         """Announce that this member has left."""
         self.left = True
-        self.own.state, self.own.changed_at = State.LEFT, now
+        self.own.state, self.own.changed_at = Liveness.LEFT, now
         self._news.append(Left(self.own.name, self.own.incarnation))
 
     def set_tags(self, tags: Mapping[str, str]) -> None:
@@ -439,17 +439,17 @@ class Membership:
         A death counts only as a suspicion, so that a live member can object. Unknown members are added as they are.
         """
         known = self._members.get(state.name)
-        if state.state == State.LEFT:
+        if state.state == Liveness.LEFT:
             self.departed(Left(state.name, state.incarnation), now)
-        elif state.state == State.ALIVE or (known is None and state.state == State.SUSPECT):
+        elif state.state == Liveness.ALIVE or (known is None and state.state == Liveness.SUSPECT):
             self.alive(Alive(state.name, state.host, state.port, state.incarnation, state.tags), now)
         else:
             self.suspect(Suspect(state.name, state.incarnation, sender), now)
-        if known is None and state.state >= State.DEAD:
+        if known is None and state.state >= Liveness.DEAD:
             self._adopt(state, now)
-        elif state.leaving and state.state < State.DEAD:
+        elif state.leaving and state.state < Liveness.DEAD:
             self.leave_intent(LeaveIntent(state.name, state.intent_time, prune=False), now)
-        elif state.state == State.ALIVE:
+        elif state.state == Liveness.ALIVE:
             self.join_intent(JoinIntent(state.name, state.intent_time))
 
     def _adopt(self, state: MemberState, now: float) -> None:
@@ -460,7 +460,7 @@ class Membership:
             return
         self.witness(state.intent_time)
         adopted = self._members[state.name] = Member(
-            state.name, Address(state.host, state.port), dict(state.tags), state.incarnation, State(state.state),
+            state.name, Address(state.host, state.port), dict(state.tags), state.incarnation, Liveness(state.state),
             intent_time=state.intent_time, changed_at=now - state.age_seconds,
         )  # fmt: skip
         self._adopted.append(adopted)
@@ -504,6 +504,6 @@ class Membership:
         assert self._members[self.own.name] is self.own, "the own member is listed"
         for name, member in self._members.items():
             assert name == member.name, f"{name} is listed as {member.name}"
-            assert (member.suspicion is not None) == (member.state is State.SUSPECT), f"{name}: {member.state}"
+            assert (member.suspicion is not None) == (member.state is Liveness.SUSPECT), f"{name}: {member.state}"
             assert member.intent_time < self.clock or member.intent_time == 0, f"{name}: an intent of the future"
         assert not self.own.suspicion, "nobody doubts itself"

@@ -15,7 +15,7 @@ from agent.gossip import wire
 from agent.gossip.circle import Circle
 from agent.gossip.effects import Departed, Effect, Exchanged, OpenStream, SendPacket
 from agent.gossip.horizon import Horizon
-from agent.gossip.members import Event, Member, Membership, MemberView, State
+from agent.gossip.members import Event, Liveness, Member, Membership, MemberView
 from agent.gossip.probes import Awareness, Probe, Probes, Relay
 from agent.gossip.timings import LAN, WAN, Timings
 from agent.gossip.wire import Address, PacketMessage
@@ -328,7 +328,7 @@ class Swim:
                 self._now + self.awareness.stretch(timings.probe_interval_seconds),
             )
             messages: list[PacketMessage] = [wire.Ping(sequence, member.name, self._settings.name)]
-            if member.state is State.SUSPECT:
+            if member.state is Liveness.SUSPECT:
                 # It must learn of the suspicion to object, and this packet may be the one that reaches it.
                 messages.append(wire.Suspect(member.name, member.incarnation, self._settings.name))
             self._send(member.address, messages, circle)
@@ -353,7 +353,7 @@ class Swim:
         if target is None:
             return
         circle = self._circle_of(target)
-        others = [member for member in circle.live() if member is not target and member.state is State.ALIVE]
+        others = [member for member in circle.live() if member is not target and member.state is Liveness.ALIVE]
         helpers = self._rng.sample(others, min(len(others), circle.timings.indirect_probes))
         probe.helpers = tuple(helper.address for helper in helpers)
         for helper in helpers:
@@ -402,7 +402,7 @@ class Swim:
 
     def _verdict(self, member: Member) -> PacketMessage:
         """Return the news that *member* failed or left; if it is alive, it will object."""
-        if member.state is State.LEFT:
+        if member.state is Liveness.LEFT:
             return wire.Left(member.name, member.incarnation)
         return wire.Dead(member.name, member.incarnation, self._settings.name)
 

@@ -44,7 +44,7 @@ class ServerView:
 
 
 @dataclass(frozen=True, slots=True)
-class Verdict:
+class Assessment:
     """The leader's judgement; `healthy_ids` are the healthy servers."""
 
     healthy: bool
@@ -57,7 +57,7 @@ def judge(
     leader_last_index: int,
     raft_multiplier: float = 1.0,
     config: AutopilotConfig = DEFAULTS,
-) -> Verdict:
+) -> Assessment:
     """Return which of *servers* are healthy, and how many more voters may fail before the quorum is lost.
 
     *raft_multiplier* makes heartbeats that much rarer, so the last contact may be that much older.
@@ -67,7 +67,7 @@ def judge(
     healthy = frozenset(server.server_id for server in servers if _healthy(server, oldest, threshold))
     voters = [server for server in servers if server.voter]
     tolerance = failures_tolerated(len(voters), sum(server.server_id in healthy for server in voters))
-    return Verdict(len(healthy) == len(servers), tolerance, healthy)
+    return Assessment(len(healthy) == len(servers), tolerance, healthy)
 
 
 def _healthy(server: ServerView, last_index_min: int, last_contact_seconds_max: float) -> bool:

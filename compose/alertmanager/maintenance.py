@@ -11,13 +11,14 @@ from difflib import get_close_matches
 from alert_rules.alertmanager import WATCHDOG
 from alert_rules.alerts import monitoring
 from alert_rules.choices.settings import RuleSettings
+from alert_rules.model.spec import OUTAGE
 from alert_rules.queries.matchers import alternatives, quoted
 from alert_rules.rule_set import rule_set
 from compose.alertmanager.api import Matcher
 from compose.settings.file import Settings
 from telemetry.scrape.description import AgentRole, Region
 
-NEVER_SILENCED = ("NomadQuorumLost", "NomadNoLeader")
+NEVER_SILENCED = OUTAGE
 AT_RISK = "NomadQuorumAtRisk"
 _CLIENT_ALERTS = ("NomadManyClientsDown",)
 _ABOUT_ALERTING = frozenset(spec.alert for spec in monitoring.ALERTS)

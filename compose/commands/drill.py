@@ -26,7 +26,7 @@ from compose.lab.drill.containers import SERVERS as CONTAINER_SERVERS
 from compose.lab.drill.containers import ContainerSettings, ContainerStage, check_docker
 from compose.lab.drill.drill import Drill, DrillSettings, Job, jobs_of
 from compose.lab.drill.fault import SIZES, Fault, Setup, Unable
-from compose.lab.drill.judge import Arrival, Verdict, promised
+from compose.lab.drill.judge import Arrival, Grade, promised
 from compose.lab.drill.local_stage import LocalStage, StageSettings
 from compose.lab.drill.matrix import FAULTS, LATER, find
 from compose.lab.drill.nomad import version_of
@@ -260,7 +260,7 @@ def exit_code(board: Scoreboard, wanted: int) -> int:
     """Return 0 when every verdict is ok, 130 for a drill that was broken off, else 1."""
     if len(board.runs) < wanted:
         return _INTERRUPTED
-    return 0 if board.verdict is Verdict.OK else 1
+    return 0 if board.verdict is Grade.OK else 1
 
 
 def listing(faults: Sequence[Fault]) -> list[str]:

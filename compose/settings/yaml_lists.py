@@ -51,11 +51,6 @@ def without_head(text: str, line: str) -> str:
     return re.sub(rf"(?m)^{re.escape(line.partition(': ')[0])}.*\n", "", text)
 
 
-def lost_comments(before: str, after: str) -> bool:
-    """Return whether a comment of *before* is missing in *after*."""
-    return not set(comments_in(before)) <= set(comments_in(after))
-
-
 def comments_in(text: str) -> list[str]:
     """Return the comments of the YAML *text*, each with its `#`."""
     return [line[line.index("#") :].rstrip() for line in _masked(text, load_nodes(text)) if "#" in line]

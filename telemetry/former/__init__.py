@@ -82,6 +82,7 @@ FORMER_NAMES = {
     "recorder": "metrics.recorder",
     "registry": "metrics.registry",
     "scrape.address": "shared.address",
+    "scrape.discovery:State": "scrape.discovery:PlaceState",
     "scraped": "shared.scraped",
     "series": "metrics.series",
     "sinks.address": "shared.sink_address",

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 from telemetry.jobs.attempts import Attempt, FailedRun, Run, Stage
 from telemetry.jobs.groups import Group, Streak
 from telemetry.jobs.members import Member, Standing
-from telemetry.jobs.outages import State, Verdict
+from telemetry.jobs.outages import GroupState, Verdict
 from telemetry.jobs.spans import OPEN, Span
 from telemetry.nomad.job_bodies import DeploymentGroup
 
@@ -39,7 +39,7 @@ def make_group(
         lost = Standing("", "lost", up_at, 0.0, 0, has_started=ran)
         self.members[""] = Member(lost, client_status="lost", since=up_at)
     if ran or is_told_down:
-        state = State.DOWN if is_told_down else State.SERVING if self.running else State.INTERRUPTED
+        state = GroupState.DOWN if is_told_down else GroupState.SERVING if self.running else GroupState.INTERRUPTED
         self.verdict = Verdict(state, up_at, up_at + self.down_after_seconds, served_from=up_at)
     if drained_until:
         warnings.warn("Group ignores drained_until; pass the migrating allocation to Group.allocation", stacklevel=3)
@@ -60,7 +60,9 @@ def make_run(
 
 def _up_at(self: Group) -> float:
     """Return when the group stopped serving, or when it began if it serves now."""
-    return {State.STARTING: 0.0, State.SERVING: self.verdict.served_from}.get(self.verdict.state, self.verdict.since)
+    return {GroupState.STARTING: 0.0, GroupState.SERVING: self.verdict.served_from}.get(
+        self.verdict.state, self.verdict.since
+    )
 
 
 def _drained_until(self: Group) -> float:
@@ -75,7 +77,7 @@ def _failed(self: Run) -> dict[str, FailedRun]:
 drained_until = property(_drained_until)
 is_followed = property(lambda _self: True)
 is_told_down = property(lambda self: self.verdict.state.is_paged)
-ran = property(lambda self: self.verdict.state is not State.STARTING)
+ran = property(lambda self: self.verdict.state is not GroupState.STARTING)
 standing = property(lambda self: {name: each.standing for name, each in self.members.items() if each.is_wanted})
 up_at = property(_up_at)
 

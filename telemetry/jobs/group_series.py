@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 from telemetry.catalogue import workload as series
 from telemetry.jobs.groups import Group, GroupKey
-from telemetry.jobs.outages import State
+from telemetry.jobs.outages import GroupState
 from telemetry.jobs.owner import Owner
 from telemetry.metrics.registry import Sampled
 from telemetry.nomad.diagnosis import NO_SECRET, WAITS_FOR_SECRET
@@ -24,7 +24,7 @@ def group_samples(key: GroupKey, group: Group, owner: Owner, now: float) -> Iter
     if not owner.alerts:
         return
     owned, verdict = (*key, *owner.labels), group.verdict
-    if group.asked and verdict.state is not State.SERVING and verdict.since:
+    if group.asked and verdict.state is not GroupState.SERVING and verdict.since:
         labels = (*key, verdict.state.value, cause_of(group), *owner.labels)
         yield Sampled(series.STATE_SECONDS, max(0.0, now - verdict.since), labels)
     if missing := group.missing(now):
@@ -89,7 +89,7 @@ def cause_of(group: Group) -> str:
         sentences.append("Its client is disconnected.")
     elif waiting and not group.running:
         sentences.append(waiting[0])
-    elif group.running and group.verdict.state is not State.STARTING:
+    elif group.running and group.verdict.state is not GroupState.STARTING:
         sentences.append("The group has been running again for less than 30 s.")
     return " ".join(filter(None, sentences))[:LETTERS_MAX] or "No allocation runs."
 

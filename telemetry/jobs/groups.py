@@ -10,7 +10,7 @@ from dataclasses import KW_ONLY, dataclass, field, replace
 import msgspec
 
 from telemetry.jobs.members import LOOP_SECONDS, RECOVERED_SECONDS, Loop, Member, Standing
-from telemetry.jobs.outages import REPLACED_SECONDS, History, State, Verdict, advance
+from telemetry.jobs.outages import REPLACED_SECONDS, GroupState, History, Verdict, advance
 from telemetry.jobs.owner import DOWN_AFTER_SECONDS
 from telemetry.jobs.service_checks import Checks, Passes
 from telemetry.jobs.spans import OPEN, Span, union, without
@@ -101,7 +101,7 @@ class Group:
     was_stable: bool | None = None
     """Whether Nomad deployed a version after *floor* with success; None if versions were missed and are not read yet."""
     unplaced_at: float = OPEN
-    verdict: Verdict = field(default_factory=lambda: Verdict(State.STARTING))
+    verdict: Verdict = field(default_factory=lambda: Verdict(GroupState.STARTING))
     streaks: dict[str, Streak] = field(default_factory=dict)
     ooms: list[float] = field(default_factory=list)
     loop: Loop | None = None
@@ -177,7 +177,7 @@ class Group:
         ):
             return False
         return (
-            (self.verdict.state is State.SERVING or not self.asked)
+            (self.verdict.state is GroupState.SERVING or not self.asked)
             and not self.verdict.state.is_paged
             and not self.blocked
             and self.running >= self.asked
@@ -191,7 +191,7 @@ class Group:
     @property
     def is_tried(self) -> bool:
         """Whether it serves again after a break, and not yet for long enough."""
-        return self.verdict.state in {State.INTERRUPTED, State.RECOVERING} and self.running > 0
+        return self.verdict.state in {GroupState.INTERRUPTED, GroupState.RECOVERING} and self.running > 0
 
     @property
     def lost_client(self) -> bool:
@@ -221,7 +221,12 @@ class Group:
     def begin(self, index: int) -> None:
         """Take in that nobody wanted the group at Raft *index*: it has not served, and an open page ends."""
         if index > self.floor:
-            self.floor, self.was_stable, self.unplaced_at, self.verdict = index, False, OPEN, Verdict(State.STARTING)
+            self.floor, self.was_stable, self.unplaced_at, self.verdict = (
+                index,
+                False,
+                OPEN,
+                Verdict(GroupState.STARTING),
+            )
             self.checks = Checks(self.checks.services)
 
     def stored(self, key: GroupKey) -> StoredGroup:
@@ -372,7 +377,7 @@ class Group:
     def down_seconds(self, now: float) -> float | None:
         """Return how long ago its outage began; None without one, and while it is being replaced or unknown."""
         state = self.verdict.state
-        return now - self.verdict.since if state.is_paged or state is State.INTERRUPTED else None
+        return now - self.verdict.since if state.is_paged or state is GroupState.INTERRUPTED else None
 
     def missing(self, now: float) -> int:
         """Return how many allocations are known to be missing or unusable, while nothing is under way."""
@@ -426,7 +431,7 @@ class Group:
             (name for name, each in self.members.items() if each.is_collected),
             key=lambda name: self.members[name].standing.created_at,
         )
-        is_well = self.verdict.state is State.SERVING or not self.wanted
+        is_well = self.verdict.state is GroupState.SERVING or not self.wanted
         if not is_well or self.streaks or self.ooms:
             half = REMEMBERED_MAX // 2
             collected = collected[half:-half]

@@ -9,7 +9,7 @@ from telemetry.jobs import skipped
 from telemetry.jobs.deployments import as_intended, versions_as_intended
 from telemetry.jobs.groups import Group, GroupKey, StoredGroup
 from telemetry.jobs.jobs import JobKey, Known
-from telemetry.jobs.outages import State
+from telemetry.jobs.outages import GroupState
 from telemetry.jobs.owner import Default, Owner, owner_of
 from telemetry.jobs.runs import Runs, lineage
 from telemetry.jobs.skipped import GROUPS_MAX, Skip
@@ -115,7 +115,7 @@ class JobTable:
             for each in groups:
                 key = each.key[:2]
                 owner = self._jobs[key].owner if key in self._jobs else owner_of(*key, {}, self._defaults)
-                if key not in listed and owner.alerts and each.verdict.state is not State.STARTING:
+                if key not in listed and owner.alerts and each.verdict.state is not GroupState.STARTING:
                     self._vanished[each.key] = VanishedGroup(each.key, now, owner.labels)
             self._stored = {} if groups else self._stored
             stopped = {key for key, stub in listed.items() if stub.Stop}

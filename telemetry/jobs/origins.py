@@ -4,7 +4,7 @@ from typing import NamedTuple
 
 from telemetry.jobs.groups import Group
 from telemetry.jobs.members import Member
-from telemetry.jobs.outages import State
+from telemetry.jobs.outages import GroupState
 from telemetry.judging.causes import Cause, CauseKind, JobKey, Signs
 from telemetry.judging.incidents import CAUSE_SECONDS
 from telemetry.nomad.job_bodies import NANOSECONDS
@@ -23,7 +23,7 @@ class Break(NamedTuple):
 def last_break(group: Group) -> Break | None:
     """Return the start of the group's outage, or else its latest failure."""
     members = group.counted()
-    if group.verdict.state.is_paged or group.verdict.state is State.INTERRUPTED:
+    if group.verdict.state.is_paged or group.verdict.state is GroupState.INTERRUPTED:
         at = group.verdict.since
         ended = [each for each in members if any(abs(span.end - at) <= SKEW_SECONDS for span in each.spans)]
         return Break(at, ended or [each for each in members if each.is_wanted])

@@ -16,7 +16,7 @@ REPLACED_SECONDS = 300.0
 """How long a replacement may take to start: the `healthy_deadline` of a job that says nothing."""
 
 
-class State(Enum):
+class GroupState(Enum):
     """What a group does; the value is the label `state`."""
 
     STARTING = "starting"
@@ -30,7 +30,7 @@ class State(Enum):
     @property
     def is_paged(self) -> bool:
         """Whether NomadJobDown fires."""
-        return self in {State.DOWN, State.RECOVERING}
+        return self in {GroupState.DOWN, GroupState.RECOVERING}
 
 
 class Event(Enum):
@@ -48,25 +48,25 @@ class Event(Enum):
 
 
 _BEFORE_THE_PAGE = {
-    Event.STEADY: State.SERVING,
-    Event.DUE: State.DOWN,
-    Event.IN_GRACE: State.REPLACING,
-    Event.DISCONNECTED: State.UNKNOWN,
-    Event.OTHERWISE: State.INTERRUPTED,
+    Event.STEADY: GroupState.SERVING,
+    Event.DUE: GroupState.DOWN,
+    Event.IN_GRACE: GroupState.REPLACING,
+    Event.DISCONNECTED: GroupState.UNKNOWN,
+    Event.OTHERWISE: GroupState.INTERRUPTED,
 }
 _PAGED = {
-    Event.RECOVERED: State.SERVING,
-    Event.RUNS: State.RECOVERING,
-    Event.OTHERWISE: State.DOWN,
+    Event.RECOVERED: GroupState.SERVING,
+    Event.RUNS: GroupState.RECOVERING,
+    Event.OTHERWISE: GroupState.DOWN,
 }
-TRANSITIONS: Mapping[State, Mapping[Event, State]] = {
-    State.STARTING: {Event.HAS_SERVED: State.SERVING},
-    State.SERVING: {Event.STOPPED: State.INTERRUPTED},
-    State.INTERRUPTED: _BEFORE_THE_PAGE,
-    State.REPLACING: _BEFORE_THE_PAGE,
-    State.UNKNOWN: _BEFORE_THE_PAGE,
-    State.DOWN: _PAGED,
-    State.RECOVERING: _PAGED,
+TRANSITIONS: Mapping[GroupState, Mapping[Event, GroupState]] = {
+    GroupState.STARTING: {Event.HAS_SERVED: GroupState.SERVING},
+    GroupState.SERVING: {Event.STOPPED: GroupState.INTERRUPTED},
+    GroupState.INTERRUPTED: _BEFORE_THE_PAGE,
+    GroupState.REPLACING: _BEFORE_THE_PAGE,
+    GroupState.UNKNOWN: _BEFORE_THE_PAGE,
+    GroupState.DOWN: _PAGED,
+    GroupState.RECOVERING: _PAGED,
 }
 """In each state, the first event that is true gives the next state. DOWN opens the page, and RECOVERING keeps it open.
 
@@ -78,7 +78,7 @@ A group that a person stops, purges or scales to zero is a new group afterwards,
 class Verdict:
     """A state and its times, in Unix seconds."""
 
-    state: State
+    state: GroupState
     since: float = 0.0
     """When its outage began. In STARTING, when the group began."""
     due_at: float = 0.0
@@ -119,7 +119,7 @@ class History:
 
 def advance(verdict: Verdict, history: History) -> Verdict:
     """Return the verdict that follows. After blindness that can take several transitions."""
-    for _ in State:
+    for _ in GroupState:
         events, before = dict(_events(verdict, history)), verdict.state
         for event, state in TRANSITIONS[before].items():
             if event in events:
@@ -133,7 +133,7 @@ def advance(verdict: Verdict, history: History) -> Verdict:
 def _events(last: Verdict, history: History) -> Iterator[tuple[Event, Verdict]]:
     """Yield each event that is true, with the times that the verdict has after it."""
     now, running_since = history.now, history.running_since
-    if last.state is State.STARTING:
+    if last.state is GroupState.STARTING:
         if (start := _first_service(history)) is not None or history.was_healthy:
             yield Event.HAS_SERVED, replace(last, served_from=start or 0.0)
     elif last.state.is_paged:
@@ -173,16 +173,16 @@ def _outage(last: Verdict, history: History) -> Verdict | None:
     They are read again until the page opens, because a client can report the end of a task late.
     """
     ended = [span for span in history.served if last.served_from <= span.end <= history.now]
-    is_unbroken = last.state is State.SERVING and history.running_since != OPEN and not ended
+    is_unbroken = last.state is GroupState.SERVING and history.running_since != OPEN and not ended
     if is_unbroken or history.now - history.running_since >= RECOVERED_SECONDS:
         return None
     # A short run within an outage is no service.
     ends = [end for start, end in ended if start <= last.served_from or end - start >= RECOVERED_SECONDS]
-    if not ends and last.state in {State.INTERRUPTED, State.UNKNOWN}:
+    if not ends and last.state in {GroupState.INTERRUPTED, GroupState.UNKNOWN}:
         return last
     since, grace_until = _last_grace(history, ended, max(ends, default=None))
     if since is None:
-        since = last.since if last.state is State.REPLACING else max(history.began_at, last.served_from)
+        since = last.since if last.state is GroupState.REPLACING else max(history.began_at, last.served_from)
     return replace(last, since=since, due_at=max(since, grace_until) + history.down_after_seconds)
 
 

@@ -7,7 +7,7 @@ from telemetry.jobs.group_series import cause_of
 from telemetry.jobs.groups import Group, GroupKey
 from telemetry.jobs.jobs import JobKey, Known
 from telemetry.jobs.origins import origin_of
-from telemetry.jobs.outages import State
+from telemetry.jobs.outages import GroupState
 from telemetry.judging.alerts import JOB_DOWN, Alert
 from telemetry.judging.causes import Signs, sentence
 from telemetry.judging.incidents import Trouble
@@ -16,7 +16,7 @@ from telemetry.judging.ledger import Ledger
 from telemetry.judging.records import Finding, Subject
 from telemetry.metrics.registry import Sampled
 
-_WELL = frozenset({State.STARTING, State.SERVING})
+_WELL = frozenset({GroupState.STARTING, GroupState.SERVING})
 ENDED_SECONDS = 200.0
 """How long the end of a page is exported: longer than Prometheus may be away before Alertmanager ends its alerts."""
 
@@ -58,7 +58,7 @@ def judge_jobs(
             origins[key[:2]].get(key[2]),
             age_seconds=now - _start(group),
             wait_seconds=group.down_after_seconds,
-            may_open=group.verdict.state is State.DOWN,
+            may_open=group.verdict.state is GroupState.DOWN,
         )
         for key, group in outages.items()
         if group.verdict.state.is_paged
@@ -96,7 +96,7 @@ def _outages(jobs: Mapping[JobKey, Known], paged: Container[Subject] = ()) -> It
     for key, known in jobs.items():
         for name, group in known.groups.items():
             if known.owner.alerts and (
-                group.verdict.state.is_paged or group.verdict.state is State.INTERRUPTED or (*key, name) in paged
+                group.verdict.state.is_paged or group.verdict.state is GroupState.INTERRUPTED or (*key, name) in paged
             ):
                 yield (*key, name), group
 

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator
 import msgspec
 
 from telemetry.jobs.groups import Group, GroupKey
-from telemetry.jobs.outages import State, Verdict
+from telemetry.jobs.outages import GroupState, Verdict
 from telemetry.jobs.owner import DOWN_AFTER_SECONDS
 from telemetry.judging.alerts import MEMORY_SECONDS
 from telemetry.judging.causes import Cause, CauseKind
@@ -27,7 +27,7 @@ class VanishedGroup(msgspec.Struct, frozen=True):
     def hand_over(self, group: Group) -> None:
         """Keep the page open until *group*, which was submitted again, has served."""
         if group.wanted:
-            group.verdict = Verdict(State.DOWN, self.since, self.since + DOWN_AFTER_SECONDS)
+            group.verdict = Verdict(GroupState.DOWN, self.since, self.since + DOWN_AFTER_SECONDS)
 
 
 def vanished_findings(groups: Iterable[VanishedGroup], now: float) -> Iterator[Finding]:

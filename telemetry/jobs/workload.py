@@ -16,7 +16,7 @@ from telemetry.jobs.groups import UNREGISTERED, GroupKey, StoredGroup
 from telemetry.jobs.job_table import JobTable
 from telemetry.jobs.jobs import COUNTS, PROBLEM_LETTERS_MAX, JobKey, Known, text_of
 from telemetry.jobs.origins import last_break
-from telemetry.jobs.outages import State
+from telemetry.jobs.outages import GroupState
 from telemetry.jobs.owner import Default
 from telemetry.jobs.pages import judge_jobs, page_samples
 from telemetry.jobs.service_checks import UNREADABLE, Passes
@@ -182,7 +182,7 @@ class Workload(JobTable):
                 page_samples({key: self._jobs[key] for key in self._restless}, namespaces, self.ledger, now)
             )
             verdicts = (group.verdict for known in seen.values() for group in known.groups.values())
-            due = (each.due_at for each in verdicts if each.state is State.INTERRUPTED and each.due_at > now)
+            due = (each.due_at for each in verdicts if each.state is GroupState.INTERRUPTED and each.due_at > now)
             return min(due, default=math.inf)
 
     def _look(self, key: JobKey, known: Known, now: float) -> None:

@@ -40,7 +40,7 @@ class Place:
 
 
 @dataclass(frozen=True, slots=True)
-class State:
+class PlaceState:
     """What is known of one place; *answered_at* is monotonic, None before the first answer."""
 
     known: Known = field(default_factory=Known)
@@ -78,7 +78,7 @@ class Discovery:
             for region in self._followed
             for role in FOLLOWED
         }
-        self._states = {place: State((earlier or {}).get(place, Known())) for place in self._regions}
+        self._states = {place: PlaceState((earlier or {}).get(place, Known())) for place in self._regions}
         self._addresses: dict[Place, dict[str, tuple[int, str]]] = {}
         """HTTP address of each node by its id, with the index that the node had when it was asked for."""
         self._counted_twice: frozenset[str] = frozenset()
@@ -100,7 +100,7 @@ class Discovery:
         return state.answered_at is not None or bool(state.known.targets)
 
     @property
-    def states(self) -> Mapping[Place, State]:
+    def states(self) -> Mapping[Place, PlaceState]:
         """What is known of each place."""
         return self._states
 
@@ -140,7 +140,7 @@ class Discovery:
     def metrics(self, **wanted: str) -> bytes:
         """Return the series of the places that *wanted* leaves, in Prometheus' text format."""
         now = self._clock.monotonic()
-        rows: dict[Metric, Callable[[Place, State], float]] = {
+        rows: dict[Metric, Callable[[Place, PlaceState], float]] = {
             catalogue.TARGETS: lambda place, _: len(self.groups(place)),
             catalogue.LIST_AGE_SECONDS: lambda _, state: (
                 math.inf if state.answered_at is None else now - state.answered_at
@@ -183,7 +183,7 @@ class Discovery:
             )
         self._counted_twice = twice
 
-    def _ask_region(self, region: Region, servers: Place, clients: Place, states: dict[Place, State]) -> None:
+    def _ask_region(self, region: Region, servers: Place, clients: Place, states: dict[Place, PlaceState]) -> None:
         """Update *states* from the first server that answers; a further one is asked for what it would not say."""
         missing = {servers: self._servers, clients: self._clients}
         problems = dict.fromkeys(missing, "no server is known; list one in outrider.yaml")
@@ -210,7 +210,9 @@ class Discovery:
             )
             _log_change(place, self._states[place].problem, problems[place])
 
-    def _answered(self, state: State, found: Iterable[Target], left: frozenset[str], *, knows_leader: bool) -> State:
+    def _answered(
+        self, state: PlaceState, found: Iterable[Target], left: frozenset[str], *, knows_leader: bool
+    ) -> PlaceState:
         known = state.known.after(found, left=left, knows_leader=knows_leader, absent_answers=self._absent_answers)
         return replace(state, known=known, answered_at=self._clock.monotonic(), problem="")
 

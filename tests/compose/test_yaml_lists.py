@@ -6,7 +6,7 @@ import random
 import pytest
 import yaml
 
-from compose.settings.yaml_lists import as_written, lost_comments, node_of, text_at, with_list
+from compose.settings.yaml_lists import as_written, comments_in, node_of, text_at, with_list
 from compose.settings.yaml_loader import load_nodes
 
 
@@ -31,7 +31,7 @@ def ours(*items):
 def test_other_lines_stay_as_they_are(before, after):
     """Comments, indentation and document markers stay, wherever the list is and however it is written."""
     assert after == with_list(before, ("a",), ours("ours"))
-    assert not lost_comments(before, after)
+    assert set(comments_in(before)) <= set(comments_in(after))
 
 
 def test_a_list_that_an_alias_shares_changes_in_one_place():
@@ -41,7 +41,7 @@ def test_a_list_that_an_alias_shares_changes_in_one_place():
     after = with_list(before, ("a",), ours("ours"))
 
     assert {"a": ["x", "ours"], "b": ["x"]} == yaml.safe_load(after)
-    assert lost_comments(before, after)
+    assert set(comments_in(before)) - set(comments_in(after))
 
 
 def test_any_layout_gives_the_values_that_were_meant():

@@ -24,7 +24,7 @@ _EXPORTER = "the exporter "
 
 
 @dataclass(frozen=True, slots=True)
-class Verdict:
+class Coverage:
     """Whether one alert can fire: *reasons* say why not, none where it works. *limits* say what it misses."""
 
     alert: str
@@ -39,7 +39,7 @@ class Verdict:
         return f"{self.alert:<32} {'limited: ' + '; '.join(self.limits) if self.limits else 'works'}"
 
 
-def verdicts(facts: Facts, settings: RuleSettings) -> Iterator[Verdict]:
+def verdicts(facts: Facts, settings: RuleSettings) -> Iterator[Coverage]:
     """Yield one for each alert of *settings*, with all reasons of each Prometheus and region."""
     asked = answering(facts)
     needs = {alert: f"needs {each.needs}" for each in silent_alerts(facts) for alert in each.alerts}
@@ -61,7 +61,7 @@ def verdicts(facts: Facts, settings: RuleSettings) -> Iterator[Verdict]:
                 known = needs.get(rule.alert)
                 reasons |= dict.fromkeys([known] if known else lacking or [_RULED_OUT])
         limits = () if reasons else _limits(rule, strict)
-        yield Verdict(rule.alert, tuple(_together(reasons)) if asked else ("no Prometheus was checked",), limits)
+        yield Coverage(rule.alert, tuple(_together(reasons)) if asked else ("no Prometheus was checked",), limits)
 
 
 def _limits(rule: AlertRule, strict: Iterable[Reach]) -> tuple[str, ...]:

@@ -10,7 +10,7 @@ from compose.inspection.why.evidence import Evidence
 from telemetry.jobs.group_series import templates_of
 from telemetry.jobs.groups import Group
 from telemetry.jobs.members import RECOVERED_SECONDS
-from telemetry.jobs.outages import State
+from telemetry.jobs.outages import GroupState
 from telemetry.nomad.diagnosis import BY_TEMPLATE, Fault, Kind, diagnose, faults_of, unplaced, waiting
 from telemetry.nomad.job_bodies import (
     NANOSECONDS,
@@ -32,13 +32,13 @@ _EVICTIONS = frozenset({Kind.LOST_CLIENT, Kind.DRAIN, Kind.PREEMPTED})
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Verdict:
+class GroupReport:
     """A group's state. *fault* is its best explanation, or its last failure if that is not *is_current*."""
 
     group: str
     wanted: int
     working: int
-    state: State = State.STARTING
+    state: GroupState = GroupState.STARTING
     fault: Fault | None = None
     is_current: bool = False
     since: float = 0.0
@@ -77,7 +77,7 @@ class GroupCase:
         for each in self._all:
             self._places.setdefault(self._place(each), []).append(each)
 
-    def verdict(self) -> Verdict:
+    def verdict(self) -> GroupReport:
         """Return the group's state."""
         failing = [*self._failing_checks(), *self._unregistered()]
         unhealthy = {fault.allocation.ID for fault in failing if fault.allocation}
@@ -100,7 +100,7 @@ class GroupCase:
         is_start = bool(streak) and (not streak[0].task or streak[0].ran >= RECOVERED_SECONDS)
         judged = self._judged.verdict
         has_page_time = judged.state.is_paged and judged.served_from > 0
-        return Verdict(
+        return GroupReport(
             state=judged.state,
             group=self._group.Name,
             wanted=max(

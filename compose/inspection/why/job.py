@@ -6,10 +6,10 @@ from dataclasses import replace
 from compose.inspection.why.answer import Answer, clock_time, command, moment, span
 from compose.inspection.why.changes import changes_of
 from compose.inspection.why.evidence import Evidence
-from compose.inspection.why.groups import GroupCase, Verdict
+from compose.inspection.why.groups import GroupCase, GroupReport
 from telemetry.jobs.deployments import ENDED, versions_as_intended
 from telemetry.jobs.groups import Group
-from telemetry.jobs.outages import State
+from telemetry.jobs.outages import GroupState
 from telemetry.jobs.owner import owner_of
 from telemetry.nomad.diagnosis import Fault, Kind, faults_of, unplaced
 from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, Job, TaskGroup
@@ -59,7 +59,7 @@ def explain(evidence: Evidence, read_stderr: ReadStderr | None = None, region: s
     )
 
 
-def _verdicts(evidence: Evidence, job: Job) -> list[Verdict]:
+def _verdicts(evidence: Evidence, job: Job) -> list[GroupReport]:
     """Return the verdicts of the groups that should run, the most urgent first."""
     groups = (_judged(evidence, job, spec) for spec in job.TaskGroups or () if spec.Count)
     found = (GroupCase(evidence, job, group).verdict() for group in groups)
@@ -84,17 +84,17 @@ def _judged(evidence: Evidence, job: Job, spec: TaskGroup) -> Group:
     return group
 
 
-def _of_absent_job(evidence: Evidence) -> Verdict:
+def _of_absent_job(evidence: Evidence) -> GroupReport:
     faults = [fault for each in evidence.allocations for fault in faults_of(each) if fault.kind is not Kind.DRAIN]
     faults += (
         replace(unplaced(group, failure), at=each.CreateTime / NANOSECONDS)
         for each in evidence.evaluations
         for group, failure in (each.FailedTGAllocs or {}).items()
     )
-    return Verdict(group="", wanted=0, working=0, fault=max(faults, key=lambda each: each.at, default=None))
+    return GroupReport(group="", wanted=0, working=0, fault=max(faults, key=lambda each: each.at, default=None))
 
 
-def _state(evidence: Evidence, verdicts: list[Verdict]) -> Answer:
+def _state(evidence: Evidence, verdicts: list[GroupReport]) -> Answer:
     """Return the first line, and the cause if somebody has stopped the job."""
     job, now = evidence.job, evidence.now
     name = f'Job "{evidence.name}" in namespace "{evidence.namespace}"'
@@ -131,7 +131,7 @@ def _state(evidence: Evidence, verdicts: list[Verdict]) -> Answer:
             f" since {moment(first.since, now)}" if (first.is_current or first.state.is_paged) and first.since else ""
         )
         since += " or earlier" if since and not first.is_since_exact else ""
-        is_down = not working or any(each.state is State.DOWN for each in verdicts)
+        is_down = not working or any(each.state is GroupState.DOWN for each in verdicts)
         word = "down" if is_down else "degraded" if working < wanted else "unstable"
         if not first.is_current and not first.state.is_paged and (starting := _starting(evidence)):
             word, since = "starting", f" since {moment(starting[0].CreateTime / NANOSECONDS, now)}"
@@ -169,7 +169,7 @@ def _deployment(evidence: Evidence) -> str:
     return f" The deployment {status[0].lower()}{status[1:]}."
 
 
-def _with_cause(answer: Answer, evidence: Evidence, verdict: Verdict) -> Answer:
+def _with_cause(answer: Answer, evidence: Evidence, verdict: GroupReport) -> Answer:
     fault, blamed = verdict.fault, verdict.blamed
     if fault is not None and (verdict.is_current or answer.is_well or not _is_short(evidence, verdict)):
         kind, cause = fault.kind, fault.text
@@ -187,7 +187,7 @@ def _with_cause(answer: Answer, evidence: Evidence, verdict: Verdict) -> Answer:
     if evidence.queued.get(verdict.group):
         known = "although a client has room now" if verdict.group in evidence.planned else "but Nomad reports no reason"
         cause = f"An allocation is waiting to be placed, {known}. {_NOT_SCHEDULING}"
-    elif verdict.state is State.RECOVERING:
+    elif verdict.state is GroupState.RECOVERING:
         cause = "The group has been running again for less than 30 s."
     elif _starting(evidence):
         cause = "An allocation has not started yet, and none of its tasks has failed."
@@ -201,12 +201,12 @@ def _with_cause(answer: Answer, evidence: Evidence, verdict: Verdict) -> Answer:
     return replace(answer, kind=Kind.UNKNOWN.value, cause=cause)
 
 
-def _is_short(evidence: Evidence, verdict: Verdict) -> bool:
+def _is_short(evidence: Evidence, verdict: GroupReport) -> bool:
     """Tell whether the job is in trouble now for a reason that its earlier failure does not explain."""
     return evidence.job is not None and verdict.working < verdict.wanted
 
 
-def _subject(evidence: Evidence, verdict: Verdict) -> tuple[Allocation, str] | None:
+def _subject(evidence: Evidence, verdict: GroupReport) -> tuple[Allocation, str] | None:
     """Return the allocation and the task whose events are shown."""
     fault = verdict.fault if verdict.is_current or not _is_short(evidence, verdict) else None
     allocation = fault.allocation if fault else next(iter(_starting(evidence)), None)
@@ -217,7 +217,7 @@ def _subject(evidence: Evidence, verdict: Verdict) -> tuple[Allocation, str] | N
     return allocation, (fault and fault.task) or max(sorted(states), key=lambda task: task in main)
 
 
-def _changed(evidence: Evidence, verdict: Verdict) -> Iterator[str]:
+def _changed(evidence: Evidence, verdict: GroupReport) -> Iterator[str]:
     """Yield the last version before the failures began, and what it changed."""
     began = verdict.since or evidence.now
     earlier = (job for job in evidence.versions if job.SubmitTime / NANOSECONDS <= began)
@@ -249,7 +249,7 @@ def _events(evidence: Evidence, allocation: Allocation, task: str) -> Iterator[s
 
 
 def _stderr(
-    evidence: Evidence, verdict: Verdict, subject: tuple[Allocation, str], read: ReadStderr | None
+    evidence: Evidence, verdict: GroupReport, subject: tuple[Allocation, str], read: ReadStderr | None
 ) -> tuple[tuple[str, ...], tuple[str, ...]]:
     """Return the last lines of the task's stderr, and notes."""
     allocation, task = subject
@@ -276,7 +276,11 @@ def _stderr(
 
 
 def _next(
-    evidence: Evidence, verdict: Verdict, answer: Answer, subject: tuple[Allocation, str] | None, place: tuple[str, ...]
+    evidence: Evidence,
+    verdict: GroupReport,
+    answer: Answer,
+    subject: tuple[Allocation, str] | None,
+    place: tuple[str, ...],
 ) -> str:
     """Return the command that fixes the cause, or else a command that shows details."""
     fault, job, name = verdict.fault, evidence.job, evidence.run or evidence.name

@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from compose.lab.drill.judge import Verdict
+from compose.lab.drill.judge import Grade
 from compose.lab.drill.scoreboard import Run, overall, quantile
 from compose.lab.drill.text import expected_text, seconds
 
@@ -42,14 +42,14 @@ def _row(place: _Place, found: dict[str, list[Run]], kinds: Sequence[str]) -> st
 
 def cell(runs: Sequence[Run]) -> str:
     """Return in a few words how a fault came out on one kind of agents; nothing where it was not made."""
-    made = [run for run in runs if run.verdict is not Verdict.SKIPPED]
+    made = [run for run in runs if run.verdict is not Grade.SKIPPED]
     if not made:
         return "skipped" if runs else ""
     times = sorted(run.received_after for run in made if run.received_after is not None)
     median = seconds(quantile(times, 0.5)) if times else "nothing"
     verdict = overall(made)
-    words = median if verdict is Verdict.OK else f"**{verdict.value}** {median}"
-    good = sum(run.verdict is Verdict.OK for run in made)
+    words = median if verdict is Grade.OK else f"**{verdict.value}** {median}"
+    good = sum(run.verdict is Grade.OK for run in made)
     return words if len(made) == 1 else f"{words} ({good} of {len(made)} ok)"
 
 

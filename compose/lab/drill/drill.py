@@ -19,7 +19,7 @@ import requests
 
 from alert_rules.choices.settings import Times
 from compose.lab.drill.fault import Fault, Unable
-from compose.lab.drill.judge import Judgement, Verdict
+from compose.lab.drill.judge import Grade, Judgement
 from compose.lab.drill.nomad import check_can
 from compose.lab.drill.pause import Pause, Stopped
 from compose.lab.drill.runner import FaultRunner, Unquiet, Watched
@@ -243,7 +243,7 @@ def skipped(job: Job, clients: int, now: float, why: str) -> Run:
         began=now,
         healed_at=0.0,
         quiet_at=None,
-        judgement=Judgement(verdict=Verdict.SKIPPED, lines=(), silent=()),
+        judgement=Judgement(verdict=Grade.SKIPPED, lines=(), silent=()),
         note=why,
     )
 

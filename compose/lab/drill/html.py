@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from datetime import UTC, datetime
 from html import escape
 
-from compose.lab.drill.judge import Line, Trace, Verdict
+from compose.lab.drill.judge import Grade, Line, Trace
 from compose.lab.drill.scoreboard import Run, Scoreboard, agents_of, spreads
 from compose.lab.drill.text import NO_SUCH_ALERT, seconds
 from telemetry.scrape.duration import format_duration
@@ -78,7 +78,7 @@ _LEGEND = (
 
 def _head(board: Scoreboard) -> list[str]:
     counts = Counter(run.verdict for run in board.runs)
-    totals = ", ".join(f"{counts[verdict]} {_verdict(verdict)}" for verdict in Verdict if counts[verdict])
+    totals = ", ".join(f"{counts[verdict]} {_verdict(verdict)}" for verdict in Grade if counts[verdict])
     began = datetime.fromtimestamp(board.began, UTC).strftime("%Y-%m-%d %H:%M UTC")
     versions, intervals = board.versions, board.intervals
     return [
@@ -115,7 +115,7 @@ def _summary(run: Run) -> str:
         for line in run.judgement.lines
         if line.trace is not None and line.trace.received_at
     ]
-    return "<br>".join(arrivals) or ("-" if run.verdict is Verdict.SKIPPED else "nothing")
+    return "<br>".join(arrivals) or ("-" if run.verdict is Grade.SKIPPED else "nothing")
 
 
 def _on(nomad: str, stack: str) -> str:
@@ -165,11 +165,11 @@ def _run(number: int, run: Run) -> str:
         *(_line(line, run, whole) for line in run.judgement.lines),
         *(_trace(trace, None, run, whole, "quiet") for trace in run.judgement.silent),
     ]
-    if not traces and run.verdict is not Verdict.SKIPPED:
+    if not traces and run.verdict is not Grade.SKIPPED:
         parts.append(
             f'<div class="track" role="img" aria-label="no alert fired">{_mark("heal", run.healed_at, whole)}</div>'
         )
-    if run.verdict is not Verdict.SKIPPED:
+    if run.verdict is not Grade.SKIPPED:
         parts.append(
             f'<div class="axis"><span>0 s</span><span>healed {seconds(run.healed_at)} s</span>'
             f"<span>{seconds(whole)} s</span></div>"
@@ -247,7 +247,7 @@ def _moments(trace: Trace) -> Iterable[float]:
     return (moment for moment in times if moment is not None)
 
 
-def _verdict(verdict: Verdict) -> str:
+def _verdict(verdict: Grade) -> str:
     return f'<span class="v {verdict.value}">{verdict.value}</span>'
 
 

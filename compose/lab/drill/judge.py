@@ -13,7 +13,7 @@ MACHINE_SECONDS = 3.0
 """What network and load may add to a promise, which counts neither."""
 
 
-class Verdict(Enum):
+class Grade(Enum):
     """How a fault, or one notification of it, came out; the value is the word on the scoreboard."""
 
     OK = "ok"
@@ -29,12 +29,12 @@ class Verdict(Enum):
     """The fault could not be tried here; the note says why."""
 
 
-_WORST_LAST = (Verdict.OK, Verdict.SKIPPED, Verdict.LATE, Verdict.UNRESOLVED, Verdict.UNEXPECTED, Verdict.MISSING)
+_WORST_LAST = (Grade.OK, Grade.SKIPPED, Grade.LATE, Grade.UNRESOLVED, Grade.UNEXPECTED, Grade.MISSING)
 
 
-def worst(verdicts: Iterable[Verdict]) -> Verdict:
+def worst(verdicts: Iterable[Grade]) -> Grade:
     """Return the worst of *verdicts*, ok when there are none."""
-    return max(verdicts, key=_WORST_LAST.index, default=Verdict.OK)
+    return max(verdicts, key=_WORST_LAST.index, default=Grade.OK)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -103,14 +103,14 @@ class Line(msgspec.Struct, frozen=True, kw_only=True):
     region: str
     within_seconds: float | None
     trace: Trace | None
-    verdict: Verdict
+    verdict: Grade
     absent: tuple[str, ...] = ()
 
 
 class Judgement(msgspec.Struct, frozen=True, kw_only=True):
     """The verdict on a fault, its lines, and the alerts that fired and notified nobody, as consequences should."""
 
-    verdict: Verdict
+    verdict: Grade
     lines: tuple[Line, ...]
     silent: tuple[Trace, ...]
 
@@ -144,14 +144,14 @@ def judge(expected: Iterable[Expected], observed: Observed) -> Judgement:
             del left[trace.alert, trace.region]
         lines.append(_line(one, trace))
     lines += [
-        Line(expected=(), region=trace.region, within_seconds=None, trace=trace, verdict=Verdict.UNEXPECTED)
+        Line(expected=(), region=trace.region, within_seconds=None, trace=trace, verdict=Grade.UNEXPECTED)
         for trace in left.values()
         if trace.received_at
     ]
     silent = tuple(trace for trace in left.values() if trace.firing_at is not None and not trace.received_at)
     whole = [line.verdict for line in lines]
     if observed.quiet_at is None:
-        whole.append(Verdict.UNRESOLVED)
+        whole.append(Grade.UNRESOLVED)
     return Judgement(verdict=worst(whole), lines=tuple(lines), silent=silent)
 
 
@@ -166,15 +166,15 @@ def _line(one: Expected, trace: Trace | None) -> Line:
     )
 
 
-def _verdict(one: Expected, trace: Trace | None) -> Verdict:
+def _verdict(one: Expected, trace: Trace | None) -> Grade:
     if not one.alerts:
-        return Verdict.OK
+        return Grade.OK
     if trace is None or not trace.received_at:
-        return Verdict.MISSING
+        return Grade.MISSING
     if len(trace.received_at) > one.at_most:
-        return Verdict.UNEXPECTED
+        return Grade.UNEXPECTED
     if trace.resolved_at is None:
-        return Verdict.UNRESOLVED
+        return Grade.UNRESOLVED
     if trace.received_at[0] > one.within_seconds + MACHINE_SECONDS:
-        return Verdict.LATE
-    return Verdict.OK
+        return Grade.LATE
+    return Grade.OK

@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Sequence
 
 from compose.lab.drill.beside import beside
-from compose.lab.drill.judge import Line, Verdict
+from compose.lab.drill.judge import Grade, Line
 from compose.lab.drill.scoreboard import Run, Scoreboard, agents_of, spreads
 from compose.lab.drill.text import expected_text, received_text, seconds
 from telemetry.scrape.duration import format_duration
@@ -19,7 +19,7 @@ def board_markdown(board: Scoreboard) -> str:
 def _head(board: Scoreboard) -> list[str]:
     versions, intervals = board.versions, board.intervals
     counts = Counter(run.verdict for run in board.runs)
-    totals = ", ".join(f"{counts[verdict]} {verdict.value}" for verdict in Verdict if counts[verdict])
+    totals = ", ".join(f"{counts[verdict]} {verdict.value}" for verdict in Grade if counts[verdict])
     return [
         "<!-- Written by `outrider drill --markdown FILE`; do not edit. -->",
         "# Scoreboard",
@@ -65,7 +65,7 @@ def _table(runs: Sequence[Run]) -> list[str]:
         "|---|---|---|---|---|---|---|---|---|---|---|",
     ]
     for run in runs:
-        if run.number > 1 and run.verdict is Verdict.OK:
+        if run.number > 1 and run.verdict is Grade.OK:
             continue
         lines: tuple[Line | None, ...] = run.judgement.lines or (None,)
         rows += [_row(run, line, is_first=number == 0) for number, line in enumerate(lines)]
@@ -74,7 +74,7 @@ def _table(runs: Sequence[Run]) -> list[str]:
 
 def _row(run: Run, line: Line | None, *, is_first: bool) -> str:
     trace = None if line is None else line.trace
-    nothing = "-" if run.verdict is Verdict.SKIPPED else "nothing"
+    nothing = "-" if run.verdict is Grade.SKIPPED else "nothing"
     received = None if trace is None or not trace.received_at else trace.received_at[0]
     cells = [
         run.fault if is_first else "",

@@ -11,7 +11,7 @@ from alert_rules.choices.settings import RuleSettings, Times
 from alert_rules.model import budget
 from alert_rules.rule_set import rule_set
 from compose.lab.drill.fault import Fault, Setup, Stage, Unable
-from compose.lab.drill.judge import Expected, Judgement, Observed, Verdict, judge, promised
+from compose.lab.drill.judge import Expected, Grade, Judgement, Observed, judge, promised
 from compose.lab.drill.observe import Observer
 from compose.lab.drill.scoreboard import Run
 from compose.lab.drill.stacks.running import RunningStack
@@ -255,4 +255,4 @@ def times_of(*, fast: bool) -> Times:
     )
 
 
-_SKIPPED = Judgement(verdict=Verdict.SKIPPED, lines=(), silent=())
+_SKIPPED = Judgement(verdict=Grade.SKIPPED, lines=(), silent=())

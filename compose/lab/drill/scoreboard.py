@@ -11,7 +11,7 @@ from collections.abc import Iterable, Sequence
 import msgspec
 
 from compose.lab.drill.fault import Later
-from compose.lab.drill.judge import Judgement, Verdict, worst
+from compose.lab.drill.judge import Grade, Judgement, worst
 
 FORMAT = 1
 """Grows when a field changes its meaning or goes."""
@@ -56,7 +56,7 @@ class Run(msgspec.Struct, frozen=True, kw_only=True):
     """The stack that is judged; empty for the cluster's own Prometheus."""
 
     @property
-    def verdict(self) -> Verdict:
+    def verdict(self) -> Grade:
         """The verdict on it."""
         return self.judgement.verdict
 
@@ -91,7 +91,7 @@ class Scoreboard(msgspec.Struct, frozen=True, kw_only=True):
     processors: int
     versions: Versions
     intervals: Intervals
-    verdict: Verdict
+    verdict: Grade
     runs: tuple[Run, ...]
     waiting: tuple[Waiting, ...]
     drills: int = 1
@@ -168,9 +168,9 @@ def _kind(run: Run) -> tuple[str, str, str, int]:
     return run.nomad, run.stack, run.fault, run.servers
 
 
-def overall(runs: Iterable[Run]) -> Verdict:
+def overall(runs: Iterable[Run]) -> Grade:
     """Return the worst verdict; what was skipped has none, and is no failure."""
-    return worst(run.verdict for run in runs if run.verdict is not Verdict.SKIPPED)
+    return worst(run.verdict for run in runs if run.verdict is not Grade.SKIPPED)
 
 
 def spreads(runs: Sequence[Run]) -> tuple[Spread, ...]:

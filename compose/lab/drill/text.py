@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Sequence
 from itertools import groupby
 
-from compose.lab.drill.judge import Line, Trace, Verdict
+from compose.lab.drill.judge import Grade, Line, Trace
 from compose.lab.drill.scoreboard import Run, Scoreboard, Spread, spreads
 from telemetry.scrape.duration import format_duration
 
@@ -35,7 +35,7 @@ def run_lines(run: Run) -> list[str]:
 def summary(board: Scoreboard) -> list[str]:
     """Return what stands below the runs: the spread of repeated ones, how many of each verdict, and how long it took."""
     counts = Counter(run.verdict for run in board.runs)
-    totals = ", ".join(f"{counts[verdict]} {verdict.value}" for verdict in Verdict if counts[verdict])
+    totals = ", ".join(f"{counts[verdict]} {verdict.value}" for verdict in Grade if counts[verdict])
     took = format_duration(round(board.took_seconds))
     return [*spread_lines(spreads(board.runs)), "", f"{totals or 'nothing was run'}, in {took}; seed {board.seed}"]
 
@@ -94,9 +94,9 @@ def seconds(value: float | None) -> str:
     return f"{value:.1f}" if value < 999.95 else f"{value:.0f}"
 
 
-def _line(verdict: Verdict, fault: str, servers: str, line: Line | None) -> str:
+def _line(verdict: Grade, fault: str, servers: str, line: Line | None) -> str:
     if line is None:
-        skipped = "-" if verdict is Verdict.SKIPPED else _NOTHING
+        skipped = "-" if verdict is Grade.SKIPPED else _NOTHING
         return _row(verdict.value, fault, servers, skipped, skipped, ("-",) * 4)
     return _row(verdict.value, fault, servers, expected_text(line), received_text(line), _times(line.trace))
 
@@ -112,9 +112,9 @@ def _notes(run: Run) -> list[str]:
     notes = [
         f"{line.trace.alert} was promised within {seconds(line.within_seconds)} s"
         for line in run.judgement.lines
-        if line.verdict is Verdict.LATE and line.trace is not None
+        if line.verdict is Grade.LATE and line.trace is not None
     ]
-    if run.quiet_at is None and run.verdict is not Verdict.SKIPPED:
+    if run.quiet_at is None and run.verdict is not Grade.SKIPPED:
         notes.append("alerts still fired when the wait for their end was over")
     return [*notes, run.note] if run.note else notes
 

@@ -6,7 +6,7 @@ from pathlib import Path
 import msgspec
 
 from telemetry.jobs.groups import GroupKey, StoredGroup
-from telemetry.jobs.outages import State, Verdict
+from telemetry.jobs.outages import GroupState, Verdict
 from telemetry.jobs.vanished import VanishedGroup
 from telemetry.judging.clients import KnownClient
 from telemetry.judging.records import Record
@@ -45,7 +45,7 @@ class _Version1(msgspec.Struct, frozen=True, tag_field="version", tag=1):
             passed[service[:3]].append(service[3])
         for failure in self.failing:
             failing[failure[:3]].append(failure[3:])
-        served, serving = {each[:3]: each[3] for each in self.served}, Verdict(State.SERVING)
+        served, serving = {each[:3]: each[3] for each in self.served}, Verdict(GroupState.SERVING)
         return Memory(
             groups=[StoredGroup(key, at, serving, (*passed[key],), (*failing[key],)) for key, at in served.items()]
         )

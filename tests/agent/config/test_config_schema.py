@@ -23,7 +23,7 @@ from agent.config.schema import (
     VaultSettings,
 )
 from agent.config.schema_agent import AGENT
-from agent.config.schema_keys import BlockSpec, Key, Kind, State
+from agent.config.schema_keys import BlockSpec, Key, KeySupport, Kind
 from agent.config.schema_telemetry import TELEMETRY
 from agent.tls.settings import TlsSettings
 from telemetry.stanza import TelemetryConfig
@@ -124,7 +124,7 @@ def test_names_are_unique_in_their_block():
 
 def test_what_protects_is_never_passed_over():
     """The limits of raw_exec and a choice of ciphers are errors while they are not there."""
-    protective = {f"{path}.{key.name}" for path, key in keys() if key.state is State.PROTECTIVE}
+    protective = {f"{path}.{key.name}" for path, key in keys() if key.state is KeySupport.PROTECTIVE}
 
     assert {
         "tls.rpc_upgrade_mode",
@@ -137,10 +137,10 @@ def test_what_protects_is_never_passed_over():
 
 def test_no_key_of_the_telemetry_block_is_kept_without_an_effect():
     """Each works, or says why there is nothing to switch off, or why it is refused."""
-    states = {state: {key.name for key in TELEMETRY.keys if key.state is state} for state in State}
+    states = {state: {key.name for key in TELEMETRY.keys if key.state is state} for state in KeySupport}
 
-    assert not states[State.ACCEPTED] | states[State.PROTECTIVE]
-    assert {"disable_quota_utilization_metrics", "disable_rpc_rate_metrics_labels"} == states[State.MOOT]
-    assert {name for name in states[State.REFUSED] if not name.startswith("circonus_")} == set()
-    assert {key.name for key in TELEMETRY.keys if not key.field} == states[State.REFUSED]
-    assert 14 == len(states[State.REFUSED])
+    assert not states[KeySupport.ACCEPTED] | states[KeySupport.PROTECTIVE]
+    assert {"disable_quota_utilization_metrics", "disable_rpc_rate_metrics_labels"} == states[KeySupport.MOOT]
+    assert {name for name in states[KeySupport.REFUSED] if not name.startswith("circonus_")} == set()
+    assert {key.name for key in TELEMETRY.keys if not key.field} == states[KeySupport.REFUSED]
+    assert 14 == len(states[KeySupport.REFUSED])

@@ -7,7 +7,7 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from agent.gossip import wire
-from agent.gossip.members import Event, State, Status
+from agent.gossip.members import Event, Liveness, Status
 from agent.gossip.swim import Swim, SwimSettings
 from agent.gossip.wire import Address, Alive, Dead, JoinIntent, LeaveIntent, Left, Suspect
 from tests.agent.gossip.gossip_world import GossipWorld, Recorded
@@ -66,7 +66,7 @@ def test_incarnation_decides_whatever_the_order(messages, chance):
     last = Alive("a", "10.0.0.9", 4648, 7, {"id": "x"})
     for message in [*messages, last]:
         swim.on_packet(Address("10.0.0.9", 4648), wire.join([wire.encode(message)]), 1.0)
-    assert swim.members.get("a").state is State.ALIVE
+    assert swim.members.get("a").state is Liveness.ALIVE
     assert swim.members.get("a").incarnation == 7
 
 

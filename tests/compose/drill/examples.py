@@ -1,6 +1,6 @@
 """A scoreboard with one run of every kind, the same at each call."""
 
-from compose.lab.drill.judge import Judgement, Line, Trace, Verdict
+from compose.lab.drill.judge import Grade, Judgement, Line, Trace
 from compose.lab.drill.scoreboard import FORMAT, Intervals, Run, Scoreboard, Versions, Waiting, overall
 
 BEGAN = 1_795_608_000.0  # 2026-11-25 12:00 UTC
@@ -47,26 +47,26 @@ def runs():
     stray = trace("NomadServerDown", [140.0, 200.0], pending=20.0, firing=135.0, resolved=250.0)
     quiet = trace("NomadServerDown", pending=10.0, firing=90.0)
     return (
-        run("silent", Verdict.OK),
+        run("silent", Grade.OK),
         run(
             "risk",
-            Verdict.OK,
-            [line(Verdict.OK, ("NomadQuorumAtRisk", "NomadNoLeader"), risk)],
+            Grade.OK,
+            [line(Grade.OK, ("NomadQuorumAtRisk", "NomadNoLeader"), risk)],
             silent=[quiet],
             servers=5,
         ),
-        run("slow", Verdict.LATE, [line(Verdict.LATE, ("NomadQuorumAtRisk",), late)]),
+        run("slow", Grade.LATE, [line(Grade.LATE, ("NomadQuorumAtRisk",), late)]),
         run(
             "leak",
-            Verdict.UNEXPECTED,
+            Grade.UNEXPECTED,
             [
-                line(Verdict.OK, ("NomadQuorumAtRisk",), risk),
-                line(Verdict.UNEXPECTED, (), stray, within=None),
+                line(Grade.OK, ("NomadQuorumAtRisk",), risk),
+                line(Grade.UNEXPECTED, (), stray, within=None),
             ],
         ),
-        run("gone", Verdict.MISSING, [line(Verdict.MISSING, ("NomadQuorumLost",), None)], quiet=None),
-        run("later", Verdict.OK, [line(Verdict.OK, (), None, within=None, absent=("NomadHeartbeatsMissed",))]),
-        run("unable", Verdict.SKIPPED, quiet=None, note="it takes a C compiler & <gcc>"),
+        run("gone", Grade.MISSING, [line(Grade.MISSING, ("NomadQuorumLost",), None)], quiet=None),
+        run("later", Grade.OK, [line(Grade.OK, (), None, within=None, absent=("NomadHeartbeatsMissed",))]),
+        run("unable", Grade.SKIPPED, quiet=None, note="it takes a C compiler & <gcc>"),
     )
 
 

@@ -6,9 +6,9 @@ from compose.lab.drill.judge import (
     MACHINE_SECONDS,
     Arrival,
     Expected,
+    Grade,
     Observed,
     Trace,
-    Verdict,
     judge,
     promised,
     worst,
@@ -37,21 +37,21 @@ def observed(*traces, quiet=260.0):
 @pytest.mark.parametrize(
     ("wanted", "seen", "verdict"),
     [
-        ([], observed(), Verdict.OK),
-        ([expected("A")], observed(trace("A", 90.0)), Verdict.OK),
-        ([expected("A")], observed(trace("A", 95.0 + MACHINE_SECONDS)), Verdict.OK),
-        ([expected("A")], observed(trace("A", 95.1 + MACHINE_SECONDS)), Verdict.LATE),
-        ([expected("A")], observed(), Verdict.MISSING),
-        ([expected("A")], observed(trace("A")), Verdict.MISSING),
-        ([expected("A")], observed(trace("A", 90.0, resolved=None)), Verdict.UNRESOLVED),
-        ([expected("A")], observed(trace("A", 90.0), quiet=None), Verdict.UNRESOLVED),
-        ([], observed(trace("B", 30.0)), Verdict.UNEXPECTED),
-        ([expected("A")], observed(trace("A", 90.0), trace("B", 30.0)), Verdict.UNEXPECTED),
-        ([expected("A")], observed(trace("A", 90.0, 150.0)), Verdict.UNEXPECTED),
-        ([expected("A", at_most=2)], observed(trace("A", 90.0, 150.0)), Verdict.OK),
-        ([expected("A")], observed(trace("B", 30.0)), Verdict.MISSING),
-        ([expected("A"), expected("B")], observed(trace("A", 90.0), trace("B", 91.0)), Verdict.OK),
-        ([expected("A"), expected("B")], observed(trace("A", 90.0)), Verdict.MISSING),
+        ([], observed(), Grade.OK),
+        ([expected("A")], observed(trace("A", 90.0)), Grade.OK),
+        ([expected("A")], observed(trace("A", 95.0 + MACHINE_SECONDS)), Grade.OK),
+        ([expected("A")], observed(trace("A", 95.1 + MACHINE_SECONDS)), Grade.LATE),
+        ([expected("A")], observed(), Grade.MISSING),
+        ([expected("A")], observed(trace("A")), Grade.MISSING),
+        ([expected("A")], observed(trace("A", 90.0, resolved=None)), Grade.UNRESOLVED),
+        ([expected("A")], observed(trace("A", 90.0), quiet=None), Grade.UNRESOLVED),
+        ([], observed(trace("B", 30.0)), Grade.UNEXPECTED),
+        ([expected("A")], observed(trace("A", 90.0), trace("B", 30.0)), Grade.UNEXPECTED),
+        ([expected("A")], observed(trace("A", 90.0, 150.0)), Grade.UNEXPECTED),
+        ([expected("A", at_most=2)], observed(trace("A", 90.0, 150.0)), Grade.OK),
+        ([expected("A")], observed(trace("B", 30.0)), Grade.MISSING),
+        ([expected("A"), expected("B")], observed(trace("A", 90.0), trace("B", 91.0)), Grade.OK),
+        ([expected("A"), expected("B")], observed(trace("A", 90.0)), Grade.MISSING),
     ],
 )
 def test_the_verdict_follows_from_what_arrived(wanted, seen, verdict):
@@ -66,9 +66,9 @@ def test_one_of_several_alerts_is_enough():
     one = judge(either, observed(trace("B", 20.0), trace("A")))
     both = judge(either, observed(trace("B", 20.0), trace("A", 30.0)))
 
-    assert (Verdict.OK, "B") == (one.verdict, one.lines[0].trace.alert)
+    assert (Grade.OK, "B") == (one.verdict, one.lines[0].trace.alert)
     assert ("A",) == tuple(each.alert for each in one.silent)
-    assert Verdict.UNEXPECTED is both.verdict
+    assert Grade.UNEXPECTED is both.verdict
     assert ["B", "A"] == [each.trace.alert for each in both.lines]
 
 
@@ -79,15 +79,15 @@ def test_the_region_counts():
     wrong = judge(wanted, observed(trace("A", 20.0, region="global")))
     without = judge(wanted, observed(trace("A", 20.0, region="")))
 
-    assert [Verdict.MISSING, Verdict.UNEXPECTED] == [each.verdict for each in wrong.lines]
-    assert Verdict.OK is without.verdict
+    assert [Grade.MISSING, Grade.UNEXPECTED] == [each.verdict for each in wrong.lines]
+    assert Grade.OK is without.verdict
 
 
 def test_what_fires_without_a_notification_is_listed_apart():
     """Consequences that their cause silenced change no verdict; what was only pending is no news at all."""
     judged = judge([expected("A")], observed(trace("A", 90.0), trace("B"), trace("C", firing=None)))
 
-    assert Verdict.OK is judged.verdict
+    assert Grade.OK is judged.verdict
     assert ["B"] == [each.alert for each in judged.silent]
 
 
@@ -95,7 +95,7 @@ def test_an_alert_that_the_build_lacks_is_not_missing():
     """With none of its alerts in the build an expectation is void, and says which it was."""
     judged = judge([expected(absent=("NomadHeartbeatsMissed",))], observed())
 
-    assert Verdict.OK is judged.verdict
+    assert Grade.OK is judged.verdict
     assert ("NomadHeartbeatsMissed",) == judged.lines[0].absent
 
 
@@ -115,7 +115,7 @@ def test_a_promise_is_that_of_the_rule_and_what_the_fault_needs():
 
 def test_the_worst_verdict_is_what_did_not_arrive():
     """Missing is worse than unexpected, that than unresolved, that than late, and nothing at all is ok."""
-    order = [Verdict.OK, Verdict.LATE, Verdict.UNRESOLVED, Verdict.UNEXPECTED, Verdict.MISSING]
+    order = [Grade.OK, Grade.LATE, Grade.UNRESOLVED, Grade.UNEXPECTED, Grade.MISSING]
 
     assert order == [worst(order[: number + 1]) for number in range(len(order))]
-    assert Verdict.OK is worst([])
+    assert Grade.OK is worst([])

@@ -8,7 +8,7 @@ from alert_rules.choices.settings import Times
 from compose.lab.drill.churn import AWAY_SECONDS, ELECTIONS_MAX, Churn, ChurnPlan, ChurnResult, Deed, summary
 from compose.lab.drill.drill import Drill, DrillSettings, Queue, jobs_of, skipped
 from compose.lab.drill.fault import Setup, Unable
-from compose.lab.drill.judge import Verdict
+from compose.lab.drill.judge import Grade
 from compose.lab.drill.matrix import FAULTS, find
 from compose.lab.drill.pause import Pause, Stopped
 from compose.lab.drill.ports import BLOCK, NoPorts, PortBlocks
@@ -59,7 +59,7 @@ def test_a_fault_that_cannot_be_made_has_a_note_and_no_verdict():
     """It is skipped with its reason."""
     run = skipped(jobs_of([find("disk-slow")], (3,), 1)[0], 6, 1.0, "no compiler")
 
-    assert (Verdict.SKIPPED, "no compiler", ()) == (run.verdict, run.note, run.judgement.lines)
+    assert (Grade.SKIPPED, "no compiler", ()) == (run.verdict, run.note, run.judgement.lines)
 
 
 def test_blocks_of_ports_never_overlap_and_are_free():
@@ -222,6 +222,6 @@ def test_what_a_machine_cannot_do_is_skipped_and_the_rest_goes_on():
 
     assert drill.failure is None
     assert 4 == len(said) == len(board.runs)
-    assert {Verdict.SKIPPED} == {run.verdict for run in board.runs}
+    assert {Grade.SKIPPED} == {run.verdict for run in board.runs}
     assert ["kill-leader", "kill-leader", "disk-slow", "disk-slow"] == [run.fault for run in board.runs]
     assert "no disk-slow here" == board.runs[2].note

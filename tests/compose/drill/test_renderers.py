@@ -8,7 +8,7 @@ import pytest
 
 from compose.commands.drill import exit_code
 from compose.lab.drill import html, markdown, text
-from compose.lab.drill.judge import Verdict
+from compose.lab.drill.judge import Grade
 from compose.lab.drill.scoreboard import Scoreboard, from_json, joined, overall, quantile, spreads, to_json
 from tests.compose.drill import examples
 
@@ -46,7 +46,7 @@ def test_a_terminal_shows_it_in_120_columns():
     """
     longest = "NomadExpectedServersOutdated"
     seen = examples.trace(longest, [1_000.0, 1_060.0], pending=1_000.0, firing=1_000.0, resolved=1_100.0)
-    wide = examples.run("x" * 25, Verdict.UNRESOLVED, [examples.line(Verdict.UNRESOLVED, (longest, "Other"), seen)])
+    wide = examples.run("x" * 25, Grade.UNRESOLVED, [examples.line(Grade.UNRESOLVED, (longest, "Other"), seen)])
 
     shown = text.board_text(examples.board())
 
@@ -104,39 +104,39 @@ def test_what_is_made_again_takes_the_place_of_what_it_was():
     """Of a fault on one size all runs are replaced, the others stay where they are, and what is new comes last."""
     earlier = examples.board(
         [
-            examples.run("a", Verdict.MISSING),
-            examples.run("a", Verdict.OK, number=2),
-            examples.run("a", Verdict.OK, servers=5),
-            examples.run("b", Verdict.OK),
+            examples.run("a", Grade.MISSING),
+            examples.run("a", Grade.OK, number=2),
+            examples.run("a", Grade.OK, servers=5),
+            examples.run("b", Grade.OK),
         ]
     )
     later = examples.board(
-        [examples.run("a", Verdict.OK), examples.run("a", Verdict.LATE, number=2), examples.run("c", Verdict.OK)]
+        [examples.run("a", Grade.OK), examples.run("a", Grade.LATE, number=2), examples.run("c", Grade.OK)]
     )
 
     both = joined(earlier, later)
 
     assert [("a", 3), ("a", 3), ("a", 5), ("b", 3), ("c", 3)] == [(run.fault, run.servers) for run in both.runs]
     assert ["ok", "late", "ok", "ok", "ok"] == [run.verdict.value for run in both.runs]
-    assert (Verdict.LATE, 2, 2 * 754.0) == (both.verdict, both.drills, both.took_seconds)
+    assert (Grade.LATE, 2, 2 * 754.0) == (both.verdict, both.drills, both.took_seconds)
 
 
 def test_runs_are_added_to_those_there_are():
     """Runs of the same fault on the same size and agents are numbered on, and all of them stay."""
-    earlier = examples.board([examples.run("a", Verdict.OK), examples.run("a", Verdict.LATE, number=2)])
-    later = examples.board([examples.run("a", Verdict.OK), examples.run("a", Verdict.OK, servers=5)])
+    earlier = examples.board([examples.run("a", Grade.OK), examples.run("a", Grade.LATE, number=2)])
+    later = examples.board([examples.run("a", Grade.OK), examples.run("a", Grade.OK, servers=5)])
 
     both = joined(earlier, later, adds=True)
 
     assert [("a", 3, 1), ("a", 3, 2), ("a", 3, 3), ("a", 5, 1)] == [
         (run.fault, run.servers, run.number) for run in both.runs
     ]
-    assert (Verdict.LATE, 2) == (both.verdict, both.drills)
+    assert (Grade.LATE, 2) == (both.verdict, both.drills)
 
 
 def test_runs_on_a_real_nomad_stand_beside_ours():
     """The same fault on other agents is another one: neither replaces the other, nor are their times mixed."""
-    ours = examples.run("a", Verdict.OK, [examples.line(Verdict.OK, ("X",), examples.trace("X", [50.0]))])
+    ours = examples.run("a", Grade.OK, [examples.line(Grade.OK, ("X",), examples.trace("X", [50.0]))])
     real = msgspec.structs.replace(ours, nomad="1.11.3")
 
     both = joined(examples.board([ours]), examples.board([real]))
@@ -252,13 +252,13 @@ def test_repeated_faults_have_a_spread():
     made = [
         examples.run(
             "risk",
-            Verdict.OK,
-            [examples.line(Verdict.OK, ("NomadQuorumAtRisk",), examples.trace("NomadQuorumAtRisk", [seconds]))],
+            Grade.OK,
+            [examples.line(Grade.OK, ("NomadQuorumAtRisk",), examples.trace("NomadQuorumAtRisk", [seconds]))],
             number=number,
         )
         for number, seconds in enumerate(range(70, 90), start=1)
     ]
-    made.append(examples.run("risk", Verdict.MISSING, [examples.line(Verdict.MISSING, ("NomadQuorumAtRisk",), None)]))
+    made.append(examples.run("risk", Grade.MISSING, [examples.line(Grade.MISSING, ("NomadQuorumAtRisk",), None)]))
 
     (found,) = spreads(made)
 
@@ -283,8 +283,8 @@ def test_what_was_skipped_is_no_failure():
     """The verdict on the whole is the worst of those that were tried."""
     ran = examples.runs()
 
-    assert Verdict.OK is overall([ran[0], ran[6]])
-    assert Verdict.MISSING is overall(ran)
+    assert Grade.OK is overall([ran[0], ran[6]])
+    assert Grade.MISSING is overall(ran)
 
 
 def test_agents_stand_side_by_side():
@@ -293,11 +293,11 @@ def test_agents_stand_side_by_side():
     The times of other stacks stay out of the columns.
     """
 
-    def made(nomad, after, verdict=Verdict.OK, number=1):
+    def made(nomad, after, verdict=Grade.OK, number=1):
         risk = examples.line(verdict, ("NomadQuorumAtRisk",), examples.trace("NomadQuorumAtRisk", [after]))
         return msgspec.structs.replace(examples.run("a", verdict, [risk], number=number), nomad=nomad)
 
-    runs = [made("1.9.7", 90.0, Verdict.LATE), made("1.11.3", 51.0), made("1.11.3", 53.0, number=2), made("", 48.0)]
+    runs = [made("1.9.7", 90.0, Grade.LATE), made("1.11.3", 51.0), made("1.11.3", 53.0, number=2), made("", 48.0)]
     slow = msgspec.structs.replace(made("", 150.0), stack="slow")
 
     page = markdown.board_markdown(examples.board([*runs, slow]))
@@ -312,7 +312,7 @@ def test_agents_stand_side_by_side():
 def test_the_exit_code_says_whether_all_is_ok():
     """0 for nothing but ok, 1 for anything worse, 130 for a drill that was broken off."""
     [fine, missing] = (
-        next(run for run in examples.runs() if run.verdict is verdict) for verdict in (Verdict.OK, Verdict.MISSING)
+        next(run for run in examples.runs() if run.verdict is verdict) for verdict in (Grade.OK, Grade.MISSING)
     )
 
     codes = [

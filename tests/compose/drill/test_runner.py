@@ -9,7 +9,7 @@ import pytest
 
 from alert_rules.choices.settings import ExpectedRegion, RuleSettings
 from compose.lab.drill.fault import Fault, Setup, Unable, one
-from compose.lab.drill.judge import Verdict
+from compose.lab.drill.judge import Grade
 from compose.lab.drill.observe import ActiveAlert, Traces
 from compose.lab.drill.runner import FaultRunner, Unquiet
 from compose.lab.local.cluster import LocalError
@@ -152,7 +152,7 @@ def test_a_fault_is_healed_once_all_has_arrived_and_ends_when_all_is_over():
     """Watchers anew, health, injection, the page, healing, and quiet; the times of each are kept."""
     ran, stage = run(fault(one(LOST)), PAGE)
 
-    assert Verdict.OK is ran.verdict
+    assert Grade.OK is ran.verdict
     assert ["renew", "well", "inject", "heal", "restore", "well"] == stage.done
     (line,) = ran.judgement.lines
     assert 15.0 == pytest.approx(line.trace.received_at[0], abs=STEP_SECONDS)
@@ -166,7 +166,7 @@ def test_what_does_not_arrive_is_waited_for_beyond_its_promise():
     ran, _ = run(fault(one(LOST)))
 
     promise = ran.judgement.lines[0].within_seconds
-    assert Verdict.MISSING is ran.verdict
+    assert Grade.MISSING is ran.verdict
     assert promise * 1.25 + 20.0 == pytest.approx(ran.healed_at, abs=2.0)
 
 
@@ -176,7 +176,7 @@ def test_a_consequence_that_is_pending_gets_to_fire():
 
     ran, _ = run(fault(one(LOST)), PAGE, leak)
 
-    assert Verdict.UNEXPECTED is ran.verdict
+    assert Grade.UNEXPECTED is ran.verdict
     assert ran.healed_at >= 75.0
 
 
@@ -187,14 +187,14 @@ def test_what_comes_with_the_end_of_a_silent_fault_is_unexpected():
     ran, _ = run(fault(lasts=30.0), echo)
 
     assert 30.0 <= ran.healed_at < 41.0
-    assert Verdict.UNEXPECTED is ran.verdict
+    assert Grade.UNEXPECTED is ran.verdict
 
 
 def test_alerts_that_never_end_are_unresolved():
     """The wait for quiet has an end, and there is no time of quiet."""
     ran, _ = run(fault(one(LOST)), Played(LOST, pending=4.0, firing=10.0, told=15.0))
 
-    assert Verdict.UNRESOLVED is ran.verdict
+    assert Grade.UNRESOLVED is ran.verdict
     assert ran.quiet_at is None
 
 
@@ -202,7 +202,7 @@ def test_a_fault_that_cannot_be_made_is_undone_and_skipped():
     """What was half done is taken back, and the note says why."""
     ran, stage = run(fault(one(LOST), error=Unable("no compiler")))
 
-    assert (Verdict.SKIPPED, "no compiler") == (ran.verdict, ran.note)
+    assert (Grade.SKIPPED, "no compiler") == (ran.verdict, ran.note)
     assert "restore" == stage.done[-1]
 
 
@@ -210,7 +210,7 @@ def test_a_stage_that_breaks_is_judged_by_what_was_seen():
     """An error amid a fault is its note, and the stage counts as one that is not quiet."""
     ran, _ = run(fault(one(LOST), error=LocalError("server-1 does not run")))
 
-    assert (Verdict.MISSING, "server-1 does not run", None) == (ran.verdict, ran.note, ran.quiet_at)
+    assert (Grade.MISSING, "server-1 does not run", None) == (ran.verdict, ran.note, ran.quiet_at)
 
 
 def test_a_stage_that_is_not_quiet_to_begin_with_is_refused():
@@ -254,5 +254,5 @@ def test_a_fault_that_brings_nothing_is_quiet_from_its_end_on():
     """However long it was quiet before, the fault ends when it is healed."""
     ran, _ = run(fault(lasts=30.0))
 
-    assert Verdict.OK is ran.verdict
+    assert Grade.OK is ran.verdict
     assert ran.healed_at == ran.quiet_at >= 30.0

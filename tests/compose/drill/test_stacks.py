@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from alert_rules.choices.settings import ExpectedRegion, RuleSettings, Times
 from compose.commands.drill import drill_command
 from compose.lab.drill.fault import one
-from compose.lab.drill.judge import Verdict
+from compose.lab.drill.judge import Grade
 from compose.lab.drill.ports import BLOCK
 from compose.lab.drill.randomized.judge import judge
 from compose.lab.drill.randomized.record import OPERATORS
@@ -97,14 +97,14 @@ def test_each_stack_is_judged_alone_against_its_own_promise():
 
     found = results(("quick", 0.0, [PAGE]), ("delayed", 60.0, [slow]), ("late", 0.0, [slow]), ("mute", 0.0, []))
 
-    assert {"quick": Verdict.OK, "delayed": Verdict.OK, "late": Verdict.LATE, "mute": Verdict.MISSING} == found
+    assert {"quick": Grade.OK, "delayed": Grade.OK, "late": Grade.LATE, "mute": Grade.MISSING} == found
 
 
 def test_a_notification_just_before_the_fault_is_unexpected():
     """The drill waits for a random moment, and observes during that wait."""
     early = Played("NomadNoLeader", pending=-0.9, firing=-0.9, told=-0.9, over=-0.1, told_over=1.0)
 
-    assert {"one": Verdict.UNEXPECTED} == results(("one", 0.0, [early, PAGE]))
+    assert {"one": Grade.UNEXPECTED} == results(("one", 0.0, [early, PAGE]))
 
 
 def test_a_notification_during_the_start_counts_against_the_first_fault_alone():
@@ -117,7 +117,7 @@ def test_a_notification_during_the_start_counts_against_the_first_fault_alone():
 
     runs = [runner.run(fault(), number, random.Random(1)) for number in (1, 2)]
 
-    assert [Verdict.UNEXPECTED, Verdict.OK] == [run.verdict for run in runs]
+    assert [Grade.UNEXPECTED, Grade.OK] == [run.verdict for run in runs]
 
 
 @pytest.mark.parametrize(
