@@ -7,6 +7,7 @@ from alert_rules.model.groups import Group
 from alert_rules.model.records import carrying, judged
 from alert_rules.model.rule_types import Part
 from alert_rules.model.spec import AlertSpec, Number
+from alert_rules.recording.evidence import current
 from alert_rules.texts.views import TELEMETRY
 from telemetry.apis.certificate import SHORT_SECONDS, WARNING_SECONDS, WARNING_SHARE
 from telemetry.catalogue.external import UP
@@ -109,7 +110,7 @@ _UNWATCHED = f"""
 (outrider_jobs_blind and on ({_EXPORTER}) present_over_time(outrider_jobs_blind{{reason!="no leader"}}[$restart]))
 or label_replace(outrider_exporter_source_denied{{source="workload"}} == 1, "reason", "denied", "", "")
 or label_replace(
-  0 * outrider_jobs_left_out unless on ({_EXPORTER}) ({_JUDGES_JOBS} or outrider_jobs_blind),
+  0 * {current("outrider_jobs_left_out")} unless on ({_EXPORTER}) ({_JUDGES_JOBS} or outrider_jobs_blind),
   "reason", "older release", "", ""
 )
 or up{{role="exporter"}} < max_over_time(up{{role="exporter"}}[$gap])
@@ -122,8 +123,18 @@ JOBS_UNWATCHED = AlertSpec(
     "`source_denied` covers an exporter that has no `outrider_jobs_blind`.",
     expr=f"""
     {carrying(_UNWATCHED, _EXPORTER, "reason")}
-    unless on (cluster, region) ({_SERVERS_GONE} unless on (cluster, region) {QUORUM_HOLDS})
+    unless on (cluster, region) $servers_in_outage > 0
     """,
+    parts=(
+        Part(
+            "servers_in_outage",
+            f"""
+            group by (cluster, region) ({_SERVERS_GONE} unless on (cluster, region) {QUORUM_HOLDS})
+            or 0 * group by (cluster, region) (up{{role="exporter"}})
+            """,
+            "1 while most servers are gone, and `serve` does not find them alive; otherwise 0.",
+        ),
+    ),
     onset=_NOTICED,
     hold_seconds=RESTART_SECONDS,
     hold_why="Longer than the exporter needs to start and read the jobs.",

@@ -131,7 +131,7 @@ def test_the_alert_about_failing_rules_is_only_where_prometheus_evaluates(text, 
 def test_alerts_are_short_enough_to_review(text):
     """The median leaves out the alerts of `serve`, which repeat one generated shape."""
     measured = lengths(settings(text))
-    limits = {"NomadSchedulingSlow": 1_150, "OutriderJobsUnwatched": 1_150}  # four schedulers, and four reasons
+    limits = {"NomadSchedulingSlow": 1_150}  # four schedulers
     limits |= {name: 1_200 for name, spec in BY_NAME.items() if spec.fallback}
 
     assert statistics.median(length for alert, length in measured.items() if not BY_NAME[alert].judged) <= 250

@@ -247,6 +247,12 @@ CASES = (
         for left, lifetime, is_due in ((335, 840, True), (336, 840, False), (1, 24, False), (0.5, 24, True))
     ),
     Case(
+        alert="OutriderJobsUnwatched",
+        name="an older exporter is removed while Prometheus restarts, so its series are not marked stale",
+        series=_SERVERS | {'outrider_jobs_left_out{instance="old"}': "0x2"},
+        silent=(95.0, 200.0),
+    ),
+    Case(
         alert="OutriderHistoryFailing",
         name="one write fails",
         series={'outrider_history_failing{instance="e1", reason="unwritable"}': "_x12 1x24 stale"},
