@@ -26,6 +26,7 @@ from telemetry.shared.clock import Clock
 
 log = logging.getLogger(__name__)
 
+_SAVE_SECONDS = 3.0
 FAILED_PAUSE_SECONDS = 1.0
 
 
@@ -81,7 +82,7 @@ class Poller:
         if settings.consul is not None:
             named.append(("consul", ConsulChecksReader(settings.consul, reading)))
         if settings.state_file is not None:
-            named.append(("state", StateWriter(settings.state_file, reading)))
+            named.append((StateWriter.task, StateWriter(settings.state_file, reading)))
         if settings.synthetic_job is not None:
             named.append(("test job", SyntheticJobRunner(settings.synthetic_job, settings, reading)))
         else:
@@ -95,8 +96,11 @@ class Poller:
             thread.start()
 
     def stop(self) -> None:
-        """Let every reader end after the read it is at; waits for none, as a server may hang."""
+        """Let every reader end after its present read. Waits only for the state file, because a server may hang."""
         self._stop.set()
+        for thread in self._threads:
+            if thread.name == StateWriter.task:
+                thread.join(_SAVE_SECONDS)
 
     @property
     def is_alive(self) -> bool:

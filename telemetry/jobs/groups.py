@@ -409,12 +409,14 @@ class Group:
         if self.verdict.state.is_paged or any(spans[-1].end == OPEN for spans in dark.values()):
             now = min(now, self.checks.known_until(self.members))  # Old results neither open a page nor end one.
         was_healthy = any(each.has_forgotten and each.healthy_at < each.failed_at for each in members)
+        # Nomad also calls a system job stable that matches no client.
+        was_deployed = bool(self.was_stable) and not self.is_system
         signs = (each.failed_at if each.has_forgotten else each.standing.created_at for each in members)
         history = History(
             now=now,
             served=served,
             members=members,
-            was_healthy=was_healthy or (bool(self.was_stable) and not any(each.was_healthy for each in members)),
+            was_healthy=was_healthy or (was_deployed and not any(each.was_healthy for each in members)),
             began_at=min(now, min(signs, default=self.unplaced_at)),
             down_after_seconds=self.down_after_seconds,
             broken_at=self.checks.broken_at,

@@ -27,7 +27,8 @@ class StateWriter:
         self._has_failed = False
 
     def close(self) -> None:
-        """Nothing is open."""
+        """Write it once more, or the newest alerts would resolve after a restart."""
+        self.step()
 
     def step(self) -> float:
         """Write it if that is needed."""

@@ -158,6 +158,18 @@ def test_every_cause_of_why_has_a_scene():
     assert {each.value for each in set(Kind) - {Kind.STOPPED, Kind.NEW_VERSION}} == named
 
 
+@pytest.mark.parametrize("has_state", [False, True])
+def test_a_stable_system_job_that_never_ran_does_not_page_after_a_restart(has_state):
+    evidence = waits(**NO_GATEWAY)
+    workload = loaded(evidence, after_restart(watched(evidence)) if has_state else Workload())
+    workload.versions(KEY, [replace(evidence.versions[0], Stable=True)])
+
+    for now in range(NOW, NOW + 100):
+        workload.judge(now)
+
+    assert ["NomadSystemJobMissing"] == [each.alert for each in workload.ledger.records()]
+
+
 def test_a_system_job_may_run_nowhere_in_an_elastic_pool():
     assert "" == alerts(watched(scene(job(kind="system"), ended(status="lost")), ["default"]))
 

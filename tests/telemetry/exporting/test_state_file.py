@@ -1,14 +1,19 @@
 """What an exporter remembers across a restart."""
 
+import dataclasses
 import logging
 
 import pytest
 from msgspec.structs import replace
 
 from telemetry.catalogue import workload as series
+from telemetry.exporting.poller import Poller
 from telemetry.exporting.polling.state_file import StateWriter
 from telemetry.exporting.state.memory import read_memory
 from telemetry.jobs.workload import Workload
+from telemetry.judging import alerts
+from telemetry.judging.records import Finding
+from tests.harness.waiting import wait_until
 from tests.telemetry.exporting.fake_nomad import FakeNomad
 from tests.telemetry.exporting.simulated_group import NEVER
 from tests.telemetry.exporting.test_serving import Stage
@@ -23,6 +28,17 @@ def world():
     yield made
     made.close()
     nomad.close()
+
+
+def test_the_state_is_written_when_the_exporter_stops(world, tmp_path):
+    path, poller = tmp_path / "state.json", Poller(world.board, world.reading.clock)
+    poller.watch(dataclasses.replace(world.settings, state_file=path))
+    wait_until(path.exists, 30, "the first write")
+
+    world.board.ledger.judge({alerts.RUN_FAILED: [Finding(("shop", "backup"))]}, world.reading.clock.wall())
+    poller.stop()
+
+    assert [("shop", "backup")] == [each.subject for each in read_memory(path).records]
 
 
 @pytest.mark.parametrize(("has_file", "said"), [(True, series.PAGED), (False, series.SERVICE_FAILING)])
