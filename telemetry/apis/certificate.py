@@ -44,10 +44,9 @@ class Validity(NamedTuple):
             else f"expires in {self.left / 86_400:.0f} days"
         )
 
-    @property
-    def is_due(self) -> bool:
-        """Whether it should have been renewed."""
-        return self.left < (WARNING_SHARE * self.lifetime if self.lifetime < SHORT_SECONDS else WARNING_SECONDS)
+    def is_due(self, left: float = WARNING_SECONDS, share: float = WARNING_SHARE) -> bool:
+        """Say whether it should have been renewed, by the thresholds of OutriderCredentialExpiring."""
+        return self.left < left and (self.lifetime >= SHORT_SECONDS or self.left <= share * self.lifetime)
 
 
 class CertificateError(Exception):

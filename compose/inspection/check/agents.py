@@ -158,6 +158,8 @@ def _needed(agent: AgentFacts, facts: Facts) -> Iterator[Seen]:
     needed = {metric.name for metric in needed_metrics(facts)}
     seen = seen_names(agent.scrape)
     for metric in required(agent.state()):
+        if metric.present is Presence.FOLLOWER_ONLY and not agent.stat("nomad", "leader_addr"):
+            continue  # Without a leader, nothing is replicated.
         for name in sorted(set(metric.names) - seen) if metric.name in needed else ():
             yield Seen(
                 Weight.ERROR,

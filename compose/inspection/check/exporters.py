@@ -1,7 +1,7 @@
 """Checks of `outrider exporter`: whether it runs, and what it cannot see. Both come from Prometheus."""
 
 import math
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
 from alert_rules.alerts.blindness import SEES_NO_JOB
@@ -73,7 +73,7 @@ _READ_FROM: dict[Source, tuple[Metric, ...]] = {
 
 _LOG = "read the exporter's log"
 _CONSUL = "correct the address and token under `consul_checks` in outrider.yaml, then send the exporter SIGHUP"
-_TOKEN = "give the exporter a valid token with the policy from generated/policy.hcl, then send the exporter SIGHUP"  # noqa: S105
+_TOKEN = "give the exporter a valid token with the policy from generated/policy.hcl; `serve` rereads its token file, and `outrider exporter` needs SIGHUP"  # noqa: S105
 _BLIND_REMEDIES = {
     "starting": f"check again in a minute; if nothing changes, {_LOG}",
     "denied": _TOKEN,
@@ -113,6 +113,7 @@ class Watched:
     place: str
     target: ScrapeTarget
     samples: tuple[Result, ...]
+    renewal: Mapping[str, float]
 
     def of(self, metric: Metric) -> list[Result]:
         """Return the series of *metric* that are not 0."""
@@ -142,6 +143,7 @@ def exporters_of(prometheus: PrometheusFacts, facts: Facts, region: str = "") ->
                 for each in prometheus.exporter_views
                 if all(each.labels.get(label) == target.labels.get(label) for label in identity)
             ),
+            facts.renewal,
         )
         for target in of_clusters(prometheus.targets, facts.clusters, facts.dialect)
         if takes(facts.dialect, EXPORTER_ROLE, target)
@@ -201,7 +203,7 @@ def _credentials(watched: Watched) -> Iterator[Gap]:
     lifetimes = {_label(each, "credential"): each.last for each in watched.of(exporter.CREDENTIAL_LIFETIME_SECONDS)}
     for each in watched.all_of(exporter.CREDENTIAL_EXPIRATION_SECONDS):
         name = _label(each, "credential")
-        if (validity := Validity(each.last, lifetimes.get(name, math.inf))).is_due:
+        if (validity := Validity(each.last, lifetimes.get(name, math.inf))).is_due(**watched.renewal):
             remedy = "renew it; see `outrider runbook OutriderCredentialExpiring`"
             why = f"Without a valid {name}, the exporter cannot see the jobs."
             yield Gap(Weight.WARNING, f"has a {name} that {validity.text}", remedy, (), why=why)

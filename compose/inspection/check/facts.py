@@ -400,6 +400,12 @@ class Facts:
         """The agents that are clients and answered."""
         return tuple(agent for agent in self.agents if Role.CLIENT in agent.roles)
 
+    @property
+    def renewal(self) -> Mapping[str, float]:
+        """The thresholds of OutriderCredentialExpiring that the settings change."""
+        choice = self.settings.choices.get("OutriderCredentialExpiring") if self.settings else None
+        return choice.numbers if choice else {}
+
     def servers_of(self, region: str) -> tuple[AgentFacts, ...]:
         """Return the servers of one region."""
         return tuple(agent for agent in self.servers if agent.region == region)

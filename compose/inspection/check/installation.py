@@ -53,7 +53,7 @@ def _delivery(_: object, facts: Facts) -> Iterator[Seen]:
 
 
 def _certificate(path: str, facts: Facts) -> Iterator[Seen]:
-    if (validity := facts.certificates[path]).is_due:
+    if (validity := facts.certificates[path]).is_due(**facts.renewal):
         weight = Weight.WARNING if validity.left > 0 else Weight.ERROR
         yield Seen(weight, path, f"the monitoring's own certificate {validity.text}")
 
@@ -77,9 +77,8 @@ INSTALLATION_CHECKS = (
     ),
     Check(
         name="own-certificate",
-        what="The certificates in `scrape.cert_file` and `deploy.cert_file` should be valid for 14 more days, or for 4 % of a lifetime below 35 days."
-        " This check skips a file that"
-        " cannot be read on this machine.",
+        what="The certificates in `scrape.cert_file` and `deploy.cert_file` should not be due for renewal, by the"
+        " thresholds of OutriderCredentialExpiring. This check skips a file that cannot be read on this machine.",
         why="With an expired certificate, the monitoring pages for a healthy cluster, or cannot page at all.",
         remedy="Renew the certificate.",
         subjects=lambda facts: tuple(facts.certificates),

@@ -150,7 +150,10 @@ def _autopilot(region: RegionFacts, _: Facts) -> Iterator[Seen]:
 def _leader(region: RegionFacts, facts: Facts) -> Iterator[Seen]:
     leaders = [agent.name for agent in facts.servers_of(region.name) if agent.is_leader]
     if not region.leader and not leaders:
-        yield Seen(Weight.ERROR, _named(region), "the region has no leader")
+        answering = sum(agent.answered for agent in facts.servers_of(region.name))
+        is_lost = region.name in facts.expected and answering <= facts.expected[region.name].servers // 2
+        remedy = "Read the runbook: `outrider runbook NomadQuorumLost`." * is_lost
+        yield Seen(Weight.ERROR, _named(region), "the region has no leader", remedy=remedy)
     if len(leaders) > 1:
         yield Seen(Weight.ERROR, _named(region), f"more than one server claims to be the leader: {', '.join(leaders)}")
 
@@ -274,8 +277,8 @@ REGION_CHECKS = (
         name="members",
         what="All servers must be alive. The number of servers must match outrider.yaml.",
         why="While a server is down, the region tolerates fewer failures.",
-        remedy="Start the server that is down. If the server does not start, remove it with `server force-leave` and"
-        " add a new server.",
+        remedy="Start the server that is down. If it does not start and the region has a leader, remove it with"
+        " `server force-leave` and add a new server.",
         subjects=_regions,
         look=_members,
         alerts=("NomadServerDown", "NomadMemberFailed", "NomadExpectedServersOutdated"),

@@ -24,9 +24,10 @@ _WORST = (
     "delivery",
     "own-certificate",
     "rules",
+    "leader",
     "exporter",
 )
-"""The checks whose findings cost all pages, or most of them. A cause comes before its consequences."""
+"""The checks whose findings cost most pages, or stop the cluster. A cause comes before its consequences."""
 
 
 def lines(findings: Sequence[Finding], checked: int, agents: int) -> Iterator[str]:
