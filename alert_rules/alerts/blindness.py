@@ -268,8 +268,8 @@ JOBS_SKIPPED = AlertSpec(
     severity=Severity.WARNING,
     summary="Some jobs in namespace {{ $labels.namespace }} are not fully monitored (Nomad cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
     description="""
-    Run `outrider check`. {{ index $labels "__name__" }} Affected jobs: {{ $value }}. Alerts about them can be late
-    or missing.
+    Run `outrider check`. {{ index $labels "__name__" }} Affected jobs: {{ $value }}. If one of them fails, you may
+    not be notified.
     """,
     dashboard=TELEMETRY,
     panels=("Reasons for blindness",),
@@ -290,7 +290,7 @@ RENEWAL_SHARE = Number(
     least=0.001,
     most=1.0,
     why="With a lifetime below 35 days, the alert waits until only this share is left. consul-template renews at 5 to 15 %."
-    " With 1, the lifetime is ignored.",
+    " Raise it for a lifetime below two hours, or the alert comes too late. With 1, the lifetime is ignored.",
 )
 
 CREDENTIAL_EXPIRING = AlertSpec(

@@ -50,8 +50,9 @@ take five minutes longer.
    can then become a warning, or be resolved and sent again.
 8. **Two `serve` processes must reach each other,** or one outage can page twice, or be resolved early. The clocks of Nomad's agents must
    agree within a few seconds.
-9. **If a silence or restart hides the end of a page,** the next page can wait for `repeat_interval` in two cases: a job pages again
-   within two minutes, or `serve` did not see the cluster's outage begin. A silence on the first alerts of a shared
+9. **Alertmanager can mistake a new page for a repeat,** and hold it until `repeat_interval`. That needs a silence or
+   restart that hid the end of the last page. It affects a job that fails again within two minutes, and an outage of the
+   cluster whose start `serve` did not see. A silence on the first alerts of a shared
    incident delays its other alerts by up to five minutes. If a job moves to a new incident, the "resolved" of the old
    incident can arrive after the new page.
 10. **Without `serve`,** jobs and the keyring are not watched. For 6 minutes after an election, clients that Prometheus

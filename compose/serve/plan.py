@@ -152,7 +152,9 @@ def token_from(path: Path) -> str:
 
 def _token_file(options: Options, settings: Settings) -> Path | None:
     """Return the file of the token; None if the token is given as text, or there is none."""
+    path = (settings.serve.token_file if settings.serve else "") or settings.description.access.token_file
+    if path and options.api.token and options.token_file is None:
+        log.warning("the token file in %s is ignored, because NOMAD_TOKEN or -token is set", options.file)
     if options.token_file is not None or options.api.token:
         return options.token_file
-    path = (settings.serve.token_file if settings.serve else "") or settings.description.access.token_file
     return Path(path) if path else None

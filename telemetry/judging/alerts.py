@@ -72,7 +72,7 @@ DEPLOYMENT_STUCK = Alert(
 )
 NOT_STARTING = Alert("NomadAllocationNotStarting", GROUP, 0.0, {"patience": 240.0}, phrase="does not start")
 ALLOCATIONS_MISSING = Alert("NomadJobAllocationsMissing", GROUP, 120.0, phrase="is missing allocations")
-SYSTEM_MISSING = Alert("NomadSystemJobMissing", GROUP, 60.0, phrase="is missing on some clients")
+SYSTEM_MISSING = Alert("NomadSystemJobMissing", GROUP, 60.0, phrase="does not run everywhere it should")
 AT_MAXIMUM = Alert("NomadJobAtMaximum", GROUP, 0.0, {"patience": 3_600.0}, phrase="is at its maximum count")
 
 RUN_FAILED = Alert("NomadBatchJobFailed", JOB, phrase="has a failed run")

@@ -90,12 +90,12 @@ def test_the_red_line_is_the_alerts():
 
 def test_a_limit_may_be_reckoned_with():
     """
-    More elections than the number and than there are servers: from the sixth on with five of them, the fourth with three.
+    More elections than the number and than there are servers: from the sixth on with five of them, the fifth with three.
     """
     elections = Limit(FLAPPING, "elections", at=more_than_servers)
     three = RuleSettings(cluster="demo", regions=(ExpectedRegion(name="global", expected_servers=3),))
 
-    assert (6.0, 4.0) == (elections.value(settings()), elections.value(three))
+    assert (6.0, 5.0) == (elections.value(settings()), elections.value(three))
 
 
 def test_below_a_floor_is_bad():

@@ -57,7 +57,7 @@ def explain_cluster(reader: Gatherer, sources: AlertSources) -> Answer:
         leader = reader.nomad.leader()
     except ApiFailure as error:
         leader = None
-        notes.append(f"Cannot read Nomad: {error}. To ask another agent, add --address URL.")
+        notes.append(f"Cannot read Nomad: {error}. To ask another agent, add -f outrider.yaml or --address URL.")
     region = reader.nomad.region() if leader is not None else reader.nomad.api.region
     with ThreadPoolExecutor(JOBS_MAX, thread_name_prefix="why") as threads:
         asked = threads.submit(
@@ -171,7 +171,7 @@ def _ranked(
 
     def of_job(key: _Key, answer: Answer, since: float = 0.0) -> Problem:
         why = command("outrider", "why", "-namespace", key[0], *place, "--", key[1])
-        text = f"{key[0]}/{key[1]}: {answer.cause}"
+        text = f"{key[0]}/{key[1]:.100}: {answer.cause}"
         return Problem(kind=answer.kind, text=text, next=(*answer.next, why), since=since, answer=answer)
 
     troubled = {

@@ -43,7 +43,7 @@ def firing(settings: Settings) -> Iterator[str]:
             for labels in found:
                 subject = (f" {name}={labels[name]}" for name in SUBJECTS if labels.get(name))
                 yield f"will fire in {where}: {labels['alert']}{''.join(subject)}"
-            yield f"open alerts of `outrider serve` in {where}: {len(found)}. Alerts from metrics are not forecast"
+            yield f"open alerts of `outrider serve` in {where}: {len(found)}. Alerts on Nomad's metrics may fire too"
             break
         else:
             yield f"note: cannot tell which alerts will fire in {where}: {reason}"

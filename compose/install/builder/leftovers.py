@@ -44,7 +44,7 @@ def silence_leftovers(
                     comment="The rule of this alert was removed or changed. The alert expires by itself.",
                 )
                 made.append(api.add_silence(silence))
-                say(f"silenced the old alert {alert['labels']['alertname']} until it expires")
+                say(f"silenced the old alert {alert['labels']['alertname']} until it expires; no 'resolved' is sent")
     except AlertmanagerError as error:
         say(f"WARNING: alerts of Outrider's old rules may reach your receivers once: {error}")
     try:

@@ -35,6 +35,8 @@ def risks(settings: Settings, servers: Collection[str]) -> Iterator[str]:
         )
     elif deploy.second_client:
         yield f"The Alertmanagers share silences on port {deploy.gossip_port}, which has no login. Open it only to the two clients."
+    if deploy.driver is not Driver.DOCKER:
+        yield f"The job's programs must be installed on {' and '.join(deploy.clients)}; see docs/start/deploy.md."
     if deploy.driver is Driver.DOCKER and "/" not in image:
         yield (
             f"The image {image} must be on {' and '.join(deploy.clients)}. Nomad deletes it three minutes into a drain,"

@@ -172,7 +172,7 @@ def test_every_field_of_the_json_is_described():
     def fields(kind):
         for field in msgspec.structs.fields(kind):
             yield field.encode_name
-            for inner in re.findall(r"compose\.drill\.[a-z]+\.([A-Z]\w+)", str(field.type)):
+            for inner in re.findall(r"compose\.lab\.drill\.[a-z]+\.([A-Z]\w+)", str(field.type)):
                 found = next(each for each in kinds if each.__name__ == inner)
                 if issubclass(found, msgspec.Struct):
                     yield from fields(found)
