@@ -3432,6 +3432,21 @@ groups:
       __dashboardUid__: outrider-telemetry
       __panelId__: '256574'
 
+  # 1 while most servers are gone, and `serve` does not find them alive; otherwise 0.
+  - record: outrider:servers_in_outage
+    expr: |-
+      group by (cluster, region) (
+        (
+          avg by (cluster, region) (up{cluster="demo", role="server"}) <= 0.5
+          or outrider_verdict_quorum_lost{cluster="demo"} == 1
+        )
+        unless on (cluster, region) (
+          present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadQuorumLost"}[22s])
+          unless on (cluster, region) outrider_alert{cluster="demo", alert=~"NomadQuorumLost|NomadNoLeader"}
+        )
+      )
+      or 0 * group by (cluster, region) (up{cluster="demo", role="exporter"})
+
   # An election or a restart of the exporter does not reset `for`. An outage of the servers has its own page.
   # `source_denied` covers an exporter that has no `outrider_jobs_blind`.
   - alert: OutriderJobsUnwatched
@@ -3449,7 +3464,11 @@ groups:
               "reason", "denied", "", ""
             )
             or label_replace(
-              0 * outrider_jobs_left_out{cluster="demo"}
+              0
+                * (
+                  outrider_jobs_left_out{cluster="demo"}
+                  and present_over_time(outrider_jobs_left_out{cluster="demo"}[22s])
+                )
               unless on (cluster, region, instance) (
                 outrider_alert_judged_seconds{cluster="demo", alert=~"NomadJob.+"}
                 or outrider_jobs_blind{cluster="demo"}
@@ -3461,16 +3480,7 @@ groups:
           )
         )
       )
-      unless on (cluster, region) (
-        (
-          avg by (cluster, region) (up{cluster="demo", role="server"}) <= 0.5
-          or outrider_verdict_quorum_lost{cluster="demo"} == 1
-        )
-        unless on (cluster, region) (
-          present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadQuorumLost"}[22s])
-          unless on (cluster, region) outrider_alert{cluster="demo", alert=~"NomadQuorumLost|NomadNoLeader"}
-        )
-      )
+      unless on (cluster, region) outrider:servers_in_outage{cluster="demo"} > 0
     for: 1m
     labels:
       severity: warning
@@ -3594,8 +3604,8 @@ groups:
     annotations:
       summary: Some jobs in namespace {{ $labels.namespace }} are not fully monitored (Nomad cluster {{ $labels.cluster }},
         region {{ $labels.region }}).
-      description: 'Run `outrider check`. {{ index $labels "__name__" }} Affected jobs: {{ $value }}. Alerts about them can
-        be late or missing. `outrider why` shows an overview of the cluster''s problems.'
+      description: 'Run `outrider check`. {{ index $labels "__name__" }} Affected jobs: {{ $value }}. If one of them fails,
+        you may not be notified. `outrider why` shows an overview of the cluster''s problems.'
       incident_url: http://127.0.0.1:4650/incident?alert=OutriderJobsSkipped&cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderJobsSkipped.md?cluster={{ $labels.cluster | urlquery }}&region={{
@@ -4007,16 +4017,14 @@ groups:
     labels:
       severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
     annotations:
-      summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} has too few running allocations (namespace
+      summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} has too few working allocations (namespace
         {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
       description: '{{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{
         if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} `outrider why -namespace
         {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
-        }}` shows the likely cause. `nomad alloc logs -stderr{{ with reReplaceAll "(?s) / .*" "" (index $labels "__name__")
-        }} -task {{ template "word" . }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-"
-        $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs.{{ define "word" }}{{
-        if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0"
-        }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+        }}` shows the likely cause.{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]"
+        . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{
+        end }}'
       affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadJobAllocationsMissing&cluster={{ $labels.cluster | urlquery
         }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job
@@ -4060,16 +4068,14 @@ groups:
     labels:
       severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
     annotations:
-      summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} is missing on some clients (namespace
+      summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} does not run everywhere it should (namespace
         {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
       description: '{{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{
-        if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} Nomad does not reschedule
-        failed system allocations. `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
-        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause. `nomad alloc logs -stderr{{ with
-        reReplaceAll "(?s) / .*" "" (index $labels "__name__") }} -task {{ template "word" . }}{{ end }} -namespace {{ template
-        "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
-        }}` shows the logs.{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{
-        printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+        if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} `outrider why -namespace
+        {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
+        }}` shows the likely cause.{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]"
+        . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{
+        end }}'
       affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadSystemJobMissing&cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery
