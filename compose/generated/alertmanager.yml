@@ -245,5 +245,5 @@ inhibit_rules:
   - cluster
   - region
 time_intervals:
-- name: outrider/demo/built-3c19a6b9
+- name: outrider/demo/built-baddf5f2
   time_intervals: []

@@ -108,7 +108,7 @@ def test_every_group_is_named_with_its_cause(text, name):
 
     assert "Group db of Nomad job shop is down. Out of memory." in filled
     assert "Group web of Nomad job shop is down. Exit code 1." in filled
-    assert ["group api"] == re.findall(r"Over\b.*?(group [^<\n]*)", filled)
+    assert ["group api. A later outage has its own notification."] == re.findall(r"Over\b.*?(group [^<\n]*)", filled)
     assert 1 == filled.count("<code>nomad job status shop</code>" if name == "html" else "`nomad job status shop`")
 
 

@@ -108,6 +108,7 @@ class ClusterJudge:
     def __init__(self, record: Record, sight: Sight, incidents: Sequence[Incident]) -> None:
         self._end, self._slower, self._ends_later = record.seconds, record.slower, record.ends_later
         self._sight = sight
+        self._shared = [each for each in record.notices if each.is_shared]
         pages = (each for each in incidents if (each.is_page or each.alert == _RULES_FAIL) and each.alert != JOB_DOWN)
         self._pages = [each for each in pages if not _is_raised_warning(record, sight, each)]
         self._duties = _duties(record, sight, self._pages)
@@ -159,7 +160,11 @@ class ClusterJudge:
         since = next(first for first, last in joined if first <= start <= last)
         until = duty.blind.after(end, _DELIVERY + self._slower)
         times = (notice.at for page in self._of(duty) if page.closed > start for notice in page.notices)
-        return min((max(at, start) for at in times if since <= at <= until), default=math.inf)
+        # The first message of a shared incident names the cause, also if the alert about that cause joins it later.
+        keys = {each.key for each in self._shared if each.alert in duty.alerts}
+        firsts = (next(each for each in self._shared if each.key == key) for key in keys)
+        titled = [each.at for each in firsts if each.severity == CRITICAL]
+        return min((max(at, start) for at in (*times, *titled) if since <= at <= until), default=math.inf)
 
     def _missed(self, duty: Duty, start: float, end: float, deadline: float) -> Iterator[Violation]:
         paged = self._paged(duty, start, end)

@@ -20,7 +20,11 @@ def violations(record: Record, truth: GroupTruth, incidents: Sequence[Incident])
     for outage in truth.unresolvable:
         # An earlier page may be the delayed one of the outage before.
         first = truth.blind.after(outage.start, _EARLIEST_PAGE)
-        for before, page in pairwise(each for each in own if first <= each.opened <= outage.end):
+        ended = max((each.end for each in truth.possible if each.end <= outage.stopped), default=0.0)
+        # So may an update of a shared incident that began during an earlier outage.
+        older = {each.key for each in record.notices if each.is_shared and each.at < ended}
+        pages = (each for each in own if first <= each.opened <= outage.end and each.first.key not in older)
+        for before, page in pairwise(pages):
             what = f"group {group}: a second incident for the outage that paged at {before.opened:.0f} s"
             yield Violation(Promise.ONE_PAGE, outage.stopped, page.opened, what, job)
     for page in own:

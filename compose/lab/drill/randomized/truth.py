@@ -151,6 +151,9 @@ class GroupTruth:
         serving = serving.moved(0, _HANDOVER).moved(0, -_HANDOVER)
         # A group that broke before the monitoring started need not page.
         proof = self._surely_serving().within(self._record.watched, math.inf)
+        # Until a client is marked, Nomad reports service, and that can end an outage.
+        reported = self._serving({alloc: self._maybe(alloc, 0.0) for alloc in self._allocs}, failing)
+        serving |= Spans((start, start + STEADY - MARGIN) for start, end in reported if end - start >= STEADY)
         return self._outages(released, proof, SERVED + MARGIN, serving, STEADY - MARGIN, self._certain_grace)
 
     def _possible(self) -> list[Outage]:

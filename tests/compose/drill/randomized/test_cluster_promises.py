@@ -126,6 +126,17 @@ def test_monitoring_that_is_cut_off_may_page_if_it_says_so(kinds, text, expected
     assert expected == broken(paged(QUORUM, 120, 180, text=text), [act(kind, 100, 160) for kind in kinds])
 
 
+@pytest.mark.parametrize(
+    ("at", "severity", "expected"), [(115, "critical", []), (125, "critical", [LATE]), (115, "warning", [MISSED])]
+)
+def test_the_first_message_of_a_shared_incident_pages_for_its_cause(at, severity, expected):
+    key = '{}:{about="Clients are cut off"}'
+    first = Notice(at=at, alert="NomadJobDown", key=key, severity=severity)
+    update = Notice(at=at + 300, alert=MANY, key=key, is_firing=False)
+
+    assert expected == broken([first, update], listings=lost("a", "b") + ready("c"))
+
+
 def test_many_lost_clients_page_within_20_seconds():
     """The clock stands still while no serve sees."""
     two = lost("a", "b") + ready("c")
