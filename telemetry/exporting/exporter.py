@@ -82,7 +82,7 @@ class RegionExporter:
         records = text_of(self.board.records(self._clock.wall()))
         # OpenMetrics has a last line of its own. Before it, gauges look the same in both formats.
         end = _END if body.endswith(_END) else b""
-        return body.removesuffix(end) + (jobs + records).encode() + more + end, content_type
+        return b"".join((body.removesuffix(end), jobs.encode(), records.encode(), more, end)), content_type
 
     def state(self, query: Mapping[str, str]) -> tuple[bytes, str]:
         """Return the answer to another process's request for `/state`, and its type."""

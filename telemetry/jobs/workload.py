@@ -8,6 +8,7 @@ import math
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from functools import partial
+from operator import itemgetter
 
 from telemetry.catalogue import workload as series
 from telemetry.jobs import skipped
@@ -68,8 +69,11 @@ class Workload(JobTable):
     def checked_groups(self, *, in_trouble: bool) -> list[GroupKey]:
         """Return the groups whose checks Nomad runs: all, or only those of jobs that are changing or in trouble."""
         with self._lock:
-            keys = (key for key in self._checked if not in_trouble or key[:2] in self._restless)
-            return [key for key in keys if self._checked[key].checks.uses("nomad")]
+            restless = ((*key, name) for key in self._restless for name in self._jobs[key].groups)
+            found = (
+                {key: self._checked[key] for key in restless if key in self._checked} if in_trouble else self._checked
+            )
+            return [key for key, group in found.items() if group.checks.uses("nomad")]
 
     def next_check(self, key: GroupKey, now: float) -> tuple[str, str] | None:
         """Return the allocation of a group whose checks should be read now, and its client."""
@@ -218,11 +222,13 @@ class Workload(JobTable):
         """Return every series of the last judgement in Prometheus' text format."""
         with self._lock:
             troubles = list(self._samples(now, sight))
-            counts = [known.count_lines(key) for key, known in self._jobs.items()]
-        rows = {metric.name: [exposition.header(metric, metric.name)] for metric in COUNTS if counts}
-        for lines, column in zip(rows.values(), zip(*counts, strict=True), strict=False):
-            lines.extend(column)
-        return "".join([line for lines in rows.values() for line in lines]) + text_of(troubles)
+            counts = [known.lines or known.count_lines(key) for key, known in self._jobs.items()]
+        lines: list[str] = []
+        for column, metric in enumerate(COUNTS if counts else ()):
+            lines.append(exposition.header(metric, metric.name))
+            lines += map(itemgetter(column), counts)
+        lines.append(text_of(troubles))
+        return "".join(lines)
 
     def samples(self, now: float, sight: Sight | None = None) -> list[Sampled]:
         """Judge, and return every series: the counts of all groups, and what is under way or in trouble."""

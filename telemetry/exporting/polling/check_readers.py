@@ -161,7 +161,7 @@ class CatalogReader:
         self._apis.close()
 
     def step(self) -> float:
-        """Make the reads of five seconds."""
+        """Make the reads of ten seconds."""
         board, clock = self._reading.board, self._reading.clock
         workload, api = board.workload, next(map(self._apis.get, board.candidates()), None)
         if workload is None or api is None or board.sight.blindness(clock.wall()):
@@ -171,8 +171,8 @@ class CatalogReader:
         self._failed.intersection_update(keys)
         due = self._rota.due(keys, (), CATALOG_SECONDS, clock.monotonic())
         # A missing entry or a failed read is tried again before its warning opens, however long a round takes.
-        first = [key for key in due if key in urgent or key in self._failed][: 2 * CATALOG_READS]
-        for key in islice(dict.fromkeys((*first, *due)), round(CATALOG_READS * ROUND_SECONDS_MIN)):
+        first = [key for key in due if key in urgent or key in self._failed][: 4 * CATALOG_READS]
+        for key in islice(dict.fromkeys((*first, *due)), round(CATALOG_READS * ROUND_SECONDS_MAX)):
             self._rota.read_at[key] = clock.monotonic()
             path, decode = f"/v1/job/{quote(key[1], safe='')}/services", partial(decode_list, Registration)
             try:
@@ -186,7 +186,7 @@ class CatalogReader:
             if found is not None:
                 workload.registered(key, found, clock.wall())
         board.sight.catalog_unread = Counter(key[0] for key in self._failed)
-        return ROUND_SECONDS_MIN
+        return ROUND_SECONDS_MAX
 
 
 class ConsulChecksReader:
