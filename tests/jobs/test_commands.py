@@ -142,7 +142,7 @@ def test_an_isolated_task_is_measured(agents):
         alloc,
         "sh",
         "-c",
-        "[ -t 0 ] && id -u; cat /proc/1/comm; touch /usr/x",
+        "[ -t 0 ] && id -u; cat /proc/1/comm; echo $USER:$HOME; touch /usr/x",
     ]
     done = subprocess.run([*default_agent_command(), *words], input=b"", capture_output=True, timeout=60, check=False)
     foreign = server._session.get(
@@ -151,7 +151,7 @@ def test_an_isolated_task_is_measured(agents):
     )
 
     assert 0 < used < 300 << 20
-    assert [b"65534", b"sleep"] == done.stdout.split()[:2]
+    assert [b"65534", b"sleep", b"nobody:/nonexistent"] == done.stdout.split()[:3]
     assert (b"Read-only" in done.stdout, 403) == (True, foreign.status_code)
 
 

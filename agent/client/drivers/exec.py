@@ -74,11 +74,17 @@ class Exec(RawExec):
                 (path, path) for path in _MOUNTED_IN_CONTAINERS if Path(path).is_file() and not Path(path).is_symlink()
             ]
         mounts = [*((*each, True) for each in seen), (spec.shared_dir, "/alloc", False), *spec.mounts]
+        # The user's values replace those of the agent. A job's own values stay.
+        of_user = {"HOME": user.pw_dir, "USER": user.pw_name, "LOGNAME": user.pw_name}
+        env = {
+            **spec.env,
+            **{name: value for name, value in of_user.items() if spec.env.get(name) in {None, os.environ.get(name)}},
+        }
         return {
             "root": str(spec.task_dir), "mounts": [(str(source), *rest) for source, *rest in mounts],
             "cgroup": list(map(str, Cgroup.make(spec.status_file.name, spec.cpu_mhz, spec.memory_mb))),
             "uid": user.pw_uid, "gid": user.pw_gid, "groups": os.getgrouplist(spec.user, user.pw_gid),
-            "network": spec.network, "work_dir": config.work_dir, "env": dict(spec.env),
+            "network": spec.network, "work_dir": config.work_dir, "env": env,
         }  # fmt: skip
 
     async def wait(self, handle: TaskHandle) -> ExitResult:

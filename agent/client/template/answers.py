@@ -114,6 +114,8 @@ class Answers:
             raise MissingError(f"Missing: nomad.var.block({path}@{namespace}.{self._region})")
         pairs = sorted((found[0].items or {}).items())
         about = _metadata(found[0])
+        about.fields["Items"] = Items({key: text_with(value, Key=key, Value=value) for key, value in pairs})
+        about.fields["Items"].fields = {}
         items = Items(
             {key: text_with(value, Key=key, Value=value, Metadata=about, Parent=about) for key, value in pairs}
         )
