@@ -55,11 +55,14 @@ def _group(
     stale: list[Allocation] = []
     unsettled = 0
     comparison = updates.Comparison(state, job, group)
+    # After a revert, an earlier run of the same tasks does not count.
+    newest = {(alloc.node_id, alloc.name): alloc for alloc in sorted(allocs, key=lambda alloc: alloc.create_index)}
     for alloc in sorted(allocs, key=lambda alloc: (alloc.terminal, alloc.create_index, alloc.id)):
         # Nomad matches allocations by their name, so a renamed job gets new allocations.
         is_renamed = alloc.job is not None and (alloc.job.name or job.id) != (job.name or job.id)
         if alloc.terminal:
-            if not is_renamed and _holds_its_node(alloc, evaluation, job, comparison):
+            is_last = newest[alloc.node_id, alloc.name] is alloc
+            if is_last and not is_renamed and _holds_its_node(alloc, evaluation, job, comparison):
                 served.add(alloc.node_id)
                 changes.ignore += 1
                 unsettled += alloc.client_status == ClientStatus.FAILED

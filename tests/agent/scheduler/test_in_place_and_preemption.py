@@ -132,6 +132,16 @@ def test_finished_sysbatch_work_is_repeated_only_if_its_tasks_change(task, runs)
     assert runs == len(world.allocs())
 
 
+def test_a_sysbatch_job_runs_again_after_a_revert():
+    world = World(nodes=1)
+    for command in ("first", "second", "first"):
+        world.register(job(count=1, kind=JobType.SYSBATCH, command=command))
+        [live] = world.live()
+        world.report(live.id, "complete")
+
+    assert 3 == len(world.allocs())
+
+
 @pytest.mark.parametrize(("kind", "status"), [(JobType.SYSTEM, "running"), (JobType.SYSBATCH, "complete")])
 def test_a_renamed_job_for_every_client_starts_anew(kind, status):
     world, first = World(nodes=1), job(count=1, kind=kind)
