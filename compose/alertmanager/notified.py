@@ -37,7 +37,7 @@ def read_routing(status: Any) -> Routing:
         notifying = tuple(
             str(receiver["name"])
             for receiver in config["receivers"]
-            if any(name != "name" and configs for name, configs in receiver.items())
+            if any(name.endswith("_configs") and configs for name, configs in receiver.items())
         )
         names = tuple(str(each["name"]) for each in (*config["receivers"], *(config.get("time_intervals") or ())))
         return Routing(version=version, route=dict(config["route"]), notifying=notifying, names=names)

@@ -20,7 +20,7 @@ route:
     matchers: ['severity!="critical"', 'note!~"a \"b\".*"']
 receivers:
 - name: nobody
-- name: "null"
+- {name: "null", labels: {name: "null"}}  # Alertmanager 0.33 adds the labels.
 - {name: pager, pagerduty_configs: [{routing_key: <secret>}]}
 - {name: mail, email_configs: [{to: a@example.com}]}
 - {name: chat, webhook_configs: [{url: <secret>}]}
