@@ -76,64 +76,63 @@ class Number:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AlertSpec:
-    """One alert as it ships.
-
-    The rule stands in *group*. *why* is the comment above it: the reason for the form of its expression.
-    An alert that `outrider serve` decides has no *expr*, and may have a *fallback*. Its *onset* is that of `serve`.
-    `$name` in the expression stands for the one of *parts* that is called `name` or `name:ALERT`.
-    The promise includes one evaluation for each step to another group's series. Set *waits_for_other_groups* to False
-    if the fault does not change those series, for example if they only say which server is the leader.
-    *hold_seconds* is the least it is held; the rules lengthen it to what the causes that silence it promise.
-    *hold_is_stated* says that the summary or description states the hold ("for longer than an hour"), so that it is no
-    delay of detection. *counts_events* is accepted for scripts, and has no effect.
-    *expr_with_both* replaces the expression where agents are server and client at once.
-    *oldest_nomad* is the oldest version whose own series let it fire, None where no Nomad says enough by itself;
-    *works_with_exporter* says that with `outrider exporter` it fires on every version.
-    *is_owned* says that it is about a job, whose owner may choose severity, team and runbook.
-    *is_about_serve* says that it fires while `outrider serve` is down, so it does not link to the runbooks there.
-
-    A notification leads to the first of *panels* on *dashboard*. The runbook names them all, in the order in which they
-    are looked at; a title alone is on *dashboard*. Then it names those of *see_also*.
-
-    One fault is one notification: while an alert of *silenced_by* fires in the same region, this one is not notified.
-    The rules let a cause fire earlier and resolve later than its consequences. *same_onset_as* is the cause that
-    waits for the same evidence, so that only the holds tell which of the two comes first. Without
-    *lengthens_holds*, the alerts that this one silences do not wait for it: many clusters can never have it.
-
-    *fault* is the fault of `outrider drill` that proves the alert; *no_fault* says why there is none.
-    """
+    """One alert as it ships."""
 
     alert: str
     group: Group = Group.MONITORING
+    """Its group in the rule file."""
     why: str = ""
+    """The comment above the rule: why the expression has this form."""
     expr: str = ""
+    """Empty if `outrider serve` decides the alert."""
     parts: tuple[Part, ...] = ()
+    """`$name` in the expression stands for the part that is called `name` or `name:ALERT`."""
     expr_with_both: str = ""
+    """Replaces the expression where agents are both server and client."""
     fallback: Fallback | None = None
+    """Reports an alert of `serve` from Nomad's metrics."""
     severity: Severity
     summary: str
     description: str
     onset: Onset | Callable[[Context], Onset]
+    """The longest time from the fault until the expression is true, or until `serve` sees the fault."""
     waits_for_other_groups: bool = True
+    """False if the fault changes no series of another group. Otherwise each such step adds an evaluation to the promise."""
     hold_seconds: float = 0.0
+    """The shortest `for`. It is lengthened until the alerts that inhibit this one fire first."""
     hold_why: str
     hold_is_stated: bool = False
+    """Whether the text states the `for`, as in "for an hour". It then does not count as detection time."""
     keep_firing_seconds: float = 0.0
     counts_events: bool = False
+    """A released argument without effect."""
     unit: Unit = Unit.COUNT
+    """The unit of the expression's value."""
     numbers: tuple[Number, ...] = ()
+    """The thresholds that an operator may set."""
     oldest_nomad: str | None = OLDEST_NOMAD
+    """The oldest version whose own metrics let it fire; None if there is no such version."""
     works_with_exporter: bool = False
+    """Whether the exporter lets it fire on every version."""
     is_owned: bool = False
+    """Whether the owner of a job may choose its severity, team and runbook."""
     is_about_serve: bool = False
+    """Whether it fires while `serve` is down, so that it must not link to `serve`."""
     dashboard: View = CLUSTER
     panels: tuple[str | On, ...] = ()
+    """The panels that the runbook names. A notification links to the first. A plain title is on `dashboard`."""
     see_also: tuple[Also, ...] = ()
+    """Further panels for the runbook."""
     silenced_by: tuple[str, ...] = ()
+    """The alerts that inhibit it in the same region."""
     same_onset_as: str = ""
+    """An inhibiting alert that waits for the same evidence. Only their `for` decides which fires first."""
     lengthens_holds: bool = True
+    """False if many clusters can never have it, so that the alerts that it inhibits do not wait for it."""
     fault: str = ""
+    """The fault of `outrider drill` that fires it."""
     no_fault: str = ""
+    """Why the drill has no such fault."""
 
     @property
     def is_about_a_cluster(self) -> bool:

@@ -1,6 +1,7 @@
 """The tables of former names: what each kind of entry does, and that the product itself needs none of them."""
 
 import ast
+import runpy
 import subprocess
 import sys
 from importlib import import_module
@@ -20,6 +21,7 @@ SHOP = {
     "__init__": "",
     "hall/__init__": "",
     "hall/till": "TOTAL = 3\nclass Till:\n    def add(self, item):\n        return item\n",
+    "hall/bell": "raise SystemExit(__name__)\n",
     "stock/__init__": "",
     "stock/shelves": "COUNT = 5\nclass Shelf: pass\n",
     "former": "size = property(lambda self: 7)\ndef add(self, name):\n    return self.add([name])\n",
@@ -129,3 +131,10 @@ def test_a_module_of_such_a_package_is_imported_alone(package, name):
     loaded = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout.split()
 
     assert not {"alert_rules.recording.rules", "compose.local.cluster", "compose.settings.file"} & set(loaded)
+
+
+@pytest.mark.usefixtures("shop")
+@pytest.mark.filterwarnings("ignore::DeprecationWarning")
+def test_python_m_runs_a_module_by_its_former_name():
+    with pytest.raises(SystemExit, match="__main__"):
+        runpy.run_module("shop.front.bell", run_name="__main__")
