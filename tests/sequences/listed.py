@@ -121,6 +121,11 @@ ENDS = {
         any("KillSignal" in step.note for step in steps[1:])
         and all(_without_kills(nomad.get(key)) == _without_kills(ours.get(key)) for key in unlisted(nomad, ours))
     ),
+    "A changed `restart` block applies at once": lambda steps, _, nomad, ours: (
+        any("RestartPolicy" in step.note for step in steps[1:])
+        and steps[-1].kind == "signal"
+        and any(key.endswith("/state/2") and key in nomad and key in ours for key in unlisted(nomad, ours))
+    ),
     "With a new `distinct_hosts`, one allocation on each node is updated in place": lambda steps, state, *_: (
         steps[-1].kind in {"run", "revert"} and "distinct_hosts" in str(steps) and _running(state) > 1
     ),
