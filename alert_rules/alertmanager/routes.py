@@ -22,7 +22,7 @@ JOB_LABELS = ("namespace", "exported_job")
 START_DELAY = "--dispatch.start-delay=70s"
 """Lets a restarted Alertmanager wait until Prometheus has repeated every alert, which takes a minute and an evaluation."""
 
-_AT_ONCE = ("NomadQuorumLost", "NomadZoneDown", "NomadManyClientsDown")
+AT_ONCE = ("NomadQuorumLost", "NomadZoneDown", "NomadManyClientsDown")
 
 # A shared incident sends at most one update in five minutes, or sooner with a shorter group_interval in the settings.
 _UPDATE_SECONDS, _UPDATE_INTERVALS = 300.0, 5
@@ -121,7 +121,7 @@ def _routes(settings: RuleSettings, receiver: Receiver, prefix: str) -> Iterator
         if _keys_incidents(receiver):
             route["group_by"] = ["alertname", *equal_labels(settings), INCIDENT]
         # group_wait gives a cause the time to inhibit its consequences, and these pages have no cause among the alerts.
-        at_once = {"matchers": [one_of("alertname", _AT_ONCE)], "group_wait": "0s"}
+        at_once = {"matchers": [one_of("alertname", AT_ONCE)], "group_wait": "0s"}
         others = {"matchers": [equal("severity", Severity.CRITICAL.value)]}
         pages = (each | {"group_interval": _interval(settings)} for each in (at_once, others))
         children = [*_job_routes(settings, receiver), *pages]

@@ -224,7 +224,7 @@ TWO_LEADERS = decided(
         why="Two leaders at once mean that the servers have split into two clusters.",
         onset=budget.SCRAPE,
     ),
-    onset=probed(),
+    onset=budget.SCRAPE,
     hold_why="After a failover, the former leader can still look like a leader for two scrapes.",
     severity=Severity.CRITICAL,
     summary="Nomad cluster {{ $labels.cluster }} has two leaders in region {{ $labels.region }}.",

@@ -5,6 +5,7 @@ import re
 from collections.abc import Iterator
 from dataclasses import replace
 
+from alert_rules.alertmanager.routes import AT_ONCE
 from alert_rules.alerts import BY_NAME, SPECS
 from alert_rules.choices.settings import SHIPPED, RuleSettings, Times
 from alert_rules.model.records import WITH_ARGUMENT, WITH_CAUSE
@@ -139,7 +140,8 @@ def _section(spec: AlertSpec, rule: AlertRule, times: Times) -> Iterator[str]:
     yield f"- `for: {format_duration(rule.hold_seconds)}`{stated}: {spec.hold_why}"
     if spec.fallback:
         served = rule_set(replace(SHIPPED, times=times, has_serve=True)).alert(spec.alert).promised_seconds(times)
-        yield f"- decided by `outrider serve` within {format_duration(served)}, with Nomad's metrics as the fall-back"
+        served -= times.group_wait_seconds * (spec.alert in AT_ONCE)
+        yield f"- with `outrider serve`, it arrives within {format_duration(served)}; the promise above is for Nomad's metrics"
     for number in spec.numbers:
         yield f"- `{number.name}: {setting_text(number, number.default)}`: {number.why}"
     if spec.oldest_nomad != OLDEST_NOMAD:

@@ -32,6 +32,8 @@ LEFT_SECONDS = 20.0
 JOINING_SECONDS = 90.0
 """Added to the wait once a server is back. If it is empty, the leader adds it within 60 s, and promotes it 20 s later."""
 
+_VIEW_SECONDS = 5.0
+"""Between two reads of a server's Raft state, by default. A second leader may be this old when it is first seen."""
 _SMALL = 2
 _WARNINGS = (alerts.AT_RISK, alerts.SHRUNK, alerts.SERVER_DOWN, alerts.SERVER_UNHEALTHY)
 _STATES = {"nonvoter": "has no vote", "failed": "is marked as failed in gossip", "unhealthy": "is unhealthy"}
@@ -190,7 +192,8 @@ class Servers:
 
     def _two_leaders(self, evidence: Evidence) -> Findings:
         if len(evidence.leaders) > 1:
-            return {alerts.TWO_LEADERS: [Finding((), f"Servers that act as leader: {listed(evidence.leaders)}.")]}
+            cause = f"Servers that act as leader: {listed(evidence.leaders)}."
+            return {alerts.TWO_LEADERS: [Finding((), cause, age_seconds=_VIEW_SECONDS)]}
         if not evidence.leaders or len(evidence.servers) < self.tally.expected:
             return {alerts.TWO_LEADERS: None}
         # A silent server may still lead.

@@ -168,7 +168,7 @@ def test_a_server_that_answers_and_is_not_healthy_is_reported():
 
 def test_two_leaders_page_until_both_are_seen_to_agree():
     """One of them that falls silent may still lead."""
-    region = Region().see("LLL", 21, leaders=("s1", "s3"))
+    region = Region().see("LLL", 16, leaders=("s1", "s3"))
 
     assert {"": "Servers that act as leader: s1, s3."} == region.see("LL-", 5, leaders=("s1",)).open(alerts.TWO_LEADERS)
     assert {} == region.see("LLL", leaders=("s1",)).open(alerts.TWO_LEADERS)
