@@ -82,7 +82,7 @@ def test_each_job_is_one_incident_and_jobs_that_fail_together_are_one_list(progr
             assert f"Group db of {ODD} is down. It failed: {{{{ env." in text
 
             text = after(down(ODD, "db", ended=True), ops=[f"CRITICAL: prod/{ODD}"])
-            assert "\nOver: group db\n" in text
+            assert "\nOver: group db. A later outage has its own notification.\n" in text
 
             text = after(
                 down(ODD, ended=True),

@@ -260,7 +260,7 @@ CASES = (
                 'nomad_agent_tls_ca_expiration_seconds{role="client",instance="punctual"}': flat(left, 900),
                 shown("cert", "s2"): flat(4_000, 900),
                 shown("cert", "s2").replace("expiration", "lifetime"): flat(_DAY, 900),
-                shown("ca", "s2"): flat(left - 1, 900),
+                shown("ca", "s2"): flat(left - 100, 900),
             },
             fires=tuple(fires(600.0, instance=name) for name in ("overdue", "long", "authority", "s2")),
         )
