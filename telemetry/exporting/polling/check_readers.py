@@ -170,9 +170,12 @@ class CatalogReader:
         keys, urgent = workload.registering()
         self._failed.intersection_update(keys)
         due = self._rota.due(keys, (), CATALOG_SECONDS, clock.monotonic())
-        # A missing entry or a failed read is tried again before its warning opens, however long a round takes.
-        first = [key for key in due if key in urgent or key in self._failed][: 4 * CATALOG_READS]
-        for key in islice(dict.fromkeys((*first, *due)), round(CATALOG_READS * ROUND_SECONDS_MAX)):
+        # A missing entry is read again before its warning opens, however long a round takes.
+        first = [key for key in due if key in urgent][: 4 * CATALOG_READS]
+        # A failed read ends the turn, so jobs that failed before come last.
+        last = [key for key in due if key in self._failed][:CATALOG_READS]
+        others = (key for key in dict.fromkeys((*first, *due)) if key not in self._failed)
+        for key in (*islice(others, round(CATALOG_READS * ROUND_SECONDS_MAX) - len(last)), *last):
             self._rota.read_at[key] = clock.monotonic()
             path, decode = f"/v1/job/{quote(key[1], safe='')}/services", partial(decode_list, Registration)
             try:

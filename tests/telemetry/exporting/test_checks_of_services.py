@@ -112,3 +112,23 @@ def test_a_catalog_that_cannot_be_read_is_reported_until_it_can(make):
             reader.step()
             said = board.workload.samples(clock.wall(), board.sight)
             assert expected == [each.labels[:2] for each in said if each.metric is series.SKIPPED]
+
+
+def test_unreadable_jobs_do_not_keep_another_jobs_services_unread(make):
+    server, broken = FakeNomad("s1", leads=True), [("aaa", name) for name in "abc"]
+    server.answers = {f"/v1/job/{name}/services": (500, b"broken") for _, name in broken}
+    world = make(server, timeout_seconds=30.0)
+    board, clock = world.reading.board, world.reading.clock
+    board.workload = Workload()
+    board.workload.registering = lambda: ([*broken, ("shop", "web")], set())
+
+    with closing(CatalogReader(world.settings, world.reading)) as reader:
+        for _ in range(5):
+            clock.advance(CATALOG_SECONDS)
+            world.read_all()
+            board.sight.lost, board.sight.confirmed_at = None, clock.wall()
+            server.seen.clear()
+            reader.step()
+
+    assert any("/v1/job/web/services" in path for path in server.seen)
+    assert {"aaa": 3} == board.sight.catalog_unread

@@ -21,7 +21,7 @@ def violations(record: Record, truth: GroupTruth, incidents: Sequence[Incident])
         # An earlier page may be the delayed one of the outage before.
         first = truth.blind.after(outage.start, _EARLIEST_PAGE)
         ended = max((each.end for each in truth.possible if each.end <= outage.stopped), default=0.0)
-        # So may an update of a shared incident that began during an earlier outage.
+        # An update of a shared incident that began during an earlier outage is not a page about this one.
         older = {each.key for each in record.notices if each.is_shared and each.at < ended}
         pages = (each for each in own if first <= each.opened <= outage.end and each.first.key not in older)
         for before, page in pairwise(pages):
