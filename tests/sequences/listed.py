@@ -66,6 +66,7 @@ KEYS = {
     "A meta key with a dot or a reference gives one more variable": lambda key, _: re.search(
         r"/env/NOMAD_META_(a_b|A_B|R1|__META.RACK_)$", key
     ),
+    "A stopped task has its own exit code": lambda key, state: key.endswith("/exit") and state.get(key) == -1,
     "A dispatched job begins at version 0": lambda key, _: re.search(
         r"^job[1-9]/(job/Version|.*/dispatch.*/version)$", key
     ),
@@ -91,7 +92,7 @@ ENDS = {
     "A new version of a service job replaces its failed allocations": lambda _, state, nomad, ours: (
         state.get("job0/job/Type") == "service"
         and "failed" in state.values()
-        and (_placed(ours) > _placed(nomad) or _awaits_promotion(nomad))
+        and (_placed(ours) > _placed(nomad) or _awaits_promotion(nomad) or nomad.get("job0/job/Status") == "dead")
         and state["job0/job/Version"] < nomad.get("job0/job/Version", 0)
     ),
     "A lower count removes the allocations with the highest numbers, also failed ones": lambda _, state, nomad, ours: (

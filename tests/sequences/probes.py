@@ -75,9 +75,9 @@ class Prober:
             found = {
                 "failure": str([each["DisplayMessage"] for each in events[2:]]).replace("[redacted]", "") + ended["ID"]
             }
-        purged = self._agent.ask(ROOT, "DELETE", f"/v1/job/{name}?purge=true")
-        # On a busy Nomad, one stream in about 250 misses the replay.
-        found["replay"] = any(self._is_replayed(purged.json()["Index"]) for _ in range(3))
+        self._agent.ask(ROOT, "DELETE", f"/v1/job/{name}?purge=true")
+        # Nomad keeps the events of 100 writes. When it is busy, it may drop them before the stream opens.
+        found["replay"] = any(self._is_replayed() for _ in range(3))
         return (
             found | ({read: self._read(read)} if read else {}) | ({command: self._command(command)} if command else {})
         )
@@ -94,8 +94,9 @@ class Prober:
             errors="replace"
         )
 
-    def _is_replayed(self, index):
-        """Return whether a new stream begins with an event up to *index*. Heartbeats may come first."""
+    def _is_replayed(self):
+        """Return whether a new stream begins with an earlier event. Heartbeats may come first."""
+        index = int(self._agent.get("/v1/evaluations?per_page=1", 120).headers["X-Nomad-Index"])
         with contextlib.closing(stream(self._agent, "index=0")) as lines:
             return next((events[0]["Index"] <= index for events in itertools.islice(lines, 4) if events), False)
 

@@ -133,8 +133,10 @@ class Side:
         deployments = [next(same) for _, same in itertools.groupby(deployments, lambda each: each["JobVersion"])]
         if deployments and job["Type"] == "service":
             _require_settled(deployments[-1], stubs, is_blocked="blocked" in evaluations)
-        elif deployments and _awaits_health(deployments[-1]):
-            # Until then, Nomad would replace a failed allocation of a system job.
+        elif (
+            deployments and _awaits_health(deployments[-1]) and {each["ClientStatus"] for each in stubs} != {"complete"}
+        ):
+            # Until then, Nomad would replace a failed allocation of a system job. A complete one may never get a health.
             raise Unsettled("the deployment of a system job runs")
         return {
             "job": {key: job[key] for key in ("Type", "Version", "Stop", "Status", "Priority", "Name", "ParentID", "Dispatched")},
