@@ -11,10 +11,19 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field, replace
 from functools import reduce
 
-import promql_parser as pp
-
 from alert_rules.model.rule_types import AlertRule
 from alert_rules.queries.dialect import ROLE
+from alert_rules.queries.parsing import parse
+from alert_rules.queries.tree import (
+    Aggregation,
+    Binary,
+    Call,
+    Negative,
+    Node,
+    Number,
+    Selector,
+    Subquery,
+)
 from alert_rules.rule_set import RuleSet
 from telemetry.catalogue import conditions, exporter, outrider, verdicts, workload
 from telemetry.judging import alerts
@@ -73,55 +82,55 @@ class Reach:
         """Say whether *alert* can fire, and why not; without a reason the numbers in its condition rule it out."""
         if alert.alert in _FEWEST_SERVERS and self._expected() < _FEWEST_SERVERS[alert.alert]:
             return False, ()
-        value = self._value(pp.parse(alert.condition or alert.expr))
+        value = self._value(parse(alert.condition or alert.expr))
         return value.exists, () if value.exists else value.reasons
 
     def _expected(self) -> float:
-        return self._value(pp.parse("outrider:servers_expected")).number or math.inf
+        return self._value(parse("outrider:servers_expected")).number or math.inf
 
-    def _value(self, tree: pp.Expr) -> _Value:
+    def _value(self, tree: Node) -> _Value:
         match tree:
-            case pp.NumberLiteral():
-                return _Value(number=tree.val)
-            case pp.VectorSelector():
+            case Number():
+                return _Value(number=tree.value)
+            case Selector():
                 return self._selected(tree)
-            case pp.MatrixSelector():
-                return self._selected(tree.vector_selector)
-            case pp.ParenExpr() | pp.SubqueryExpr():
+            case Subquery():
                 return self._value(tree.expr)
-            case pp.UnaryExpr():
+            case Negative():
                 return replace(self._value(tree.expr), number=None)
-            case pp.AggregateExpr():
-                return _made(str(tree.op), self._value(tree.expr))
-            case pp.Call():
-                name = str(tree.func.name)
-                return _Value() if name in _OF_NOTHING else _made(name, _all(self._value(each) for each in tree.args))
-            case pp.BinaryExpr():
+            case Aggregation():
+                return _made(tree.operator, self._value(tree.expr))
+            case Call():
+                name = tree.function
+                return (
+                    _Value() if name in _OF_NOTHING else _made(name, _all(self._value(each) for each in tree.arguments))
+                )
+            case Binary():
                 return self._binary(tree)
             case _:
                 return _Value()
 
-    def _selected(self, selector: pp.VectorSelector) -> _Value:
-        name = selector.name or ""
+    def _selected(self, selector: Selector) -> _Value:
+        name = selector.name
         if name in self._recorded:
             return self._recorded[name]
         written = [rule.expr for rule in self.rules.recording if rule.record.name == name]
         if not written:
-            roles = [matcher.value for matcher in selector.matchers.matchers if matcher.name == ROLE]
+            roles = [matcher.value for matcher in selector.matchers if matcher.label == ROLE]
             reason = self.lacks(name, next(iter(roles), ""))
             if name == verdicts.ALERT.name and not reason:
-                named = {matcher.value for matcher in selector.matchers.matchers}
+                named = {matcher.value for matcher in selector.matchers}
                 reason = "".join(
                     self.lacks(each.name, "") for alert, each in _JUDGED_FROM.items() if alert.name in named
                 )
             return _Value(exists=not reason, reasons=(reason,) if reason else ())
         # A rule that reads its own last value brings nothing by that.
         self._recorded[name] = _Value(exists=False)
-        self._recorded[name] = reduce(_either, (self._value(pp.parse(expr)) for expr in written))
+        self._recorded[name] = reduce(_either, (self._value(parse(expr)) for expr in written))
         return self._recorded[name]
 
-    def _binary(self, tree: pp.BinaryExpr) -> _Value:
-        left, right, name = self._value(tree.lhs), self._value(tree.rhs), str(tree.op)
+    def _binary(self, tree: Binary) -> _Value:
+        left, right, name = self._value(tree.left), self._value(tree.right), tree.operator
         if name == "or":
             return _either(left, right)
         if name == "unless":
@@ -130,7 +139,7 @@ class Reach:
         if name == "and" or not both.exists:
             return both
         if name in _COMPARISONS:
-            if tree.modifier is not None and tree.modifier.return_bool:
+            if tree.returns_bool:
                 return replace(both, number=None)
             is_refused = (
                 left.number is not None

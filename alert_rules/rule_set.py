@@ -184,7 +184,7 @@ def rule_files(settings: RuleSettings) -> dict[str, dict[str, Any]]:
 def _document(rule: Rule, settings: RuleSettings) -> dict[str, Any]:
     dialect = settings.dialect
     if isinstance(rule, AlertRule):
-        return rule.document(settings.links, dialect) | {"expr": printed(dialect.expression(rule.named()[1]))}
+        return rule.document(settings.links, dialect) | {"expr": printed(dialect.translated(rule.named()[1]))}
     return rule.document(dialect)
 
 

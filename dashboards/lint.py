@@ -12,9 +12,15 @@ from dataclasses import dataclass
 from itertools import combinations
 from typing import Any
 
-import promql_parser as pp
-
+from alert_rules.queries.parsing import parse
 from alert_rules.queries.promql import QueryError
+from alert_rules.queries.tree import (
+    Binary,
+    Call,
+    Node,
+    Selector,
+    selectors,
+)
 from dashboards.lint_shapes import foreign_keys
 from dashboards.modern import OLDER_LINKS_ROW
 from dashboards.panel import GRID_WIDTH, VARIABLES, substituted
@@ -251,58 +257,38 @@ def _of_query(expr: str) -> Iterator[str]:
     if _FALLBACK.search(expr):
         yield f"{expr!r} makes a value where there is none; say what emptiness means with noValue"
     try:
-        tree = pp.parse(substituted(_plain(expr)))
+        tree = parse(substituted(_plain(expr)))
     except (QueryError, ValueError) as error:
         yield f"{expr!r} cannot be right: {error}"
         return
     names = set(_names_kept(tree))
     if len(names) > 1:
         yield f"{expr!r} gives one subject series of several names ({', '.join(sorted(names))}); take the names from all"
-    for selector in _selectors(tree):
+    for selector in selectors(tree):
         if not _is_of_cluster(selector):
             yield f"{expr!r} mixes clusters: {selector.name} is not of $cluster"
 
 
-def _selectors(tree: pp.Expr) -> Iterator[pp.VectorSelector]:
-    match tree:
-        case pp.VectorSelector():
-            yield tree
-        case pp.MatrixSelector():
-            yield tree.vector_selector
-        case pp.BinaryExpr():
-            yield from _selectors(tree.lhs)
-            yield from _selectors(tree.rhs)
-        case pp.Call():
-            for argument in tree.args:
-                yield from _selectors(argument)
-        case pp.ParenExpr() | pp.UnaryExpr() | pp.SubqueryExpr() | pp.AggregateExpr():
-            yield from _selectors(tree.expr)
-
-
-def _names_kept(tree: pp.Expr) -> Iterator[str]:
+def _names_kept(tree: Node) -> Iterator[str]:
     """Yield the name that the series of each alternative of a query keep, "no name" for one whose series lose it."""
     match tree:
-        case pp.VectorSelector():
-            yield tree.name or ""
-        case pp.ParenExpr():
-            yield from _names_kept(tree.expr)
-        case pp.Call() if tree.func.name == "last_over_time":
-            yield from _names_kept(tree.args[0])
-        case pp.MatrixSelector():
-            yield tree.vector_selector.name or ""
-        case pp.BinaryExpr() if str(tree.op) == "or":
-            yield from _names_kept(tree.lhs)
-            yield from _names_kept(tree.rhs)
-        case pp.BinaryExpr() if str(tree.op) in _FILTERS and not (tree.modifier and tree.modifier.return_bool):
-            yield from _names_kept(tree.lhs)
+        case Selector():
+            yield tree.name
+        case Call() if tree.function == "last_over_time":
+            yield from _names_kept(tree.arguments[0])
+        case Binary() if tree.operator == "or":
+            yield from _names_kept(tree.left)
+            yield from _names_kept(tree.right)
+        case Binary() if tree.operator in _FILTERS and not tree.returns_bool:
+            yield from _names_kept(tree.left)
         case _:
             yield "no name"
 
 
-def _is_of_cluster(selector: pp.VectorSelector) -> bool:
+def _is_of_cluster(selector: Selector) -> bool:
     """Say whether *selector* keeps to the chosen cluster, or asks for Prometheus and Alertmanager, which have none."""
-    values = [matcher.value for matcher in selector.matchers.matchers]
-    if VARIABLES["$cluster"] in values or (selector.name or "").startswith(_OF_WATCHERS):
+    values = [matcher.value for matcher in selector.matchers]
+    if VARIABLES["$cluster"] in values or selector.name.startswith(_OF_WATCHERS):
         return True
     return selector.name == "ALERTS" and any(value.startswith(_OF_WATCHERS_ALERTS) for value in values)
 

@@ -10,12 +10,18 @@ from dataclasses import dataclass
 from enum import Enum
 from functools import cache, partial
 
-import promql_parser as pp
-
 from alert_rules.choices.settings import Choice as AlertChoice
 from alert_rules.choices.settings import RuleSettings
 from alert_rules.model.spec import AlertSpec
+from alert_rules.queries.parsing import parse
 from alert_rules.queries.promql import Query, QueryError, resolve
+from alert_rules.queries.tree import (
+    Aggregation,
+    Binary,
+    Node,
+    Selector,
+    operands,
+)
 from alert_rules.texts.views import View
 from telemetry.catalogue.metric import Unit
 
@@ -193,7 +199,7 @@ class Panel:
         if self.kind is not PanelKind.TABLE:
             return
         # What has no grouping keeps its name, and Grafana joins no rows of different names.
-        is_grouped = isinstance(pp.parse(substituted(series.expr)), pp.AggregateExpr)
+        is_grouped = isinstance(parse(substituted(series.expr)), Aggregation)
         if not is_grouped or query.shape.labels != set(self.columns):
             raise PanelError(
                 f"panel {self.title!r}: {series.expr} gives {sorted(query.shape.labels)}; aggregate it by the columns "
@@ -259,7 +265,7 @@ class Row:
         for panel in self.panels:
             for series in panel.series:
                 is_documented = self.is_ours or "exporter" in panel.description
-                if not is_documented and _needs_ours(pp.parse(substituted(series.expr))):
+                if not is_documented and _needs_ours(parse(substituted(series.expr))):
                     raise PanelError(
                         f"panel {panel.title!r}: {series.expr} is of no Nomad: mark the row as ours, or name the exporter"
                     )
@@ -359,23 +365,12 @@ def _resolved(expr: str) -> Query:
     return resolve(substituted(expr))
 
 
-def _needs_ours(tree: pp.Expr) -> bool:
+def _needs_ours(tree: Node) -> bool:
     """Say whether a query finds nothing without Outrider's agent or exporter."""
-    match tree:
-        case pp.VectorSelector():
-            return (tree.name or "").startswith("outrider_")
-        case pp.MatrixSelector():
-            return _needs_ours(tree.vector_selector)
-        case pp.BinaryExpr() if str(tree.op) == "or":
-            return _needs_ours(tree.lhs) and _needs_ours(tree.rhs)
-        case pp.BinaryExpr():
-            return _needs_ours(tree.lhs) or _needs_ours(tree.rhs)
-        case pp.Call():
-            return any(_needs_ours(argument) for argument in tree.args)
-        case pp.ParenExpr() | pp.UnaryExpr() | pp.SubqueryExpr() | pp.AggregateExpr():
-            return _needs_ours(tree.expr)
-        case _:
-            return False
+    if isinstance(tree, Selector):
+        return tree.name.startswith("outrider_")
+    needs = map(_needs_ours, operands(tree))
+    return all(needs) if isinstance(tree, Binary) and tree.operator == "or" else any(needs)
 
 
 def substituted(expr: str) -> str:

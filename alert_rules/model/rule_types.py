@@ -10,8 +10,15 @@ from alert_rules.model import budget
 from alert_rules.model.budget import Onset
 from alert_rules.model.groups import Group
 from alert_rules.queries.dialect import INCIDENT, Dialect
+from alert_rules.queries.parsing import parse
 from alert_rules.queries.printing import printed
 from alert_rules.queries.promql import Query, QueryError, resolve
+from alert_rules.queries.tree import (
+    Node,
+    Selector,
+    transformed,
+    walk,
+)
 from alert_rules.texts.owners import chosen_labels, chosen_runbook
 from alert_rules.texts.quoting import with_quoted_values
 from alert_rules.texts.views import CLUSTER, View, dashboard_link, panel_annotations
@@ -48,14 +55,9 @@ class Part:
         """The name of the recorded series."""
         return f"outrider:{self.name}"
 
-    @property
-    def text(self) -> str:
-        """The part as it stands in the whole expression."""
-        return f"({' '.join(self.expr.split())})"
-
     def document(self, dialect: Dialect = OURS) -> dict[str, Any]:
         """Return the rule that records the part."""
-        return {"record": self.series, "expr": printed(dialect.expression(self.expr))}
+        return {"record": self.series, "expr": printed(dialect.translated(parse(self.expr)))}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -124,14 +126,18 @@ class AlertRule:
         """Labels that every notification of this alert has."""
         return resolve(self.condition or self.expr).shape.labels | {"alertname", "severity"} | set(self.labels)
 
-    def named(self) -> tuple[list[Part], str]:
+    def named(self) -> tuple[list[Part], Node]:
         """Return the parts that the expression has, and the expression, each with names in place of its parts."""
-        parts: list[Part] = []
-        expr = self.expr
-        for part in reversed([part for part in self.parts if part.text in self.expr]):
-            parts = [part, *(replace(later, expr=later.expr.replace(part.text, part.series)) for later in parts)]
-            expr = expr.replace(part.text, part.series)
-        return parts, expr
+        whole, parts, names = parse(self.expr), [], dict[Node, Node]()
+
+        def shortened(tree: Node) -> Node:
+            return transformed(tree, lambda node: names.get(node, node)) if names else tree
+
+        for part in self.parts:
+            if (tree := parse(part.expr)) in walk(whole):
+                parts.append(replace(part, expr=str(shortened(tree))))
+                names[tree] = Selector(part.series)
+        return parts, shortened(whole)
 
     def promised_seconds(self, times: Times) -> float:
         """Return the time from the fault to the notification at most, beyond the condition the summary states."""
@@ -139,7 +145,7 @@ class AlertRule:
 
     def document(self, links: Links, dialect: Dialect = OURS) -> dict[str, Any]:
         """Return the rule for a rule file, with its whole expression."""
-        document: dict[str, Any] = {"alert": self.alert, "expr": printed(dialect.expression(self.expr))}
+        document: dict[str, Any] = {"alert": self.alert, "expr": printed(dialect.translated(parse(self.expr)))}
         if self.hold_seconds and not self.is_judged:
             document["for"] = format_duration(self.hold_seconds)
         if self.keep_firing_seconds:
@@ -227,7 +233,7 @@ class RecordingRule:
 
     def document(self, dialect: Dialect = OURS) -> dict[str, Any]:
         """Return the rule as it stands in a rule file."""
-        document: dict[str, Any] = {"record": self.record.name, "expr": printed(dialect.expression(self.expr))}
+        document: dict[str, Any] = {"record": self.record.name, "expr": printed(dialect.translated(parse(self.expr)))}
         labels = {dialect.label(name): value for name, value in self.labels if dialect.label(name)}
         if labels:
             document["labels"] = labels

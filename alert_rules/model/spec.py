@@ -17,6 +17,7 @@ from alert_rules.model.budget import Onset
 from alert_rules.model.groups import Group
 from alert_rules.model.records import Fallback
 from alert_rules.model.rule_types import AlertRule, Part, RecordingRule, RuleError
+from alert_rules.queries.parsing import parse
 from alert_rules.texts.views import CLUSTER, JOB, Also, On, View
 from telemetry.catalogue.metric import Unit
 from telemetry.judging import alerts as judging
@@ -210,7 +211,7 @@ class AlertSpec:
         parts = []
         for part in self.parts:
             parts.append(replace(part, expr=substitute(part.expr, words, self.alert)))
-            words[part.name.partition(":")[0]] = parts[-1].text
+            words[part.name.partition(":")[0]] = f"({parse(parts[-1].expr)})"
         texts = {number.name: number.shown(values[number.name]) for number in self.numbers}
         texts |= windows(settings) | {"hold": format_duration(hold_seconds)}
         expr = self.expr_with_both if self.expr_with_both and settings.has_servers_and_clients else self.expr

@@ -5,15 +5,27 @@ units or with a value the unit cannot have, a `by` or `on` that names a label wh
 Labels are those that every arm of the query surely has: after `or`, the ones both arms have.
 """
 
-import re
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from difflib import get_close_matches
 from functools import lru_cache
 
-import promql_parser as pp
-
+from alert_rules.queries.parsing import parse, parse_matchers
 from alert_rules.queries.series import KNOWN
+from alert_rules.queries.tree import (
+    COMPARISONS,
+    SET_OPERATIONS,
+    Aggregation,
+    Binary,
+    Call,
+    Negative,
+    Node,
+    Number,
+    Selector,
+    Subquery,
+    Text,
+    transformed,
+)
 from telemetry.catalogue import TARGET_LABELS, Catalogue
 from telemetry.catalogue.metric import Role, Unit
 
@@ -40,8 +52,6 @@ _KEEP_UNIT = {
 }
 _COUNTING = {"count_over_time", "changes", "resets"}
 _SCALARS = {"scalar", "time", "pi"}
-_COMPARISONS = {"==", "!=", ">", "<", ">=", "<="}
-_SET_OPERATIONS = {"and", "or", "unless"}
 _KEEPS_ALL_LABELS = {"topk", "bottomk"}
 
 
@@ -76,7 +86,7 @@ class Query:
 def resolve(text: str, catalogue: Catalogue = KNOWN) -> Query:
     """Return what *text* yields; raise QueryError with everything that is wrong with it."""
     try:
-        tree = pp.parse(text)
+        tree = parse(text)
     except ValueError as error:
         raise QueryError(f"not PromQL: {error}") from None
     reader = _Reader(catalogue)
@@ -91,21 +101,27 @@ def canonical(text: str) -> str:
 
     Prometheus changes the layout, sorts matchers and leaves out an empty `by ()`. Raises ValueError for what is no PromQL.
     """
-    ordered = _BRACES.sub(lambda braces: f"{{{','.join(sorted(_MATCHER.findall(braces[0])))}}}", str(pp.parse(text)))
-    return ordered.replace(" by ()(", "(")
 
+    def normal(node: Node) -> Node:
+        match node:
+            case Selector():
+                return replace(node, matchers=tuple(sorted(node.matchers)))
+            case Aggregation(grouping="by", labels=()):
+                return replace(node, grouping="")
+            case Binary(matching="ignoring", labels=(), group=""):
+                return replace(node, matching="")
+        return node
 
-_MATCHER = re.compile(r'\w+(?:=~|!~|!=|=)"(?:[^"\\]|\\.)*"')
-_BRACES = re.compile(rf"\{{(?:{_MATCHER.pattern}[, ]*)*\}}")
+    return str(transformed(parse(text), normal))
 
 
 def is_selector(matchers: str) -> bool:
     """Say whether *matchers* may stand between braces."""
     try:
-        tree = pp.parse(f"up{{{matchers}}}")
+        parse_matchers(matchers)
     except ValueError:
         return False
-    return isinstance(tree, pp.VectorSelector)
+    return True
 
 
 @dataclass(slots=True)
@@ -116,40 +132,35 @@ class _Reader:
     problems: list[str] = field(default_factory=list)
     metrics: set[str] = field(default_factory=set)
 
-    def shape(self, tree: pp.Expr, function: str = "") -> Shape:
+    def shape(self, tree: Node, function: str = "") -> Shape:
         """Return the shape of *tree*; *function* is the one whose argument it is."""
         match tree:
-            case pp.NumberLiteral():
-                return Shape(is_scalar=True, number=tree.val)
-            case pp.StringLiteral():
+            case Number():
+                return Shape(is_scalar=True, number=tree.value)
+            case Text():
                 return Shape(is_scalar=True)
-            case pp.VectorSelector():
+            case Selector():
                 return self._selector(tree, function)
-            case pp.MatrixSelector():
-                return self._selector(tree.vector_selector, function)
-            case pp.ParenExpr():
-                return self.shape(tree.expr, function)
-            case pp.UnaryExpr() | pp.SubqueryExpr():
+            case Negative() | Subquery():
                 return self.shape(tree.expr)
-            case pp.Call():
+            case Call():
                 return self._call(tree)
-            case pp.AggregateExpr():
+            case Aggregation():
                 return self._aggregate(tree)
-            case pp.BinaryExpr():
+            case Binary():
                 return self._binary(tree)
-        raise QueryError(f"a form of PromQL that is not understood here: {type(tree).__name__}")
 
-    def _selector(self, selector: pp.VectorSelector, function: str) -> Shape:
-        entry = self.catalogue.find(selector.name or "")
+    def _selector(self, selector: Selector, function: str) -> Shape:
+        entry = self.catalogue.find(selector.name)
         if entry is None:
-            near = get_close_matches(selector.name or "", self.catalogue.series_names(), n=1)
+            near = get_close_matches(selector.name, self.catalogue.series_names(), n=1)
             self.problems.append(f"unknown metric {selector.name!r}" + (f", did you mean {near[0]!r}?" if near else ""))
             return Shape()
         self.metrics.add(entry.name)
         labels = entry.labels if entry.metric.exporter is Role.RULE else entry.labels | TARGET_LABELS
-        for matcher in selector.matchers.matchers:
-            if matcher.name not in labels:
-                self.problems.append(f"{entry.name} has no label {matcher.name!r}")
+        for matcher in selector.matchers:
+            if matcher.label not in labels:
+                self.problems.append(f"{entry.name} has no label {matcher.label!r}")
         # How often what is 0 or 1 fell is a sound question.
         counts_falls = function == "resets" and entry.metric.unit is Unit.BOOLEAN
         if function in _FOR_COUNTERS and not entry.is_cumulative and not counts_falls:
@@ -159,71 +170,64 @@ class _Reader:
         counts = entry.is_cumulative and entry.name.endswith(("_count", "_bucket"))
         return Shape(labels, Unit.COUNT if counts else entry.metric.unit)
 
-    def _call(self, call: pp.Call) -> Shape:
-        name = str(call.func.name)
-        arguments = [self.shape(argument, name) for argument in call.args]
+    def _call(self, call: Call) -> Shape:
+        name = call.function
+        arguments = [self.shape(argument, name) for argument in call.arguments]
         if name in _SCALARS:
             return Shape(is_scalar=True)
         vector = next((shape for shape in arguments if not shape.is_scalar), Shape())
         if name == "vector":
             return Shape(unit=Unit.COUNT)
         if name in {"absent", "absent_over_time"}:
-            return Shape(_pinned_labels(call.args[0]), Unit.COUNT)
-        if name in {"label_replace", "label_join"}:
-            return Shape(vector.labels | {call.args[1].val}, vector.unit)
+            return Shape(_pinned_labels(call.arguments[0]), Unit.COUNT)
+        if name in {"label_replace", "label_join"} and isinstance(label := call.arguments[1], Text):
+            return Shape(vector.labels | {label.value}, vector.unit)
         if name == "histogram_quantile":
             return Shape(vector.labels - {"le"}, vector.unit)
         if name in _COUNTING:
             return Shape(vector.labels, Unit.COUNT)
         return Shape(vector.labels, vector.unit if name in _KEEP_UNIT else None)
 
-    def _aggregate(self, tree: pp.AggregateExpr) -> Shape:
+    def _aggregate(self, tree: Aggregation) -> Shape:
         inner = self.shape(tree.expr)
-        operation = str(tree.op)
+        operation = tree.operator
         unit = _aggregated_unit(operation, inner.unit)
         if operation in _KEEPS_ALL_LABELS:
             return Shape(inner.labels, unit)
-        added = frozenset({tree.param.val} if tree.param is not None and operation == "count_values" else ())
-        if tree.modifier is None:
-            return Shape(added, unit)
-        named = frozenset(tree.modifier.labels)
-        if tree.modifier.type == pp.AggModifierType.Without:
+        added = frozenset({tree.parameter.value} if isinstance(tree.parameter, Text) else ())
+        named = frozenset(tree.labels)
+        if tree.grouping == "without":
             return Shape(inner.labels - named | added, unit)
         for label in sorted(named - inner.labels):
             self.problems.append(f"{operation} by {label!r}, which {tree.expr} does not surely have")
         return Shape(named & inner.labels | added, unit)
 
-    def _binary(self, tree: pp.BinaryExpr) -> Shape:
-        left, right = self.shape(tree.lhs), self.shape(tree.rhs)
-        operation = str(tree.op)
-        if operation in _COMPARISONS:
+    def _binary(self, tree: Binary) -> Shape:
+        left, right = self.shape(tree.left), self.shape(tree.right)
+        operation = tree.operator
+        if operation in COMPARISONS:
             self._compare(tree, left, right)
             self._compare(tree, right, left)
         labels = self._matched_labels(tree, left, right)
-        if operation in _SET_OPERATIONS:
+        if operation in SET_OPERATIONS:
             if operation == "or":
                 return Shape(left.labels & right.labels, left.unit if left.unit is right.unit else None)
             return Shape(left.labels, left.unit)
         return Shape(labels, _result_unit(operation, tree, left, right), left.is_scalar and right.is_scalar)
 
-    def _matched_labels(self, tree: pp.BinaryExpr, left: Shape, right: Shape) -> frozenset[str]:
+    def _matched_labels(self, tree: Binary, left: Shape, right: Shape) -> frozenset[str]:
         if left.is_scalar or right.is_scalar:
             return right.labels if left.is_scalar else left.labels
-        modifier = tree.modifier
-        if modifier is None or modifier.matching is None:
-            return left.labels & right.labels
-        named = frozenset(modifier.matching.labels)
-        if modifier.matching.type == pp.LabelModifierType.Exclude:
+        named = frozenset(tree.labels)
+        if tree.matching != "on":
             return (left.labels & right.labels) - named
         for label in sorted(named - (left.labels & right.labels)):
-            self.problems.append(f"`on` names {label!r}, which not both sides of {tree.op} surely have")
-        if modifier.card == pp.VectorMatchCardinality.ManyToOne:
-            return left.labels | frozenset(modifier.group_labels or ())
-        if modifier.card == pp.VectorMatchCardinality.OneToMany:
-            return right.labels | frozenset(modifier.group_labels or ())
+            self.problems.append(f"`on` names {label!r}, which not both sides of {tree.operator} surely have")
+        if tree.group:
+            return (left if tree.group == "group_left" else right).labels | frozenset(tree.included)
         return named
 
-    def _compare(self, tree: pp.BinaryExpr, measured: Shape, other: Shape) -> None:
+    def _compare(self, tree: Binary, measured: Shape, other: Shape) -> None:
         """Report a threshold that a value of this unit cannot mean."""
         if measured.unit is None or measured.is_scalar:
             return
@@ -258,9 +262,9 @@ def _aggregated_unit(operation: str, unit: Unit | None) -> Unit | None:
     return unit
 
 
-def _result_unit(operation: str, tree: pp.BinaryExpr, left: Shape, right: Shape) -> Unit | None:
-    if operation in _COMPARISONS:
-        if tree.modifier is not None and tree.modifier.return_bool:
+def _result_unit(operation: str, tree: Binary, left: Shape, right: Shape) -> Unit | None:
+    if operation in COMPARISONS:
+        if tree.returns_bool:
             return Unit.BOOLEAN
         return right.unit if left.is_scalar else left.unit
     if operation in {"+", "-", "%"}:
@@ -274,9 +278,7 @@ def _result_unit(operation: str, tree: pp.BinaryExpr, left: Shape, right: Shape)
     return None
 
 
-def _pinned_labels(tree: pp.Expr) -> frozenset[str]:
+def _pinned_labels(tree: Node) -> frozenset[str]:
     """Return the labels that `absent()` of *tree* has: those its selector fixes with `=`."""
-    selector = tree.vector_selector if isinstance(tree, pp.MatrixSelector) else tree
-    if not isinstance(selector, pp.VectorSelector):
-        return frozenset()
-    return frozenset(matcher.name for matcher in selector.matchers.matchers if matcher.op == pp.MatchOp.Equal)
+    matchers = tree.matchers if isinstance(tree, Selector) else ()
+    return frozenset(each.label for each in matchers if each.operator == "=")

@@ -16,8 +16,16 @@ from importlib.resources import files
 from alert_rules.alerts import BY_NAME, silenced_by
 from alert_rules.choices.settings import SHIPPED, Choice, RuleSettings, Severity
 from alert_rules.model.spec import AlertSpec, standard, windows
-from alert_rules.queries.dialect import ALERTMANAGER_ROLE, CLUSTER, PROMETHEUS_ROLE, REGION, SHIPPED_SELECTORS, Dialect
-from alert_rules.queries.series import KNOWN
+from alert_rules.queries.dialect import CLUSTER, REGION, Dialect, is_of_watchers
+from alert_rules.queries.parsing import parse
+from alert_rules.queries.printing import printed
+from alert_rules.queries.tree import (
+    Matcher,
+    Node,
+    Selector,
+    selectors,
+    transformed,
+)
 from alert_rules.rule_set import rule_set
 from alert_rules.runbooks.older_commands import with_older_ways
 from alert_rules.runbooks.subject import LABELS, QUERY, Subject, with_subject
@@ -43,11 +51,7 @@ _NOTHING_KNOWN = Subject()
 _NUMBER = re.compile(r"\$(?:(\w+)\.)?([a-z][a-z_]*)")
 _CHECK = re.compile(r"^### (.+)\n((?:.+\n)*)", re.MULTILINE)
 _RESULT = re.compile(r"^- (Good|Bad|Look for): .+\n(?:  .+\n)*", re.MULTILINE)
-_SELECTOR = re.compile(r"\b([a-zA-Z_][\w:]*)(?:\{(\s*)([^}]*)\})?")
 _SILENCE = re.compile(r"^amtool (silence add -d \w+)$", re.MULTILINE)
-_OF_WATCHERS = ("prometheus_", "alertmanager_")
-_ABOUT_WATCHERS = ("OutriderAlertmanagerDown", "OutriderConfigRejected", "OutriderPrometheusDown")
-"""Prometheus and Alertmanager belong to no cluster."""
 
 
 class RunbookError(ValueError):
@@ -104,20 +108,22 @@ def _with_queries(page: str, alert: str, numbers: Mapping[str, str], dialect: Di
     """Return *page* with its queries for the alert's cluster and region, in the labels of *dialect*."""
     scope = [label for label in (CLUSTER, REGION) if label in own_labels(alert)]
 
-    def scoped(found: re.Match[str]) -> str:
-        metric, space, own = found.groups("")
-        for role in (PROMETHEUS_ROLE, ALERTMANAGER_ROLE):
-            if own == SHIPPED_SELECTORS[role]:
-                return f"{metric}{{{dialect.selectors.get(role, own)}}}"
-        if KNOWN.find(metric) is None or metric.startswith(_OF_WATCHERS):
-            return found[0]
-        added = [f'{label}="${label.upper()}"' for label in scope if not re.search(rf"\b{label}[=!]", own)]
-        return f"{metric}{{{space}{', '.join([*added, own] if own else added)}}}"
+    def scoped(node: Node) -> Node:
+        if not isinstance(node, Selector) or is_of_watchers(node):
+            return node
+        own = {each.label for each in node.matchers}
+        added = (Matcher(label, "=", f"${label.upper()}") for label in scope if label not in own)
+        return replace(node, matchers=(*added, *node.matchers))
 
     def query(found: re.Match[str]) -> str:
-        expression = dialect.expression(_SELECTOR.sub(scoped, _substitute(found[2], numbers, alert)))
-        # The operator's selectors may have single quotes, which would end the shell word.
-        return f"""{found[1]} '{expression.replace("'", '"')}'"""
+        text = _substitute(found[2], numbers, alert)
+        try:
+            tree = dialect.translated(transformed(parse(text), scoped))
+        except ValueError as error:
+            raise RunbookError(f"{alert}.md: {text} is not PromQL: {error}") from None
+        # A single quote in the operator's selectors would end the shell word.
+        word = printed(tree).replace("'", r"\x27")
+        return f"{found[1]} '{word}'"
 
     return QUERY.sub(query, page)
 
@@ -141,12 +147,17 @@ def own_labels(alert: str) -> frozenset[str]:
     if "instance" in labels:
         # A target's series may have these two as well, but need not.
         labels -= {"exported_job", "datacenter"}
-    return labels - {CLUSTER, REGION} if alert in _ABOUT_WATCHERS else labels
+    return labels
 
 
 @cache
 def _labels() -> dict[str, frozenset[str]]:
-    return {alert: spec.rule(SHIPPED, spec.hold_seconds).surely_labelled for alert, spec in BY_NAME.items()}
+    labels = {}
+    for alert, spec in BY_NAME.items():
+        rule = spec.rule(SHIPPED, spec.hold_seconds)
+        is_about_watchers = any(map(is_of_watchers, selectors(parse(rule.expr))))
+        labels[alert] = rule.surely_labelled - {CLUSTER, REGION} if is_about_watchers else rule.surely_labelled
+    return labels
 
 
 def _generated_end(spec: AlertSpec) -> str:

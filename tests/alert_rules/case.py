@@ -12,9 +12,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 
 from alert_rules.alerts import monitoring
+from alert_rules.queries.parsing import parse
 from alert_rules.queries.series import KNOWN
+from alert_rules.queries.tree import Matcher, Selector
 from telemetry.scrape.configuration import JOB_ALERTMANAGER, JOB_CLIENTS, JOB_EXPORTERS, JOB_PROMETHEUS, JOB_SERVERS
-from tests.alert_rules.mutation_expressions import Matcher, Selector, parse
 from tests.alert_rules.nomad_series import CLUSTER, REGION
 
 _JOBS = {"server": JOB_SERVERS, "client": JOB_CLIENTS, "exporter": JOB_EXPORTERS}

@@ -12,9 +12,8 @@ from dataclasses import dataclass, replace
 from functools import lru_cache
 
 from alert_rules.choices.settings import Severity
-from telemetry.scrape.duration import format_duration, parse_duration
-from tests.alert_rules.mutation_equivalents import Change, Facts, reason_to_skip
-from tests.alert_rules.mutation_expressions import (
+from alert_rules.queries.parsing import check_syntax, parse
+from alert_rules.queries.tree import (
     COMPARISONS,
     SET_OPERATIONS,
     Aggregation,
@@ -26,11 +25,11 @@ from tests.alert_rules.mutation_expressions import (
     Selector,
     Subquery,
     Text,
-    children,
-    is_valid,
-    parse,
-    with_child,
+    operands,
+    with_operands,
 )
+from telemetry.scrape.duration import format_duration, parse_duration
+from tests.alert_rules.mutation_equivalents import Change, Facts, reason_to_skip
 from tests.alert_rules.mutation_graph import Document, RuleGraph, name_of
 
 OTHER_COMPARISONS = {
@@ -68,12 +67,6 @@ assert set(OTHER_SEVERITIES) == {severity.value for severity in Severity}
 _HOLDS = ("for", "keep_firing_for")
 _NO_OTHER = "the same as another that is tried, or no PromQL"
 _SAME_HOLD = "a hold of as many evaluations"
-_SHARED = "a clause that many alerts about jobs share, and that is tried in one of them"
-_SHARED_CLAUSES = (
-    ("present_over_time(outrider_jobs_left_out[1d])", (":", "right"), "NomadSystemJobMissing"),
-    ('alertname=~"NomadJobSidecarDown|', ("left:", "left.right"), "NomadSystemJobMissing"),
-)
-"""For each such clause: a text that shows it, how the keys of its changes begin, and the alert in which it is tried."""
 _SMALL = 5
 """Whole numbers up to this are moved by one, others doubled and halved."""
 
@@ -129,19 +122,11 @@ def mutants_of_rule(document: Document, ordinal: int, facts: Facts, skipped: Cou
     """Yield the mutants of one rule; count in *skipped* what was left out."""
     changes = dict(_expression_changes(parse(document["expr"])))
     tried = {str(parse(document["expr"]))}
-    shared = tuple(
-        start
-        for text, starts, alert in _SHARED_CLAUSES
-        if text in document["expr"] and name_of(document) != alert
-        for start in starts
-    )
     for key, text, wrong in _wrong(document):
         reason = None
-        if key.startswith(shared):
-            reason = _SHARED
-        elif key in changes:
+        if key in changes:
             reason = reason_to_skip(changes[key], facts)
-            if reason is None and (wrong["expr"] in tried or not is_valid(wrong["expr"])):
+            if reason is None and (wrong["expr"] in tried or not _is_valid(wrong["expr"])):
                 reason = _NO_OTHER
             tried.add(wrong["expr"])
         elif all(facts.same_hold(document.get(field), wrong.get(field)) for field in _HOLDS) and "label" not in key:
@@ -183,14 +168,14 @@ def _told_apart(mutants: Sequence[Mutant]) -> list[Mutant]:
     return told
 
 
-Place = tuple[tuple[str, int | None], ...]
+Place = tuple[int, ...]
 
 
 def _expression_changes(root: Node) -> Iterator[tuple[str, Change]]:
     """Yield every change of an expression, with a key that names place and kind."""
     for place, node, change in _visited(root, (), None, read=True):
         for kind, text, new in _changes(node, change.parent):
-            where = ".".join(name if index is None else f"{name}{index}" for name, index in place)
+            where = ".".join(map(str, place))
             yield (
                 f"{where}: {kind}",
                 replace(change, kind=kind, new=new, text=text, root=_rebuilt(root, place, new)),
@@ -199,17 +184,17 @@ def _expression_changes(root: Node) -> Iterator[tuple[str, Change]]:
 
 def _visited(node: Node, place: Place, parent: Node | None, *, read: bool) -> Iterator[tuple[Place, Node, Change]]:
     yield place, node, Change(node=node, parent=parent, read=read)
-    for name, index, child in children(node):
-        inner = _is_read(node, name, read=read)
-        yield from _visited(child, (*place, (name, index)), node, read=inner)
+    for index, child in enumerate(operands(node)):
+        inner = _is_read(node, index, read=read)
+        yield from _visited(child, (*place, index), node, read=inner)
 
 
-def _is_read(node: Node, field: str, *, read: bool) -> bool:
+def _is_read(node: Node, index: int, *, read: bool) -> bool:
     """Say whether the value of a child of *node* makes a difference, beyond that it is there."""
     match node:
         case Binary() if node.operator in COMPARISONS:
             return True
-        case Binary() if node.operator in {"and", "unless"} and field == "right":
+        case Binary() if node.operator in {"and", "unless"} and index == 1:
             return False
         case Aggregation() if node.operator in {"count", "group"}:
             return False
@@ -225,9 +210,17 @@ def _is_read(node: Node, field: str, *, read: bool) -> bool:
 def _rebuilt(root: Node, place: Place, new: Node) -> Node:
     if not place:
         return new
-    (name, index), *rest = place
-    child = next(each for field, number, each in children(root) if (field, number) == (name, index))
-    return with_child(root, name, index, _rebuilt(child, tuple(rest), new))
+    inner = list(operands(root))
+    inner[place[0]] = _rebuilt(inner[place[0]], place[1:], new)
+    return with_operands(root, tuple(inner))
+
+
+def _is_valid(text):
+    try:
+        check_syntax(text)
+    except ValueError:
+        return False
+    return True
 
 
 def _changes(node: Node, parent: Node | None) -> Iterator[tuple[str, str, Node]]:
@@ -315,14 +308,14 @@ def _selector_changes(node: Selector) -> Iterator[tuple[str, str, Node]]:
 
         other = OTHER_MATCHERS[matcher.operator]
         yield changed("dropped", [], f"without {matcher}")
-        yield changed("turned", [replace(matcher, operator=other)], f"{matcher} → {other}")
+        yield changed("turned", [matcher._replace(operator=other)], f"{matcher} → {other}")
         alternatives = matcher.value.split("|") if "~" in matcher.operator and "(" not in matcher.value else []
         if len(alternatives) < 2:
-            yield changed("value", [replace(matcher, value=matcher.value + "x")], f"{matcher} → {matcher.value}x")
+            yield changed("value", [matcher._replace(value=matcher.value + "x")], f"{matcher} → {matcher.value}x")
             continue
         for index, alternative in enumerate(alternatives):
             left = "|".join(alternatives[:index] + alternatives[index + 1 :])
-            yield changed(f"alternative {index}", [replace(matcher, value=left)], f"{matcher} without {alternative}")
+            yield changed(f"alternative {index}", [matcher._replace(value=left)], f"{matcher} without {alternative}")
 
 
 def _other_numbers(value: float) -> list[tuple[str, float]]:

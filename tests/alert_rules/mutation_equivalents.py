@@ -8,11 +8,10 @@ import math
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
+from alert_rules.queries.parsing import parse
 from alert_rules.queries.promql import QueryError, resolve
 from alert_rules.queries.series import KNOWN
-from telemetry.catalogue.metric import Presence, Role, Unit
-from telemetry.scrape.duration import parse_duration
-from tests.alert_rules.mutation_expressions import (
+from alert_rules.queries.tree import (
     COMPARISONS,
     SET_OPERATIONS,
     Aggregation,
@@ -23,9 +22,10 @@ from tests.alert_rules.mutation_expressions import (
     Number,
     Selector,
     Subquery,
-    parse,
     walk,
 )
+from telemetry.catalogue.metric import Presence, Role, Unit
+from telemetry.scrape.duration import parse_duration
 from tests.alert_rules.mutation_graph import RuleGraph, name_of
 
 _FALLING = frozenset({"delta", "idelta", "deriv", "predict_linear", "time"})

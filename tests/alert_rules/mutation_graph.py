@@ -9,7 +9,8 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import Any
 
-from tests.alert_rules.mutation_expressions import Matcher, Node, Selector, children, parse, walk, with_child
+from alert_rules.queries.parsing import parse
+from alert_rules.queries.tree import Matcher, Node, Selector, operands, walk, with_operands
 
 Document = dict[str, Any]
 """One rule, as it stands in a rule file."""
@@ -105,9 +106,7 @@ class RuleGraph:
             if node.name in _STATES:
                 return replace(node, matchers=self._spelled_out(node, names))
             return replace(node, name=names.get(node.name, node.name))
-        for name, index, child in children(node):
-            node = with_child(node, name, index, self._renamed_node(child, names))
-        return node
+        return with_operands(node, tuple(self._renamed_node(each, names) for each in operands(node)))
 
     def _spelled_out(self, node: Selector, names: Mapping[str, str]) -> tuple[Matcher, ...]:
         matched = [names.get(alert, alert) for alert in sorted(self._alerts_of(node))] or [_NO_ALERT]

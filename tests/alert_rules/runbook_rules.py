@@ -5,12 +5,14 @@ import re
 from functools import cache
 from pathlib import Path
 
-import promql_parser
-
 from alert_rules.alerts import BY_NAME
 from alert_rules.choices.settings import Severity
+from alert_rules.queries.parsing import parse
 from alert_rules.queries.promql import QueryError, resolve
 from alert_rules.queries.series import KNOWN
+from alert_rules.queries.tree import (
+    selectors,
+)
 from alert_rules.runbooks import RunbookError, parse_runbook, runbook_page
 from alert_rules.runbooks.older_commands import NEWER_COMMANDS
 from alert_rules.runbooks.pages import own_labels, runbook_names, source
@@ -58,18 +60,10 @@ def unscoped_queries(page):
         except QueryError as error:
             yield f"a query is wrong: {error}"
             continue
-        for selector in _selectors(promql_parser.parse(query)):
-            scope = {each.name for each in selector.matchers.matchers if each.value == f"${each.name.upper()}"}
+        for selector in selectors(parse(query)):
+            scope = {each.label for each in selector.matchers if each.value == f"${each.label.upper()}"}
             if not _OF_WATCHERS.match(str(selector)) and not (wanted and wanted <= scope):
                 yield f"{selector} does not select the alert's cluster and region"
-
-
-def _selectors(tree):
-    if isinstance(tree, promql_parser.VectorSelector):
-        yield tree
-    parts = [getattr(tree, name, None) for name in ("expr", "lhs", "rhs", "vector_selector")]
-    for part in (*filter(None, parts), *getattr(tree, "args", ())):
-        yield from _selectors(part)
 
 
 def _form(page):

@@ -5,12 +5,12 @@ import pytest
 from alert_rules.alertmanager import WATCHDOG
 from alert_rules.alerts import monitoring
 from alert_rules.choices.settings import Severity
+from alert_rules.queries.parsing import parse
 from alert_rules.rule_set import rule_set
 from tests.alert_rules.asking import Question, RulesFailed, Sample, ask
 from tests.alert_rules.case import Case, Place, fires, recorded
 from tests.alert_rules.case_series import unexplained
 from tests.alert_rules.collection import FOREIGN, case_problems, case_trials, cases
-from tests.alert_rules.mutation_expressions import parse
 from tests.alert_rules.timeline import settings
 from tests.alert_rules.trial import CaseTrial, Part
 from tests.tools import find_or_explain

@@ -4,6 +4,7 @@ import pytest
 
 from alert_rules.choices.settings import ExpectedRegion, RuleSettings
 from alert_rules.queries.dialect import Dialect
+from alert_rules.queries.parsing import parse
 from alert_rules.queries.promql import is_selector
 from alert_rules.rule_set import rule_files, rule_set
 
@@ -18,28 +19,28 @@ def documents(**changes):
 
 @pytest.mark.parametrize("rule", [*rule_set(ONE).alerts, *rule_set(ONE).recording], ids=lambda rule: str(rule)[:40])
 def test_our_own_labels_change_nothing(rule):
-    """A rule is the same text in the dialect it is written in."""
-    assert rule.expr == Dialect().expression(rule.expr)
+    """A rule is the same query in the dialect it is written in."""
+    assert parse(rule.expr) == parse(Dialect().expression(rule.expr))
 
 
 @pytest.mark.parametrize(
     ("ours", "theirs"),
     [
         ("sum by (cluster, region) (up)", 'sum by (env) (up{env="eu"})'),
-        ("sum(up) by (region)", 'sum(up{env="eu"}) by ()'),
+        ("sum(up) by (region)", 'sum by () (up{env="eu"})'),
         ('up{instance="a", region="b"}', 'up{env="eu", node="a"}'),
         ("a and on (cluster, instance) b", 'a{env="eu"} and on (env, node) b{env="eu"}'),
         ("a * on (region) group_left (instance) b", 'a{env="eu"} * on () group_left (node) b{env="eu"}'),
-        ("rate(x[22s]) offset 1m # a comment", 'rate(x{env="eu"}[22s]) offset 1m # a comment'),
+        ("rate(x[22s] offset 1m) # a comment", 'rate(x{env="eu"}[22s] offset 1m)'),
         ("sum_over_time((a - b)[10m:22s])", 'sum_over_time((a{env="eu"} - b{env="eu"})[10m:22s])'),
         (
             'label_replace(a, "instance", "$1", "server", "(.+)")',
             'label_replace(a{env="eu"}, "node", "$1", "server", "(.+)")',
         ),
         ("prometheus_build_info", "prometheus_build_info"),
-        ('a{note="by (cluster)"} > 0.5e3', 'a{env="eu", note="by (cluster)"} > 0.5e3'),
+        ('a{note="by (cluster)"} > 0.5e3', 'a{env="eu", note="by (cluster)"} > 500'),
         ('a{cluster="us"}', 'a{env="us"}'),
-        ("a unless bool_of_b or time() > 1", 'a{env="eu"} unless bool_of_b{env="eu"} or time() > 1'),
+        ("a unless bool_of_b or vector(time())", '(a{env="eu"} unless bool_of_b{env="eu"}) or vector(time())'),
     ],
 )
 def test_labels_are_renamed_left_out_and_pinned(ours, theirs):

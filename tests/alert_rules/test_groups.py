@@ -12,11 +12,12 @@ from alert_rules.model.groups import RULES_MAX, Group
 from alert_rules.model.rule_types import RuleError
 from alert_rules.output.yaml_files import commented, to_yaml
 from alert_rules.queries.dialect import SELECTORS_WITH_BOTH
+from alert_rules.queries.parsing import parse
 from alert_rules.queries.series import KNOWN
+from alert_rules.queries.tree import Aggregation, Selector, walk
 from alert_rules.rule_set import NOMAD_FILE, rule_comments, rule_files, rule_groups, rule_set
 from compose.settings.file import parse_settings
 from tests.alert_rules.asking import rules_in
-from tests.alert_rules.mutation_expressions import Aggregation, Selector, parse, walk
 from tests.alert_rules.mutation_graph import RuleGraph, name_of
 from tests.alert_rules.timeline import settings
 

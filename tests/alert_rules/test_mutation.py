@@ -4,9 +4,9 @@ from collections import Counter
 
 import pytest
 
+from alert_rules.queries.parsing import parse
 from tests.alert_rules.mutation import document_in, mutants_of, mutants_of_rule
 from tests.alert_rules.mutation_equivalents import REASONS, Facts
-from tests.alert_rules.mutation_expressions import parse
 from tests.alert_rules.mutation_graph import RuleGraph, name_of
 from tests.alert_rules.timeline import settings
 from tests.alert_rules.trial import documents_of, rule_graph

@@ -4,13 +4,28 @@ import random
 
 import promql_parser as pp
 import pytest
+from hypothesis import given
+from hypothesis import strategies as st
 
+from alert_rules.queries.parsing import parse
 from alert_rules.queries.printing import printed
+from alert_rules.queries.tree import (
+    Matcher,
+    Selector,
+)
 from alert_rules.rule_set import rule_set
 from tests.alert_rules.timeline import settings
 
 _OPERATORS = ("or", "and on (a)", "unless ignoring ()", ">", "== bool", "+", "-", "* on (a) group_left ()", "/", "^")
-_LEAVES = ("a", 'a_long_name_of_a_metric{b=~"c|d"} offset 1m', "rate(a[2s400ms])", "vector(time())", "(a * 1e-07)")
+_LEAVES = (
+    "a",
+    'a_long_name_of_a_metric{b=~"c|d"} offset 1m',
+    "rate(a[2s400ms])",
+    "vector(time())",
+    "a @ end() offset -5s",
+    "(-2) ^ a",
+    "(a * 1e-07)",
+)
 
 
 def meaning(tree):
@@ -59,21 +74,43 @@ def test_printing_keeps_the_meaning_and_indents_evenly():
     rng, rules = random.Random(seed), rule_set(settings())
 
     for expr in [*(rule.expr for rule in (*rules.recording, *rules.alerts)), *(drawn(rng, 6) for _ in range(300))]:
-        text = printed(expr)
+        text = printed(parse(expr))
 
         assert meaning(pp.parse(expr)) == meaning(pp.parse(text)), f"seed {seed}: {expr}"
-        assert text == printed(text), f"seed {seed}"
+        assert parse(expr) == parse(text) == parse(str(parse(expr))), f"seed {seed}"
         assert all((len(line) - len(line.lstrip())) % 2 == 0 for line in text.splitlines()), f"seed {seed}"
 
 
 def test_each_operand_of_a_set_operator_begins_a_line():
     """Needless parentheses go, and those that show the precedence of `and` come."""
-    text = printed("((a) > 1 and b unless on (x) (c or d)) or sum by(x)(e)")
+    text = printed(parse("((a) > 1 and b unless on (x) (c or d)) or sum by(x)(e)"))
 
     assert "(\n  a > 1\n  and b\n  unless on (x) (\n    c\n    or d\n  )\n)\nor sum by (x) (e)" == text
 
 
-@pytest.mark.parametrize("selector", [r'up{job=~"a\\.b|\"}", z="1", a="ä"}', "up{job='{\"'}", "up{job=~`\\d+ or`}"])
-def test_an_operators_matchers_stay_as_written(selector):
-    """Escapes, quotes and the order of the matchers."""
-    assert f"{selector} == 0" == printed(f"({selector})==0")
+@given(st.text(), st.sampled_from(["job", "service.name"]))
+def test_any_value_of_a_matcher_survives(value, label):
+    """Quotes, backslashes and control characters too."""
+    selector = Selector("up", (Matcher(label, "=", value),))
+
+    assert selector == parse(str(selector))
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        (r"up{job=~`\d+ or`}", r'up{job=~"\\d+ or"}'),
+        ("up{z='`\"',a='#`'} # it's", r'up{z="`\"", a="#`"}'),
+        ('rate(a{b="$__range"}[$__rate_interval] offset $__interval)[$__range:]', None),
+    ],
+)
+def test_quotes_comments_and_grafanas_durations_are_read(text, expected):
+    """Strings are always printed in double quotes."""
+    assert (expected or text) == str(parse(text))
+
+
+@pytest.mark.parametrize("text", ['a{b="1" or c="2"}', "a + fill (0) b"])
+def test_syntax_that_the_tree_would_lose_is_refused(text):
+    """Printing it would give another query."""
+    with pytest.raises(ValueError, match="does not support"):
+        parse(text)

@@ -14,11 +14,10 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Literal
 
-import promql_parser
-
 from alert_rules.choices.settings import RuleSettings
 from alert_rules.output.yaml_files import GENERATED, to_yaml
 from alert_rules.queries.dialect import CLUSTER, INCIDENT
+from alert_rules.queries.parsing import check_syntax
 from alert_rules.queries.promql import QueryError, resolve
 from alert_rules.texts.views import View, dashboard_link
 from compose.install.builder import generate
@@ -128,7 +127,7 @@ def build(
 def _check_query(place: str, expr: str) -> None:
     """Raise SettingsError unless *expr* is PromQL. Warn of a metric that looks like Nomad's or ours, and is unknown."""
     try:
-        promql_parser.parse(expr)
+        check_syntax(expr)
         resolve(expr)
     except QueryError as error:
         for problem in _MISSPELT.findall(str(error)):

@@ -4,10 +4,13 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-import promql_parser as pp
-
 from alert_rules.alertmanager.fragment import prefix_of
 from alert_rules.choices.settings import PREFIX
+from alert_rules.queries.parsing import parse
+from alert_rules.queries.tree import (
+    Selector,
+    selectors,
+)
 from compose.alertmanager.conditions import Condition
 from compose.install.builder.merged import Merged
 from compose.install.builder.their_jobs import TheirJob
@@ -23,7 +26,6 @@ from telemetry.shared.scraped import NotAnExposition, read_exposition
 _ANSWER_SECONDS = 5.0
 _OF_EVERY_TARGET = re.compile(r"up|(scrape|go|process|promhttp)_.+|")
 _TARGET_LABELS = ("job", "instance", "cluster", "region", "role")
-_SIGNS = ((pp.MatchOp.Equal, "="), (pp.MatchOp.NotEqual, "!="), (pp.MatchOp.Re, "=~"), (pp.MatchOp.NotRe, "!~"))
 
 
 def firing(settings: Settings) -> Iterator[str]:
@@ -71,30 +73,23 @@ def fed(rules: Sequence[Mapping[str, Any]], settings: Settings, merged: Merged) 
     ]
     for rule in rules if new else ():
         try:
-            selectors = _selectors(rule["query"])
+            read = selectors(parse(rule["query"]))
         except ValueError as error:
             yield f"note: cannot tell whether the new targets feed your rule {rule['name']}: {error}"
             continue
-        if names := [job.name for job in new if any(_selects(each, job) for each in selectors)]:
+        if names := [job.name for job in new if any(_selects(each, job) for each in read)]:
             yield f"your rule {rule['name']} (`{rule['query']}`) will also see the targets of {', '.join(names)}"
 
 
-def _selectors(query: str) -> list[pp.VectorSelector]:
-    nodes: list[pp.Expr] = []
-    pp.walk(pp.parse(query), nodes.append)
-    inner = (each.vector_selector if isinstance(each, pp.MatrixSelector) else each for each in nodes)
-    return [each for each in inner if isinstance(each, pp.VectorSelector)]
-
-
-def _selects(selector: pp.VectorSelector, job: TheirJob) -> bool:
-    name, program = selector.name or "", job.name.rpartition("/")[2].partition("-")[0]
+def _selects(selector: Selector, job: TheirJob) -> bool:
+    name, program = selector.name, job.name.rpartition("/")[2].partition("-")[0]
     is_common = _OF_EVERY_TARGET.fullmatch(name)
     if not is_common and not name.startswith(f"{program}_"):
         return False
-    for matcher in selector.matchers.matchers:
-        condition = Condition(matcher.name, next(sign for op, sign in _SIGNS if op == matcher.op), matcher.value)
-        values = job.values(matcher.name)
-        if matcher.name not in _TARGET_LABELS:
+    for matcher in selector.matchers:
+        condition = Condition(*matcher)
+        values = job.values(matcher.label)
+        if matcher.label not in _TARGET_LABELS:
             # Our discovery adds no other label, but a metric can have any.
             values = values - {None} if is_common else {None}
         if not any(value is None or condition.holds(value) for value in values):

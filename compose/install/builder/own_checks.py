@@ -9,8 +9,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-import promql_parser
-
+from alert_rules.queries.parsing import check_syntax
 from compose.settings.yaml_loader import YamlError, load_values
 from telemetry.scrape.duration import parse_duration
 from telemetry.shared.address import is_host_port
@@ -60,7 +59,7 @@ def _of_rules(document: dict[str, Any]) -> Iterator[str]:
     for group in document["groups"]:
         for rule in group["rules"]:
             try:
-                promql_parser.parse(rule["expr"])
+                check_syntax(rule["expr"])
             except ValueError as error:
                 yield f"rule {rule.get('alert') or rule['record']}: {error}"
 
