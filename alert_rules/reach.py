@@ -25,7 +25,7 @@ from alert_rules.queries.tree import (
     Subquery,
 )
 from alert_rules.rule_set import RuleSet
-from telemetry.catalogue import conditions, exporter, outrider, verdicts, workload
+from telemetry.catalogue import verdicts
 from telemetry.judging import alerts
 
 _COMPARISONS: dict[str, Callable[[float, float], bool]] = {
@@ -39,20 +39,6 @@ _COMPARISONS: dict[str, Callable[[float, float], bool]] = {
 _SAME_NUMBER = {"max", "min", "avg", "max_over_time", "min_over_time", "avg_over_time", "last_over_time", "vector"}
 """Functions and aggregations that make of one number the same one."""
 _OF_NOTHING = {"absent", "absent_over_time"}
-_JUDGED_FROM = {
-    **{alert: workload.FAILURES for alert in alerts.BY_NAME.values() if "job" in alert.subject},
-    **dict.fromkeys((alerts.ZONE_DOWN, alerts.MANY_CLIENTS_DOWN, alerts.CLIENT_DOWN), outrider.NODES),
-    alerts.JOB_DOWN: workload.DOWN,
-    alerts.SERVICE_FAILING: workload.SERVICE_FAILING,
-    alerts.SECRETS_UNAVAILABLE: workload.WITHOUT_SECRETS,
-    alerts.DRAIN_STUCK: conditions.DRAIN_ALLOCATIONS,
-    alerts.DRIVER_UNHEALTHY: conditions.DRIVER_UNHEALTHY,
-    alerts.BROKER_PAUSED: conditions.BROKER_PAUSED,
-    alerts.CSI_UNHEALTHY: exporter.CSI_MISSING,
-}
-"""For the records of an alert, a series that `outrider serve` exports from the same data."""
-_FEWEST_SERVERS = {alerts.AT_RISK.name: 3, alerts.SHRUNK.name: 3, alerts.SERVER_UNHEALTHY.name: 2}
-"""`outrider serve` does not open these alerts in a smaller region."""
 
 Lacks = Callable[[str, str], str]
 """Says for a series and the `role` that it is selected by, "" for none, why it is not there; "" where it is or may be."""
@@ -80,7 +66,7 @@ class Reach:
 
     def can_fire(self, alert: AlertRule) -> tuple[bool, tuple[str, ...]]:
         """Say whether *alert* can fire, and why not; without a reason the numbers in its condition rule it out."""
-        if alert.alert in _FEWEST_SERVERS and self._expected() < _FEWEST_SERVERS[alert.alert]:
+        if alert.is_judged and self._expected() < alerts.BY_NAME[alert.alert].fewest_servers:
             return False, ()
         value = self._value(parse(alert.condition or alert.expr))
         return value.exists, () if value.exists else value.reasons
@@ -121,7 +107,9 @@ class Reach:
             if name == verdicts.ALERT.name and not reason:
                 named = {matcher.value for matcher in selector.matchers}
                 reason = "".join(
-                    self.lacks(each.name, "") for alert, each in _JUDGED_FROM.items() if alert.name in named
+                    self.lacks(each.series.name, "")
+                    for each in alerts.BY_NAME.values()
+                    if each.series and each.name in named
                 )
             return _Value(exists=not reason, reasons=(reason,) if reason else ())
         # A rule that reads its own last value brings nothing by that.

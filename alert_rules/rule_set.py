@@ -74,7 +74,7 @@ def rule_set(settings: RuleSettings) -> RuleSet:
         if settings.needs_verdicts:
             alerts[spec.alert] = _slowed(spec, rule, recording, settings)
         else:
-            late = _crossings(rule, recording) if spec.waits_for_other_groups else 0
+            late = _crossings(rule, recording) if spec.special.waits_for_other_groups else 0
             alerts[spec.alert] = replace(rule, onset=rule.onset.plus(evaluations=late))
     if settings.needs_verdicts:
         recording = [
@@ -129,12 +129,12 @@ def _slowed(spec: AlertSpec, rule: AlertRule, recording: Sequence[RecordingRule]
     if "[$mean]" in spec.expr:
         hold = max(hold, window + 2 * interval)  # One slow event stays in the widened mean for the whole window.
     if settings.backend.is_plain_prometheus:
-        lag = interval * _crossings(rule, recording) * spec.waits_for_other_groups
+        lag = interval * _crossings(rule, recording) * spec.special.waits_for_other_groups
     else:
         lag = _lag_seconds(rule.expr, recording, interval)
         hold += lag  # Inputs of different age can disagree for as long as the oldest lags.
         lag += interval * bool(parts)
-    is_fixed = spec.hold_is_stated or settings.choices.get(spec.alert, Choice()).hold_seconds is not None
+    is_fixed = spec.special.hold_is_stated or settings.choices.get(spec.alert, Choice()).hold_seconds is not None
     hold = rule.hold_seconds if is_fixed else max(rule.hold_seconds, hold)
     return replace(rule, onset=rule.onset.plus(seconds=lag), hold_seconds=hold)
 
@@ -243,9 +243,11 @@ def _hold_seconds(
 def _least_hold(spec: AlertSpec, causes: dict[str, AlertRule], settings: RuleSettings) -> tuple[float, str]:
     """Return the least hold of *spec*, and the one of *causes* that demands it."""
     least, because, times = 0.0, "", settings.times
-    for cause in (causes[name] for name in spec.silenced_by if name in causes and BY_NAME[name].lengthens_holds):
+    for cause in (
+        causes[name] for name in spec.silenced_by if name in causes and BY_NAME[name].special.lengthens_holds
+    ):
         fires = budget.firing_seconds(cause.onset, cause.hold_seconds, times)
-        if cause.alert == spec.same_onset_as:
+        if cause.alert == spec.special.same_onset_as:
             fires -= budget.onset_seconds(cause.onset, times) + times.evaluation_interval_seconds
         needed = math.ceil((fires - times.group_wait_seconds) / _HOLD_STEP_SECONDS) * _HOLD_STEP_SECONDS
         if needed > least:

@@ -11,6 +11,7 @@ from alert_rules.choices.receivers import Existing, Opsgenie, PagerDuty, Raw, We
 from alert_rules.choices.settings import NOBODY, WATCHDOG, Receiver, RuleSettings, Severity
 from alert_rules.queries.dialect import ABOUT, INCIDENT, TOGETHER
 from alert_rules.queries.matchers import equal, one_of
+from telemetry.judging import alerts as judging
 from telemetry.scrape.duration import format_duration
 
 EQUAL_LABELS = ("cluster", "region")
@@ -21,8 +22,6 @@ JOB_LABELS = ("namespace", "exported_job")
 """What names a job within its region."""
 START_DELAY = "--dispatch.start-delay=70s"
 """Lets a restarted Alertmanager wait until Prometheus has repeated every alert, which takes a minute and an evaluation."""
-
-AT_ONCE = ("NomadQuorumLost", "NomadZoneDown", "NomadManyClientsDown")
 
 # A shared incident sends at most one update in five minutes, or sooner with a shorter group_interval in the settings.
 _UPDATE_SECONDS, _UPDATE_INTERVALS = 300.0, 5
@@ -121,7 +120,8 @@ def _routes(settings: RuleSettings, receiver: Receiver, prefix: str) -> Iterator
         if _keys_incidents(receiver):
             route["group_by"] = ["alertname", *equal_labels(settings), INCIDENT]
         # group_wait gives a cause the time to inhibit its consequences, and these pages have no cause among the alerts.
-        at_once = {"matchers": [one_of("alertname", AT_ONCE)], "group_wait": "0s"}
+        urgent = (each.name for each in judging.BY_NAME.values() if each.skips_group_wait)
+        at_once = {"matchers": [one_of("alertname", urgent)], "group_wait": "0s"}
         others = {"matchers": [equal("severity", Severity.CRITICAL.value)]}
         pages = (each | {"group_interval": _interval(settings)} for each in (at_once, others))
         children = [*_job_routes(settings, receiver), *pages]

@@ -8,7 +8,7 @@ from alert_rules.choices.settings import Severity
 from alert_rules.model import budget
 from alert_rules.model.groups import Group
 from alert_rules.model.rule_types import Part
-from alert_rules.model.spec import KEPT_SECONDS, AlertSpec, Number
+from alert_rules.model.spec import KEPT_SECONDS, AlertSpec, Number, Special
 from alert_rules.recording.evidence import SCRAPED, current
 from alert_rules.recording.rules import own
 from alert_rules.texts.views import FLEET, TELEMETRY, Also
@@ -125,7 +125,7 @@ FROZEN = AlertSpec(
     )
     """,
     onset=budget.WINDOW,
-    waits_for_other_groups=False,
+    special=Special(waits_for_other_groups=False),
     hold_seconds=80.0,
     hold_why="Lets NomadMetricsMissing and NomadScrapeSlow fire first.",
     numbers=(
@@ -168,7 +168,7 @@ SCRAPE_SLOW = AlertSpec(
     unless on (cluster, region, instance) outrider:client_silent
     """,
     onset=budget.SCRAPE,
-    waits_for_other_groups=False,
+    special=Special(waits_for_other_groups=False),
     hold_seconds=60.0,
     hold_why="Longer than a burst of work.",
     keep_firing_seconds=KEPT_SECONDS,
@@ -354,7 +354,7 @@ VERSION_SKEW = AlertSpec(
     onset=budget.SCRAPE,
     hold_seconds=3_600.0,
     hold_why="Longer than a rolling upgrade of all servers.",
-    hold_is_stated=True,
+    special=Special(hold_is_stated=True),
     severity=Severity.WARNING,
     summary="Servers of Nomad cluster {{ $labels.cluster }} run different versions in region {{ $labels.region }}.",
     description="""

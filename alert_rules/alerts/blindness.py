@@ -6,16 +6,16 @@ from alert_rules.model.budget import Onset
 from alert_rules.model.groups import Group
 from alert_rules.model.records import carrying, judged
 from alert_rules.model.rule_types import Part
-from alert_rules.model.spec import AlertSpec, Number
+from alert_rules.model.spec import AlertSpec, Number, Special
 from alert_rules.recording.evidence import current
 from alert_rules.texts.views import TELEMETRY
 from telemetry.apis.certificate import SHORT_SECONDS, WARNING_SECONDS, WARNING_SHARE
 from telemetry.catalogue.external import UP
 from telemetry.catalogue.metric import Unit
-from telemetry.exporting.state.source import LIST_SECONDS
 from telemetry.jobs.sight import STALE_SECONDS
 from telemetry.judging import alerts
 from telemetry.judging.alerts import MEMORY_SECONDS
+from telemetry.nomad.source import LIST_SECONDS
 
 RESTART_SECONDS = 60.0
 """An exporter that sees again within this time is no event."""
@@ -102,7 +102,7 @@ EXPORTER_DOWN = AlertSpec(
     """,
     dashboard=TELEMETRY,
     panels=("Target availability", _SIGHT, "Servers reached by the exporter"),
-    is_about_serve=True,
+    special=Special(is_about_serve=True),
     fault="exporter-dead",
 )
 
@@ -179,7 +179,7 @@ BLIND = AlertSpec(
     """,
     onset=_NOTICED,
     hold_seconds=900.0,
-    hold_is_stated=True,
+    special=Special(hold_is_stated=True, is_about_serve=True),
     hold_why="A warning fired long before, and the problem is still there.",
     unit=Unit.BOOLEAN,
     numbers=(_MEMORY,),
@@ -192,7 +192,6 @@ BLIND = AlertSpec(
     """,
     dashboard=TELEMETRY,
     panels=(_SIGHT, "Reasons for blindness", "Target availability"),
-    is_about_serve=True,
     fault="exporter-dead-for-long",
 )
 
@@ -348,7 +347,7 @@ DISCOVERY_STALE = AlertSpec(
     """,
     dashboard=TELEMETRY,
     panels=("Target availability",),
-    is_about_serve=True,
+    special=Special(is_about_serve=True),
     no_fault="The drill's clusters list their agents in outrider.yaml.",
 )
 

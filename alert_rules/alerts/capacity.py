@@ -5,7 +5,7 @@ from alert_rules.choices.settings import Severity
 from alert_rules.model import budget
 from alert_rules.model.groups import Group
 from alert_rules.model.records import CAUSE
-from alert_rules.model.spec import KEPT_SECONDS, AlertSpec, Number, decided
+from alert_rules.model.spec import KEPT_SECONDS, AlertSpec, Number, Special, decided
 from alert_rules.recording.slow import FILLING, PRESSURE, SLOW_SECONDS, THROTTLED_PERIODS
 from alert_rules.texts.views import CLIENTS
 from telemetry.catalogue.metric import Unit
@@ -22,7 +22,7 @@ NO_SPARE_CLIENT = AlertSpec(
     onset=_RECORDED,
     hold_seconds=900.0,
     hold_why="Long enough for an autoscaler to add clients, and for a deployment to release its extra allocations.",
-    hold_is_stated=True,
+    special=Special(hold_is_stated=True),
     unit=Unit.RATIO,
     severity=Severity.WARNING,
     summary="Nomad does not have enough spare capacity to lose a client (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
@@ -140,10 +140,9 @@ MEMORY_FILLING = AlertSpec(
     unless on (cluster, region, namespace, exported_job, task_group) (outrider_job_oom_kills or outrider:group_oom_kills)
     """,
     onset=_RECORDED,
-    waits_for_other_groups=False,
+    special=Special(waits_for_other_groups=False, hold_is_stated=True),
     hold_seconds=1_800.0,
     hold_why="Equal to the window of the forecast, so that a heap or cache that has stopped growing does not fire.",
-    hold_is_stated=True,
     unit=Unit.PERCENT,
     numbers=(
         Number(
@@ -176,7 +175,7 @@ THROTTLED = AlertSpec(
     onset=_RECORDED,
     hold_seconds=600.0,
     hold_why="A starting task may need a lot of CPU for a while.",
-    hold_is_stated=True,
+    special=Special(hold_is_stated=True),
     numbers=(
         Number(
             name="share",
@@ -213,7 +212,6 @@ AT_MAXIMUM = decided(
             why="A daily peak may need the maximum for a while.",
         ),
     ),
-    severity=Severity.WARNING,
     summary=group_summary("has reached its autoscaling maximum"),
     description=f"""
     {CAUSE} The autoscaler cannot add allocations. {_STATE} Raise `max` in the group's `scaling` block if the cluster

@@ -6,14 +6,15 @@ from alert_rules.model.budget import Onset
 from alert_rules.model.groups import Group
 from alert_rules.model.records import CAUSE, Fallback, cause_or, judged, open_records, with_argument
 from alert_rules.model.rule_types import Part, Recorded
-from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Number, decided
+from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Number, Special, decided
 from alert_rules.queries import series as recorded
 from alert_rules.recording.evidence import LEADERLESS, current, greater
 from alert_rules.recording.rules import UNLESS_OUT_OF_SERVICE, events
 from alert_rules.texts.views import CLIENTS, CLUSTER, REVIEW, SCHEDULER, Also, On
 from telemetry.catalogue.metric import Unit
-from telemetry.exporting.state.source import LIST_SECONDS
 from telemetry.judging import alerts
+from telemetry.judging.definition import Alert
+from telemetry.nomad.source import LIST_SECONDS
 
 _MARKED_SECONDS = 30.0
 """The longest time from a client's last heartbeat until Nomad marks it down, in a region of up to 500 clients."""
@@ -97,7 +98,7 @@ _LOSS = (
 )
 
 
-def unless_dismissed(alert: alerts.Alert) -> str:
+def unless_dismissed(alert: Alert) -> str:
     """Return the clause that keeps a fall-back from opening, during a restart of `serve`, for a fault that `serve` knew."""
     known = f"{recorded.BY_METRICS[alert].name} offset 50s == 1"
     return f"unless ({known} and on (cluster, region) {judged(alert, '$recent')})"
@@ -106,7 +107,7 @@ def unless_dismissed(alert: alerts.Alert) -> str:
 MANY_DOWN = decided(
     alerts.MANY_CLIENTS_DOWN,
     group=Group.CLIENTS,
-    waits_for_other_groups=False,
+    special=Special(waits_for_other_groups=False),
     fallback=Fallback(
         condition=f"outrider:clients_lost >= {_MANY} unless on (cluster, region) outrider:zone_down_fallback == 1",
         why="The number of clients and their share must both be reached, so that one client of a small region does not"
@@ -137,7 +138,6 @@ MANY_DOWN = decided(
             why="HashiCorp recommends 20 % spare capacity. If more clients fail, their allocations cannot all be placed.",
         ),
     ),
-    severity=Severity.CRITICAL,
     summary="Many clients of Nomad cluster {{ $labels.cluster }} are down in region {{ $labels.region }}.",
     description=f"""
     Look for a common cause, such as a failed rack, a network outage or a recent update.
@@ -175,7 +175,7 @@ MANY_DOWN = decided(
 CLIENT_DOWN = decided(
     alerts.CLIENT_DOWN,
     group=Group.NODES,
-    waits_for_other_groups=False,
+    special=Special(waits_for_other_groups=False, same_onset_as="NomadManyClientsDown"),
     fallback=Fallback(
         condition=current('up{role="client"}') + f' == 0 unless up{{role="server"}} {UNLESS_OUT_OF_SERVICE}',
         why="A client that was ineligible before it stopped is left out. A drained client stays a target until the"
@@ -190,7 +190,6 @@ CLIENT_DOWN = decided(
     onset=_LISTED.plus(seconds=15.0),
     hold_why="Longer than a restart of 15 s. The warning still arrives within 20 s after the servers mark the client down.",
     keep_firing_seconds=KEPT_SECONDS,
-    severity=Severity.WARNING,
     summary="Nomad client {{ $labels.instance }} of cluster {{ $labels.cluster }} is down.",
     description=f"""
     Check this client's host, its Nomad agent and its network. {cause_or("Prometheus cannot scrape the client.")}
@@ -214,7 +213,6 @@ CLIENT_DOWN = decided(
         Also(CLIENTS, ("Task memory usage",), "which task used the memory"),
     ),
     silenced_by=("NomadZoneDown", "NomadManyClientsDown"),
-    same_onset_as="NomadManyClientsDown",
     fault="kill-client",
 )
 
@@ -231,7 +229,7 @@ NOT_READY = AlertSpec(
     group by (cluster, region, instance) ({current(_INITIALIZING)} unless on (cluster, region, node_id) {_LISTED_DOWN})
     unless on (cluster, region) ({LEADERLESS} or outrider_keyring_broken == 1)
     """,
-    waits_for_other_groups=False,
+    special=Special(waits_for_other_groups=False),
     onset=budget.SCRAPE,
     hold_seconds=120.0,
     hold_why="A client that has registered keeps exporting `initializing` for a minute.",
@@ -270,7 +268,7 @@ HEARTBEATS_MISSED = AlertSpec(
     )
     """,
     onset=lambda context: Onset(scrapes=1.2, seconds=60.0 if context.settings.has_serve else 0.0),
-    waits_for_other_groups=False,
+    special=Special(waits_for_other_groups=False),
     hold_seconds=0.0,
     hold_why="The servers have already waited for the heartbeat. If the client were dead, its scrapes would have"
     " failed much earlier.",
@@ -308,10 +306,9 @@ HEARTBEATS_STRETCHED = AlertSpec(
     " later.",
     expr="outrider:heartbeats_active / $rate > $limit",
     onset=budget.SCRAPE,
-    waits_for_other_groups=False,
+    special=Special(waits_for_other_groups=False, hold_is_stated=True),
     hold_seconds=600.0,
     hold_why="The interval depends on the size of the cluster and is not urgent.",
-    hold_is_stated=True,
     numbers=(
         Number(
             name="rate",
@@ -355,7 +352,7 @@ INELIGIBLE = AlertSpec(
     onset=budget.SCRAPE,
     hold_seconds=3_720.0,
     hold_why="Maintenance usually takes less than an hour. Two more minutes let NomadDrainStuck fire first.",
-    hold_is_stated=True,
+    special=Special(hold_is_stated=True, same_onset_as="NomadDrainStuck"),
     keep_firing_seconds=KEPT_SECONDS,
     severity=Severity.WARNING,
     summary="Nomad client {{ $labels.instance }} of cluster {{ $labels.cluster }} has been ineligible for a long time.",
@@ -369,7 +366,6 @@ INELIGIBLE = AlertSpec(
         On(CLUSTER, "Nodes by status"),
     ),
     silenced_by=("NomadDrainStuck",),
-    same_onset_as="NomadDrainStuck",
     no_fault="Fires only after hours.",
 )
 
@@ -389,8 +385,7 @@ DRAIN_STUCK = decided(
     ),
     onset=Onset(scrapes=1, seconds=2 * LIST_SECONDS),
     hold_why="The default deadline of a drain in Nomad.",
-    hold_is_stated=True,
-    severity=Severity.WARNING,
+    special=Special(hold_is_stated=True),
     summary="The drain of {{ with $labels.client }}Nomad client {{ . }}{{ else }}a Nomad client{{ end }} is stuck (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
     description=f"""
     Check why the remaining allocations are not moving to other clients. The drain has taken longer than $hold. {CAUSE}

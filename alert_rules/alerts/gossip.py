@@ -5,7 +5,7 @@ from alert_rules.model import budget
 from alert_rules.model.budget import Onset
 from alert_rules.model.groups import Group
 from alert_rules.model.rule_types import Part
-from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Context, Number
+from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Context, Number, Special
 from alert_rules.recording.rules import ALIVE, events
 from alert_rules.texts.views import RAFT
 from telemetry.catalogue.metric import Unit
@@ -47,7 +47,7 @@ FLAPPING = AlertSpec(
         ),
     ),
     onset=budget.EVENT,
-    waits_for_other_groups=False,
+    special=Special(waits_for_other_groups=False),
     hold_seconds=60.0,
     hold_why="Lets the alerts about an outage or a dead server fire first.",
     keep_firing_seconds=KEPT_SECONDS,
@@ -132,7 +132,7 @@ FAILED = AlertSpec(
         ),
     ),
     onset=budget.EVENT.plus(seconds=LISTS_SECONDS),
-    waits_for_other_groups=False,
+    special=Special(waits_for_other_groups=False),
     hold_seconds=150.0,
     hold_why="Lets NomadServerDown fire first. A restarted server can also be missing from a member list for almost"
     " this long.",
@@ -182,7 +182,7 @@ DISAGREE = AlertSpec(
     onset=_lists,
     hold_seconds=600.0,
     hold_why="The member counts are up to two minutes old, and gossip needs time to spread a change.",
-    hold_is_stated=True,
+    special=Special(hold_is_stated=True),
     numbers=(lists_number(),),
     keep_firing_seconds=KEPT_SECONDS,
     severity=Severity.WARNING,

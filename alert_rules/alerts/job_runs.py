@@ -1,7 +1,6 @@
 """Alerts about jobs that end: batch jobs, and those that are dispatched or started by the clock."""
 
 from alert_rules.alerts.jobs import EVENT_SECONDS, WHY, job_summary
-from alert_rules.choices.settings import Severity
 from alert_rules.model.budget import Onset
 from alert_rules.model.groups import Group
 from alert_rules.model.records import CAUSE, with_argument
@@ -21,7 +20,6 @@ FAILED = decided(
     group=Group.BATCH,
     onset=Onset(scrapes=1, seconds=EVENT_SECONDS + SETTLED_SECONDS),
     hold_why="The run is over, and Nomad does not retry it.",
-    severity=Severity.WARNING,
     summary=job_summary("A run of {job} failed"),
     description=f"{CAUSE} Nomad will not retry a failed run. {WHY} {_LOGS}",
     panels=("Last run", "Task restarts and failures"),
@@ -42,7 +40,6 @@ MISSED = decided(
             why="Long enough for a new leader to launch the runs that were missed during an election.",
         ),
     ),
-    severity=Severity.WARNING,
     summary=job_summary("{job} did not start when it was due"),
     description=f"{CAUSE} {_LOOK}",
     panels=("Last run",),
@@ -69,7 +66,6 @@ SLOW = decided(
             why="Shorter runs never fire, because a short job that takes a minute longer does no harm.",
         ),
     ),
-    severity=Severity.WARNING,
     summary=job_summary("A run of {job} is taking far longer than usual"),
     description=f"{CAUSE} The alert fires at $times times the longest of the last ten successful runs. {_LOOK}",
     panels=("Run duration", "CPU usage by allocation"),
@@ -90,7 +86,6 @@ NOT_STARTING = decided(
             why="Batch work may wait for a new client, a large image or a prestart task that fetches its input.",
         ),
     ),
-    severity=Severity.WARNING,
     summary=job_summary("A run of {job} has not started"),
     description=f"{CAUSE} {WHY} {_STATUS}",
     panels=("Last run",),
@@ -111,7 +106,6 @@ BLOCKED = decided(
             why="Many jobs are scheduled more often than they can finish, and rely on `prohibit_overlap`.",
         ),
     ),
-    severity=Severity.WARNING,
     summary=job_summary("A run of {job} is blocking all later runs"),
     description=f"{CAUSE} An earlier run has not finished, and the job sets `prohibit_overlap`. {_LOOK}",
     panels=("Last run", "CPU usage by allocation"),

@@ -9,11 +9,10 @@ that makes a deployment fail is not reported twice.
 
 from dataclasses import replace
 
-from alert_rules.choices.settings import Severity
 from alert_rules.model.budget import Onset
 from alert_rules.model.groups import Group
 from alert_rules.model.records import CAUSE, Fallback, cause_or, with_argument
-from alert_rules.model.spec import Number, decided
+from alert_rules.model.spec import Number, Special, decided
 from alert_rules.texts.views import JOBS, Also
 from telemetry.catalogue.metric import Unit
 from telemetry.jobs.owner import DOWN_AFTER_SECONDS
@@ -76,7 +75,6 @@ DOWN = decided(
             why="How long the alert keeps firing while no exporter sees the job. OutriderBlind pages long before that.",
         ),
     ),
-    severity=Severity.CRITICAL,
     summary=group_summary("is down"),
     description=f"The group stopped serving. {CAUSE} {LOOK}",
     panels=("Running allocations", "Groups that do not serve", "Task groups", "Last failures"),
@@ -104,7 +102,6 @@ CRASH_LOOPING = decided(
             why="By default Nomad restarts a service's task twice. The third failure fails the allocation.",
         ),
     ),
-    severity=Severity.WARNING,
     summary=group_summary("keeps failing"),
     description=f"{CAUSE} Restarts and reschedules both count as failures. {LOOK}",
     panels=("Last failures", "Task restarts", "Task restarts and failures"),
@@ -118,7 +115,6 @@ OUT_OF_MEMORY = decided(
     fallback=Fallback(condition="outrider:group_oom_kills", why="Nomad counts the kills itself.", onset=_TOLD),
     onset=_TOLD,
     hold_why="The kernel has killed a task already.",
-    severity=Severity.WARNING,
     summary=group_summary("ran out of memory"),
     description=f"""
     {cause_or("In the last hour, the kernel killed a task that reached its memory limit.")} {LOOK} Raise `memory` in the
@@ -134,7 +130,6 @@ DEPLOYMENT_FAILED = decided(
     group=Group.JOB_WARNINGS,
     onset=_TOLD,
     hold_why="The deployment has already failed.",
-    severity=Severity.WARNING,
     summary=job_summary("The last deployment of {job} failed"),
     description=f"""
     {CAUSE} Without `auto_revert`, old and new allocations run side by side until the next deployment. {LOOK}
@@ -167,7 +162,6 @@ DEPLOYMENT_STUCK = decided(
             " forgotten.",
         ),
     ),
-    severity=Severity.WARNING,
     summary=job_summary("The deployment of {job} is stuck"),
     description=f"{CAUSE} {LOOK}",
     panels=("Last deployment", "Task groups"),
@@ -188,7 +182,6 @@ NOT_STARTING = decided(
             why="Large images take minutes to pull. Nomad's pull times out after five minutes.",
         ),
     ),
-    severity=Severity.WARNING,
     summary=group_summary("is not starting"),
     description=f"{CAUSE} {WHY} `nomad job status {_JOB}` lists the allocations.",
     panels=("Task groups",),
@@ -202,7 +195,6 @@ ALLOCATIONS_MISSING = decided(
     group=Group.JOB_WARNINGS,
     onset=_TOLD,
     hold_why=_PLACED_AGAIN,
-    severity=Severity.WARNING,
     summary=group_summary("has too few working allocations"),
     description=f"{CAUSE} {WHY}",
     panels=("Task groups", "Running and wanted allocations", "Sidecars, checks and placement"),
@@ -215,7 +207,6 @@ SYSTEM_MISSING = decided(
     group=Group.JOB_WARNINGS,
     onset=_TOLD,
     hold_why="A client that has just joined starts its system jobs one after the other.",
-    severity=Severity.WARNING,
     summary=group_summary("does not run everywhere it should"),
     description=f"{CAUSE} {WHY}",
     panels=("Task groups", "Allocations"),
@@ -233,7 +224,6 @@ SIDECAR_DOWN = decided(
             why="After this many failures NomadJobCrashLooping reports the job instead. Keep both numbers the same.",
         ),
     ),
-    severity=Severity.WARNING,
     summary=group_summary("has a sidecar that is down"),
     description=f"{CAUSE} The main tasks are still running. {LOOK}",
     panels=("Last failures", "Sidecars, checks and placement"),
@@ -244,9 +234,8 @@ SERVICE_FAILING = decided(
     alerts.SERVICE_FAILING,
     group=Group.JOB_HEALTH,
     onset=_TOLD,
-    hold_is_stated=True,
+    special=Special(hold_is_stated=True),
     hold_why="The default `healthy_deadline` of Nomad. A slow start may take this long.",
-    severity=Severity.WARNING,
     summary=group_summary("is failing its health checks"),
     description=f"""
     {CAUSE} The checks have been failing for $hold. Outrider has never seen them pass. {LOOK} Make sure that the health
@@ -261,7 +250,6 @@ ALLOCATIONS_UNKNOWN = decided(
     group=Group.JOB_HEALTH,
     onset=_TOLD,
     hold_why="A job with a `disconnect` block expects short disconnects.",
-    severity=Severity.WARNING,
     summary=group_summary("has allocations in an unknown state"),
     description=f"""
     {CAUSE} Nomad cannot tell whether these allocations are still running, so they do not trigger NomadJobDown. {WHY}

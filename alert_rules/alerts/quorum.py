@@ -10,15 +10,15 @@ from alert_rules.model.budget import Onset
 from alert_rules.model.groups import Group
 from alert_rules.model.records import CAUSE, Fallback, cause_or, open_records
 from alert_rules.model.rule_types import Recorded
-from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Context, Number, decided
+from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Context, Number, Special, decided
 from alert_rules.queries import series as recorded
 from alert_rules.recording.evidence import SCRAPED, UNCOUNTED_LEADER, current, nested
 from alert_rules.texts.views import CLUSTER, FLEET, RAFT, TELEMETRY, Also, On
 from telemetry.catalogue.metric import Unit
 from telemetry.exporting.polling.probes import PROBE_SECONDS
-from telemetry.exporting.state.source import LIST_SECONDS
 from telemetry.judging import alerts
 from telemetry.judging import servers as verdicts
+from telemetry.nomad.source import LIST_SECONDS
 
 _SMALL = 2
 """Clusters of so few servers lose their quorum with each restart."""
@@ -85,7 +85,7 @@ def _leaderless(context: Context) -> Onset:
 QUORUM_LOST = decided(
     alerts.QUORUM_LOST,
     group=Group.QUORUM,
-    waits_for_other_groups=False,
+    special=Special(waits_for_other_groups=False),
     fallback=Fallback(
         condition=f"""
         (
@@ -114,7 +114,6 @@ QUORUM_LOST = decided(
     ),
     onset=_verdict_on_leader,
     hold_why="`serve` has already waited. Nomad's metrics must show the loss in two evaluations.",
-    severity=Severity.CRITICAL,
     summary="Nomad cluster {{ $labels.cluster }} has lost its quorum in region {{ $labels.region }}.",
     description=f"""
     Start the servers that are down, or restore the network to them.
@@ -132,7 +131,7 @@ QUORUM_LOST = decided(
 NO_LEADER = decided(
     alerts.NO_LEADER,
     group=Group.QUORUM,
-    waits_for_other_groups=False,
+    special=Special(waits_for_other_groups=False),
     fallback=Fallback(
         condition=f"""
         outrider:leader_signals == 0
@@ -189,7 +188,6 @@ NO_LEADER = decided(
             " on a busy Nomad, and may take 10 s when votes are lost.",
         ),
     ),
-    severity=Severity.CRITICAL,
     summary="Nomad cluster {{ $labels.cluster }} has no leader in region {{ $labels.region }}.",
     description=f"""
     Check the servers' disks and the network between the servers. The region has had no leader for longer than a normal
@@ -226,7 +224,6 @@ TWO_LEADERS = decided(
     ),
     onset=budget.SCRAPE,
     hold_why="After a failover, the former leader can still look like a leader for two scrapes.",
-    severity=Severity.CRITICAL,
     summary="Nomad cluster {{ $labels.cluster }} has two leaders in region {{ $labels.region }}.",
     description=f"""
     Run `nomad operator raft list-peers` on each server, and compare the output.
@@ -306,7 +303,6 @@ AT_RISK = decided(
             why="Gossip declares a dead server failed after 37 to 66 s, and then autopilot removes it.",
         ),
     ),
-    severity=Severity.WARNING,
     summary="Nomad cluster {{ $labels.cluster }} cannot lose another server in region {{ $labels.region }}.",
     description=f"""
     Bring the missing server back. If you removed the server on purpose, lower `expected_servers` instead.
@@ -337,10 +333,9 @@ SHRUNK = decided(
         onset=Onset(scrapes=1, seconds=budget.AUTOPILOT_SECONDS),
     ),
     onset=probed(LIST_SECONDS),
-    waits_for_other_groups=False,
+    special=Special(waits_for_other_groups=False),
     hold_why="Longer than a restart of servers that left the cluster gracefully.",
     keep_firing_seconds=KEPT_SECONDS,
-    severity=Severity.WARNING,
     summary="Nomad cluster {{ $labels.cluster }} has fewer servers than expected in region {{ $labels.region }}.",
     description=f"""
     Bring the dead servers back. If you shut them down on purpose, lower `expected_servers` instead. {CAUSE} Autopilot
@@ -374,10 +369,9 @@ SERVER_DOWN = decided(
         onset=budget.GONE,
     ),
     onset=probed(_GOSSIP_SECONDS),
-    waits_for_other_groups=False,
+    special=Special(waits_for_other_groups=False),
     hold_why="Lets NomadQuorumAtRisk or NomadClusterShrunk fire first. Autopilot takes up to 67 s to remove a dead server.",
     keep_firing_seconds=KEPT_SECONDS,
-    severity=Severity.WARNING,
     summary="Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} is down.",
     description=f"""
     Bring this server back before another one fails. {cause_or("Prometheus cannot scrape the server.")} The other
@@ -420,7 +414,6 @@ SERVER_UNHEALTHY = decided(
     hold_why="Lets the alerts about a dead server or slow followers fire first. A new server also has no vote until"
     " it has been stable for ten seconds.",
     keep_firing_seconds=KEPT_SECONDS,
-    severity=Severity.WARNING,
     summary="A Nomad server is unhealthy or is not a voter (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
     description=f"""
     Run `nomad operator api /v1/operator/autopilot/health` to find the server.
@@ -457,7 +450,7 @@ EXPECTED_OUTDATED = AlertSpec(
     onset=budget.SCRAPE,
     hold_seconds=600.0,
     hold_why="A new server runs for a while beside the server that it replaces.",
-    hold_is_stated=True,
+    special=Special(hold_is_stated=True),
     severity=Severity.WARNING,
     summary="Nomad cluster {{ $labels.cluster }} has more servers than expected in region {{ $labels.region }}.",
     description="""

@@ -5,7 +5,7 @@ from alert_rules.model import budget
 from alert_rules.model.budget import Onset
 from alert_rules.model.groups import Group
 from alert_rules.model.rule_types import Part
-from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Context, Number
+from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Context, Number, Special
 from alert_rules.recording.rules import RAFT_BUSY, RAFT_LAG, mean, own
 from alert_rules.texts.views import CLUSTER, RAFT, REVIEW, Also
 from telemetry.catalogue.metric import Unit
@@ -142,7 +142,7 @@ FOLLOWERS_SLOW = AlertSpec(
     ),
     see_also=(Also(RAFT, ("Leader leases lost",), "whether a leader has already stepped down"),),
     silenced_by=(*OUTAGE, "NomadZoneDown", "NomadQuorumAtRisk", "NomadServerDown", "NomadRaftSaturated"),
-    same_onset_as="NomadRaftSaturated",
+    special=Special(same_onset_as="NomadRaftSaturated"),
     no_fault="Needs latency between the servers, which takes privileges on one machine.",
 )
 
@@ -181,7 +181,7 @@ COMMIT_SLOW = AlertSpec(
         "Log write latency by follower",
     ),
     silenced_by=("NomadRaftSaturated",),
-    same_onset_as="NomadRaftSaturated",
+    special=Special(same_onset_as="NomadRaftSaturated"),
     fault="disk-slow",
 )
 
@@ -209,7 +209,7 @@ LOG_GROWING = AlertSpec(
         ),
     ),
     onset=budget.SCRAPE,
-    waits_for_other_groups=False,
+    special=Special(waits_for_other_groups=False),
     hold_seconds=60.0,
     hold_why="Longer than a snapshot takes.",
     keep_firing_seconds=KEPT_SECONDS,

@@ -8,7 +8,7 @@ from alert_rules.model import budget
 from alert_rules.model.groups import Group
 from alert_rules.model.records import Fallback, cause_or, open_records
 from alert_rules.model.rule_types import Part, Recorded
-from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Number, decided
+from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Number, Special, decided
 from alert_rules.queries import series as recorded
 from alert_rules.recording.evidence import LEADERLESS, current
 from alert_rules.recording.rules import cut_off
@@ -21,7 +21,7 @@ _ZONE = "cluster, region, datacenter"
 ZONE_DOWN = decided(
     alerts.ZONE_DOWN,
     group=Group.CLIENTS,
-    waits_for_other_groups=False,
+    special=Special(waits_for_other_groups=False, lengthens_holds=False),
     fallback=Fallback(
         condition=f"""
         count by ({_ZONE}) (up{{role="server", datacenter!=""}} or outrider:client_target_down{{datacenter!=""}}) > 1
@@ -54,8 +54,6 @@ ZONE_DOWN = decided(
     hold_why="One scrape shorter than the `for` of NomadManyClientsDown, so that this alert fires first.",
     # A returning server has no vote for up to 33 s. NomadQuorumAtRisk must resolve first.
     keep_firing_seconds=60.0,
-    lengthens_holds=False,
-    severity=Severity.CRITICAL,
     summary="Zone {{ $labels.datacenter }} of Nomad cluster {{ $labels.cluster }} is down in region {{ $labels.region }}.",
     description=f"""
     Check your provider's status page, or check the zone's power and network.
@@ -118,7 +116,7 @@ REPLICATION_STALLED = AlertSpec(
         ),
     ),
     onset=lambda context: budget.SCRAPE.plus(seconds=context.numbers["age"]),
-    waits_for_other_groups=False,
+    special=Special(waits_for_other_groups=False),
     hold_seconds=180.0,
     hold_why="Lets NomadRegionCutOff fire first.",
     keep_firing_seconds=60.0,  # a new leader counts from zero

@@ -8,7 +8,7 @@ from alert_rules.model import budget
 from alert_rules.model.budget import Onset
 from alert_rules.model.groups import Group
 from alert_rules.model.rule_types import Part
-from alert_rules.model.spec import KEPT_SECONDS, NOT_SCHEDULING, AlertSpec, Context, Number
+from alert_rules.model.spec import KEPT_SECONDS, NOT_SCHEDULING, AlertSpec, Context, Number, Special
 from alert_rules.recording.rules import SCHEDULING, events
 from alert_rules.texts.views import CLIENTS, JOBS, REVIEW, SCHEDULER, Also, On
 from telemetry.catalogue.metric import Unit
@@ -56,7 +56,7 @@ SCHEDULING_SLOW = AlertSpec(
         "Busy workers",
     ),
     silenced_by=("NomadCommitSlow",),
-    same_onset_as="NomadCommitSlow",
+    special=Special(same_onset_as="NomadCommitSlow"),
     no_fault="Needs ten thousand placements at once.",
 )
 
@@ -188,7 +188,7 @@ BLOCKED = AlertSpec(
     hold_seconds=900.0,
     hold_why="Long enough for an autoscaler to add clients.",
     keep_firing_seconds=KEPT_SECONDS,
-    hold_is_stated=True,
+    special=Special(hold_is_stated=True),
     severity=Severity.WARNING,
     summary="Nomad cluster {{ $labels.cluster }} cannot place some jobs in region {{ $labels.region }}.",
     description="""

@@ -6,13 +6,13 @@ from alert_rules.model import budget
 from alert_rules.model.budget import Onset
 from alert_rules.model.groups import Group
 from alert_rules.model.records import CAUSE
-from alert_rules.model.spec import AlertSpec, Number, decided
+from alert_rules.model.spec import AlertSpec, Number, Special, decided
 from alert_rules.texts.views import CLIENTS, JOBS, SCHEDULER, TELEMETRY, On
 from telemetry.catalogue.metric import Unit
-from telemetry.exporting.polling.conditions import ROUND_SECONDS
 from telemetry.exporting.polling.synthetic_job import DEADLINE_SECONDS, INTERVAL_SECONDS, Step
-from telemetry.exporting.state.source import LIST_SECONDS
-from telemetry.judging import alerts
+from telemetry.judging import alerts, figures
+from telemetry.judging.figures import ROUND_SECONDS
+from telemetry.nomad.source import LIST_SECONDS
 
 _READ = Onset(scrapes=1, seconds=ROUND_SECONDS)
 _PLACE = "(cluster {{ $labels.cluster }}, region {{ $labels.region }})"
@@ -23,7 +23,6 @@ KEYRING = decided(
     group=Group.STARTING,
     onset=_READ,
     hold_why="Longer than two reads. A server needs a moment to decrypt its keys after a start or a key rotation.",
-    severity=Severity.CRITICAL,
     summary=f"A root key is missing from the keyring of Nomad server {{{{ $labels.server }}}} {_PLACE}.",
     description=f"""
     Look for `keyring` in the server's log. If the keyring is protected by a KMS or Vault, check that the server has
@@ -32,16 +31,15 @@ KEYRING = decided(
     """,
     dashboard=SCHEDULER,
     panels=("Evaluation throughput", "Missed heartbeats"),
-    lengthens_holds=False,
+    special=Special(lengthens_holds=False),
     fault="keyring-locked",
 )
 
 BROKER_PAUSED = decided(
-    alerts.BROKER_PAUSED,
+    figures.BROKER_PAUSED,
     group=Group.STARTING,
     onset=_READ,
     hold_why="Operators pause the broker for a moment to delete evaluations.",
-    severity=Severity.WARNING,
     summary=f"Nomad has stopped scheduling because the evaluation broker is paused {_PLACE}.",
     description=f"""
     Run `nomad operator scheduler set-config -pause-eval-broker=false`, unless the pause is intended. {CAUSE}
@@ -49,7 +47,7 @@ BROKER_PAUSED = decided(
     """,
     dashboard=SCHEDULER,
     panels=("Evaluation throughput",),
-    lengthens_holds=False,
+    special=Special(lengthens_holds=False),
     fault="broker-paused",
 )
 
@@ -74,7 +72,7 @@ NO_WORKERS = AlertSpec(
     """,
     dashboard=SCHEDULER,
     panels=("Evaluation queue", "Busy workers"),
-    lengthens_holds=False,
+    special=Special(lengthens_holds=False),
     fault="backlog",
 )
 
@@ -84,7 +82,6 @@ DRIVER = decided(
     onset=Onset(scrapes=1, seconds=LIST_SECONDS),
     hold_why="Longer than a restart of Docker. The client checks Docker every 30 s, and the exporter reads the clients"
     " every 30 s.",
-    severity=Severity.WARNING,
     summary=f"The {{{{ $labels.driver }}}} driver is unhealthy on Nomad client {{{{ $labels.client }}}} {_PLACE}.",
     description=f"""
     Check the driver's daemon on the client. {CAUSE} If a task needs this driver, Nomad does not place the task on this
@@ -109,7 +106,6 @@ VAULT = decided(
             why="One or two jobs may name a wrong role or path. The alerts about those jobs report that.",
         ),
     ),
-    severity=Severity.WARNING,
     summary=f"Several Nomad jobs cannot get their secrets from Vault {_PLACE}.",
     description=f"""
     Run `vault status`, and check that the Nomad clients can reach Vault. {CAUSE} The tasks cannot start, because they

@@ -1,21 +1,19 @@
 """Alerts about volumes, from what `outrider exporter` says of CSI plugins: Nomad has no metrics of them."""
 
-from alert_rules.choices.settings import Severity
 from alert_rules.model.budget import Onset
 from alert_rules.model.groups import Group
 from alert_rules.model.records import CAUSE
-from alert_rules.model.spec import decided
+from alert_rules.model.spec import Special, decided
 from alert_rules.texts.views import JOBS
-from telemetry.exporting.state.source import LIST_SECONDS
 from telemetry.judging import alerts
+from telemetry.nomad.source import LIST_SECONDS
 
 CSI_UNHEALTHY = decided(
     alerts.CSI_UNHEALTHY,
     group=Group.CAPACITY,
     onset=Onset(scrapes=1, seconds=LIST_SECONDS),
     hold_why="A plugin is unavailable for a while when it is updated, or when its client is drained or restarted.",
-    hold_is_stated=True,
-    severity=Severity.WARNING,
+    special=Special(hold_is_stated=True),
     summary="CSI plugin {{ $labels.plugin }} of Nomad cluster {{ $labels.cluster }} is unhealthy in region {{ $labels.region }}.",
     description=f"""
     Run `nomad plugin status {{{{ $labels.plugin }}}}`, and read the logs of the allocations that it lists. {CAUSE} This

@@ -52,7 +52,7 @@ INHIBITIONS = tuple(
         cause=cause,
         consequences=(spec.alert,),
         why=f"{cause} explains {spec.alert}.",
-        shares_onset=spec.same_onset_as == cause,
+        shares_onset=spec.special.same_onset_as == cause,
     )
     for spec in SPECS
     for cause in spec.silenced_by

@@ -13,7 +13,7 @@ from alert_rules.queries.dialect import ABOUT, INCIDENT, TOGETHER
 from alert_rules.queries.matchers import quoted
 from alert_rules.queries.series import BY_METRICS, DISPROVED, FALLBACK, labels_of, subject_of
 from telemetry.catalogue.workload import OWNER
-from telemetry.judging.alerts import Alert
+from telemetry.judging.definition import Alert
 from telemetry.scrape.duration import format_duration
 
 WHY = "A record of `outrider serve` is open unless a newer judgement lacks it."

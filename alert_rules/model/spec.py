@@ -21,6 +21,7 @@ from alert_rules.queries.parsing import parse
 from alert_rules.texts.views import CLUSTER, JOB, Also, On, View
 from telemetry.catalogue.metric import Unit
 from telemetry.judging import alerts as judging
+from telemetry.judging.definition import Alert
 from telemetry.scrape.duration import format_duration
 from telemetry.shared.nomad_version import OLDEST_NOMAD, is_older
 
@@ -76,6 +77,26 @@ class Number:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class Special:
+    """Options that few alerts need."""
+
+    waits_for_other_groups: bool = True
+    """False if the fault changes no series of another group. Otherwise each such step adds an evaluation to the promise."""
+    hold_is_stated: bool = False
+    """Whether the text states the `for`, as in "for an hour". It then does not count as detection time."""
+    same_onset_as: str = ""
+    """An inhibiting alert that waits for the same evidence. Only their `for` decides which fires first."""
+    lengthens_holds: bool = True
+    """False if many clusters can never have it, so that the alerts that it inhibits do not wait for it."""
+    is_owned: bool = False
+    """Whether the owner of a job may choose its severity, team and runbook."""
+    is_about_serve: bool = False
+    """Whether it fires while `serve` is down, so that it must not link to `serve`."""
+    expr_with_both: str = ""
+    """Replaces the expression where agents are both server and client."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class AlertSpec:
     """One alert as it ships."""
 
@@ -88,25 +109,21 @@ class AlertSpec:
     """Empty if `outrider serve` decides the alert."""
     parts: tuple[Part, ...] = ()
     """`$name` in the expression stands for the part that is called `name` or `name:ALERT`."""
-    expr_with_both: str = ""
-    """Replaces the expression where agents are both server and client."""
     fallback: Fallback | None = None
     """Reports an alert of `serve` from Nomad's metrics."""
     severity: Severity
     summary: str
+    """The title of the notification. It names every label that tells two such alerts apart."""
     description: str
+    """The text of the notification. It begins with what to do."""
     onset: Onset | Callable[[Context], Onset]
     """The longest time from the fault until the expression is true, or until `serve` sees the fault."""
-    waits_for_other_groups: bool = True
-    """False if the fault changes no series of another group. Otherwise each such step adds an evaluation to the promise."""
     hold_seconds: float = 0.0
     """The shortest `for`. It is lengthened until the alerts that inhibit this one fire first."""
     hold_why: str
-    hold_is_stated: bool = False
-    """Whether the text states the `for`, as in "for an hour". It then does not count as detection time."""
+    """The reason for the `for`, shown in the reference."""
     keep_firing_seconds: float = 0.0
-    counts_events: bool = False
-    """A released argument without effect."""
+    """The rule's `keep_firing_for`."""
     unit: Unit = Unit.COUNT
     """The unit of the expression's value."""
     numbers: tuple[Number, ...] = ()
@@ -115,25 +132,19 @@ class AlertSpec:
     """The oldest version whose own metrics let it fire; None if there is no such version."""
     works_with_exporter: bool = False
     """Whether the exporter lets it fire on every version."""
-    is_owned: bool = False
-    """Whether the owner of a job may choose its severity, team and runbook."""
-    is_about_serve: bool = False
-    """Whether it fires while `serve` is down, so that it must not link to `serve`."""
     dashboard: View = CLUSTER
+    """The dashboard that the notification links to."""
     panels: tuple[str | On, ...] = ()
     """The panels that the runbook names. A notification links to the first. A plain title is on `dashboard`."""
     see_also: tuple[Also, ...] = ()
     """Further panels for the runbook."""
     silenced_by: tuple[str, ...] = ()
     """The alerts that inhibit it in the same region."""
-    same_onset_as: str = ""
-    """An inhibiting alert that waits for the same evidence. Only their `for` decides which fires first."""
-    lengthens_holds: bool = True
-    """False if many clusters can never have it, so that the alerts that it inhibits do not wait for it."""
     fault: str = ""
     """The fault of `outrider drill` that fires it."""
     no_fault: str = ""
     """Why the drill has no such fault."""
+    special: Special = Special()
 
     @property
     def is_about_a_cluster(self) -> bool:
@@ -151,7 +162,7 @@ class AlertSpec:
         return (*self.own_panels, *(On(each.dashboard, title) for each in self.see_also for title in each.titles))
 
     @property
-    def judged(self) -> judging.Alert | None:
+    def judged(self) -> Alert | None:
         """The alert as `outrider serve` knows it; None if its expression decides."""
         return None if self.expr else judging.BY_NAME[self.alert]
 
@@ -214,7 +225,11 @@ class AlertSpec:
             words[part.name.partition(":")[0]] = f"({parse(parts[-1].expr)})"
         texts = {number.name: number.shown(values[number.name]) for number in self.numbers}
         texts |= windows(settings) | {"hold": format_duration(hold_seconds)}
-        expr = self.expr_with_both if self.expr_with_both and settings.has_servers_and_clients else self.expr
+        expr = (
+            self.special.expr_with_both
+            if self.special.expr_with_both and settings.has_servers_and_clients
+            else self.expr
+        )
         severity, labels = choice.severity or self.severity, {**settings.alert_labels, **choice.labels}
         if self.judged:
             labels = {"role": self.judged.role, **labels} if self.judged.role else labels
@@ -233,22 +248,24 @@ class AlertSpec:
             onset=self.onset_with(settings, has_serve=settings.needs_verdicts),
             hold_seconds=hold_seconds,
             keep_firing_seconds=self.keep_firing_seconds,
-            stated_seconds=hold_seconds if self.hold_is_stated else 0.0,
+            stated_seconds=hold_seconds if self.special.hold_is_stated else 0.0,
             unit=Unit.UNIX_SECONDS if self.judged else self.unit,
             labels=labels,
             dashboard=self.dashboard,
             panel=self.own_panels[0].title if self.panels else "",
-            is_owned=self.is_owned,
-            is_about_serve=self.is_about_serve,
+            is_owned=self.special.is_owned,
+            is_about_serve=self.special.is_about_serve,
             affected=records.AFFECTED if self.judged and self.judged.can_share else "",
         )
 
 
-def decided(alert: judging.Alert, **fields: Any) -> AlertSpec:
+def decided(alert: Alert, **fields: Any) -> AlertSpec:
     """Return the spec of an alert that `outrider serve` decides, with the fields that follow from *alert*."""
     implied: dict[str, Any] = {} if alert.has_fallback else {"oldest_nomad": None, "works_with_exporter": True}
-    implied |= {"is_owned": True, "dashboard": JOB} if "job" in alert.subject else {}
-    return AlertSpec(alert=alert.name, hold_seconds=alert.hold_seconds, **implied, **fields)
+    if "job" in alert.subject:
+        implied |= {"dashboard": JOB, "special": replace(fields.pop("special", Special()), is_owned=True)}
+    severity = Severity.CRITICAL if alert.is_critical else Severity.WARNING
+    return AlertSpec(alert=alert.name, severity=severity, hold_seconds=alert.hold_seconds, **implied, **fields)
 
 
 def standard(settings: RuleSettings) -> dict[str, str]:

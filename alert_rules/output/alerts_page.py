@@ -5,7 +5,6 @@ import re
 from collections.abc import Iterator
 from dataclasses import replace
 
-from alert_rules.alertmanager.routes import AT_ONCE
 from alert_rules.alerts import BY_NAME, SPECS
 from alert_rules.choices.settings import SHIPPED, RuleSettings, Times
 from alert_rules.model.records import WITH_ARGUMENT, WITH_CAUSE
@@ -135,12 +134,12 @@ def _section(spec: AlertSpec, rule: AlertRule, times: Times) -> Iterator[str]:
     yield f"## {spec.alert}\n"
     yield f"{_words(rule.summary)}\n"
     yield f"{_words(rule.description)}\n"
-    stated = ", stated in the text" if spec.hold_is_stated else ""
+    stated = ", stated in the text" if spec.special.hold_is_stated else ""
     yield f"- severity `{rule.severity.value}`; promise {format_duration(rule.promised_seconds(times))}"
     yield f"- `for: {format_duration(rule.hold_seconds)}`{stated}: {spec.hold_why}"
-    if spec.fallback:
+    if spec.judged and spec.fallback:
         served = rule_set(replace(SHIPPED, times=times, has_serve=True)).alert(spec.alert).promised_seconds(times)
-        served -= times.group_wait_seconds * (spec.alert in AT_ONCE)
+        served -= times.group_wait_seconds * spec.judged.skips_group_wait
         yield f"- with `outrider serve`, it arrives within {format_duration(served)}; the promise above is for Nomad's metrics"
     for number in spec.numbers:
         yield f"- `{number.name}: {setting_text(number, number.default)}`: {number.why}"

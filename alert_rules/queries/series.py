@@ -10,6 +10,7 @@ from functools import partial
 from telemetry.catalogue import CATALOGUE, TARGET_LABELS
 from telemetry.catalogue.metric import Absent, Kind, Metric, Presence, Role, Unit
 from telemetry.judging import alerts
+from telemetry.judging.definition import Alert
 
 _SOURCE = "alert_rules/recording/rules.py"
 _REGION = ("cluster", "region")
@@ -394,18 +395,18 @@ LOSS_CONFIRMED = _flag(
 LOSS_LASTS = _flag("outrider:client_loss_lasts", "1 until the lost clients are back or replaced; otherwise 0.")
 
 
-def subject_of(alert: alerts.Alert) -> tuple[str, ...]:
+def subject_of(alert: Alert) -> tuple[str, ...]:
     """Return the labels that say what a notification of *alert* is about."""
     renamed = {"job": "exported_job", "agent": "instance", "zone": "datacenter"}
     return (*_REGION, *(renamed.get(name, name) for name in alert.subject))
 
 
-def labels_of(alert: alerts.Alert) -> tuple[str, ...]:
+def labels_of(alert: Alert) -> tuple[str, ...]:
     """Return those labels, and the ones by which operators route the alerts about an agent."""
     return (*subject_of(alert), *(("datacenter",) if "agent" in alert.subject else ()))
 
 
-def _for_each(suffix: str, meaning: str, *given: alerts.Alert, unit: Unit = Unit.BOOLEAN) -> dict[alerts.Alert, Metric]:
+def _for_each(suffix: str, meaning: str, *given: Alert, unit: Unit = Unit.BOOLEAN) -> dict[Alert, Metric]:
     """Return a series for each alert, such as `outrider:no_leader_SUFFIX` for NomadNoLeader."""
     names = {alert: "_".join(re.findall("[A-Z][a-z]+", alert.name)[1:]).lower() for alert in given}
     return {

@@ -7,7 +7,7 @@ from alert_rules.choices.settings import Choice, RuleSettings, Severity
 from compose.settings.rules import rule_choices
 from compose.settings.topology import read_text
 from compose.settings.yaml_reader import read_sections
-from telemetry.judging.alerts import BY_NAME, PAGES, Thresholds
+from telemetry.judging.alerts import BY_NAME, Thresholds
 
 
 def thresholds_of(settings: RuleSettings) -> Thresholds:
@@ -26,7 +26,7 @@ def _thresholds(choices: Mapping[str, Choice]) -> Thresholds:
         choice = choices.get(name, Choice())
         values = {**choice.numbers, "for": choice.hold_seconds, "enabled": float(choice.enabled)}
         values["critical"] = None if choice.severity is None else float(choice.severity is Severity.CRITICAL)
-        defaults = {**alert.numbers, "for": alert.hold_seconds, "enabled": 1.0, "critical": float(alert in PAGES)}
+        defaults = {**alert.numbers, "for": alert.hold_seconds, "enabled": 1.0, "critical": float(alert.is_critical)}
         for setting, default in defaults.items():
             if (value := values.get(setting)) is not None and value != default:
                 chosen[name, setting] = value

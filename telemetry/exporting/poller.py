@@ -21,7 +21,7 @@ from telemetry.exporting.polling.synthetic_job import TOPICS, SyntheticJobRunner
 from telemetry.exporting.state.board import Board
 from telemetry.exporting.state.journal import Journal
 from telemetry.exporting.state.settings import ExporterSettings
-from telemetry.exporting.state.source import LISTS, Source
+from telemetry.nomad.source import LISTS, Source
 from telemetry.shared.clock import Clock
 
 log = logging.getLogger(__name__)

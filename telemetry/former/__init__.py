@@ -63,7 +63,7 @@ FORMER_NAMES = {
     "exporting.service_checks": "jobs.service_checks",
     "exporting.settings": "exporting.state.settings",
     "exporting.sight": "jobs.sight",
-    "exporting.source": "exporting.state.source",
+    "exporting.source": "nomad.source",
     "exporting.spans": "jobs.spans",
     "exporting.state_file": "exporting.polling.state_file",
     "exporting.synthetic_job": "exporting.polling.synthetic_job",

@@ -8,8 +8,9 @@ from telemetry.jobs.groups import Group, GroupKey
 from telemetry.jobs.jobs import JobKey, Known
 from telemetry.jobs.origins import origin_of
 from telemetry.jobs.outages import GroupState
-from telemetry.judging.alerts import JOB_DOWN, Alert
+from telemetry.judging.alerts import JOB_DOWN
 from telemetry.judging.causes import Signs, sentence
+from telemetry.judging.definition import Alert
 from telemetry.judging.incidents import Trouble
 from telemetry.judging.jobs import WARNINGS, JobSeries, judge_warnings
 from telemetry.judging.ledger import Ledger

@@ -26,6 +26,7 @@ from telemetry.jobs.skipped import GROUPS_MAX, Skip
 from telemetry.jobs.vanished import VanishedGroup, vanished_findings
 from telemetry.judging import alerts
 from telemetry.judging.causes import Signs
+from telemetry.judging.definition import Alert
 from telemetry.judging.incidents import WAVE_SECONDS
 from telemetry.judging.ledger import Ledger
 from telemetry.judging.records import Subject
@@ -201,7 +202,7 @@ class Workload(JobTable):
             log.exception("cannot judge a job namespace=%s job=%.100r", *key)
             self._skip(key, Skip(skipped.UNREADABLE, 0, now))
 
-    def _is_unseen(self, sight: Sight | None, now: float, alert: alerts.Alert, subject: Subject) -> bool:
+    def _is_unseen(self, sight: Sight | None, now: float, alert: Alert, subject: Subject) -> bool:
         """Say whether there is no evidence about a record, although other jobs can be seen."""
         namespace, job = subject[:2]
         if sight is not None and namespace not in sight.watched:

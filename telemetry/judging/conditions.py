@@ -1,4 +1,4 @@
-"""Judges what keeps tasks from starting: the keyring, the broker, drivers, drains and storage plugins."""
+"""Judges what keeps tasks from starting: the keyring, drivers, drains and storage plugins."""
 
 from collections.abc import Collection, Iterable
 
@@ -17,9 +17,7 @@ def of_servers(read: Collection[Sampled], servers: Collection[str], ledger: Ledg
     broken = [Finding(server, 'The server reports "no such key".') for server, value in keyrings.items() if value]
     unread = {(name,) for name in servers} - keyrings.keys()
     broken += [each for each in ledger.kept(alerts.KEYRING_BROKEN) if each.subject in unread]
-    brokers = [value for metric, value, _ in read if metric is conditions.BROKER_PAUSED]
-    paused = [Finding((), "The scheduler configuration has `PauseEvalBroker` set.")] if any(brokers) else []
-    return {alerts.KEYRING_BROKEN: broken if keyrings else None, alerts.BROKER_PAUSED: paused if brokers else None}
+    return {alerts.KEYRING_BROKEN: broken if keyrings else None}
 
 
 def of_clients(nodes: NodeCounts | None, read: Iterable[Sampled], ledger: Ledger) -> Findings:

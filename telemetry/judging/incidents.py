@@ -10,8 +10,9 @@ from collections.abc import Iterable
 from itertools import groupby, zip_longest
 from typing import NamedTuple
 
-from telemetry.judging.alerts import JOB_DOWN, Alert
+from telemetry.judging.alerts import JOB_DOWN
 from telemetry.judging.causes import Cause, CauseKind, counted
+from telemetry.judging.definition import Alert
 from telemetry.judging.records import AND_MORE, Finding, Shared, Subject
 
 WAVE_JOBS = 3

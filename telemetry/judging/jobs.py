@@ -9,9 +9,10 @@ from typing import NamedTuple
 
 from telemetry.catalogue import workload as series
 from telemetry.catalogue.metric import Metric
-from telemetry.judging import alerts
-from telemetry.judging.alerts import Alert, Thresholds
+from telemetry.judging import alerts, figures
+from telemetry.judging.alerts import Thresholds
 from telemetry.judging.causes import Cause, CauseKind, sentence
+from telemetry.judging.definition import Alert
 from telemetry.judging.ledger import Ledger
 from telemetry.judging.records import Finding, Subject, listed
 from telemetry.metrics.registry import Sampled
@@ -110,7 +111,7 @@ def judge_warnings(
     """Judge every warning. *down* has the jobs with an outage, and *kept* the records that cannot be judged."""
     limits, found = ledger.thresholds, {alert: list(kept[alert]) for alert in WARNINGS}
     has_lost_clients = bool(ledger.notified(alerts.CLIENT_DOWN, alerts.MANY_CLIENTS_DOWN, alerts.ZONE_DOWN))
-    schedules = not ledger.notified(alerts.KEYRING_BROKEN, alerts.BROKER_PAUSED)
+    schedules = not ledger.notified(alerts.KEYRING_BROKEN, figures.BROKER_PAUSED)
     for job in jobs.values():
         missing = _missing(job, has_lost_clients=has_lost_clients, schedules=schedules)
         for alert, finding in (*_tasks(job, limits), *_changes(job, limits), *missing, *_runs(job, limits)):

@@ -14,7 +14,8 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from telemetry.catalogue import verdicts as series
-from telemetry.judging.alerts import BY_NAME, JOB, JOB_DOWN, MEMORY_SECONDS, Alert, Thresholds
+from telemetry.judging.alerts import BY_NAME, JOB, JOB_DOWN, MEMORY_SECONDS, Thresholds
+from telemetry.judging.definition import Alert
 from telemetry.judging.incidents import WAVE_JOBS, Grouping, Trouble
 from telemetry.judging.records import CAUSE_LETTERS_MAX, Finding, Findings, Record, Shared, Subject
 from telemetry.metrics.registry import Sampled

@@ -6,8 +6,9 @@ from dataclasses import dataclass
 import msgspec
 
 from telemetry.catalogue.verdicts import SUBJECTS
-from telemetry.judging.alerts import BY_NAME, Alert
+from telemetry.judging.alerts import BY_NAME
 from telemetry.judging.causes import Cause
+from telemetry.judging.definition import Alert
 
 NAMES_MAX = 9
 """Names in one sentence. VictoriaMetrics and Mimir limit the length of a label."""

@@ -40,7 +40,7 @@ def missing(spec):
     yield from runbook_rules.problems(spec.alert)
     for part in (_cases, _panels, _fault):
         yield from (f"{spec.alert} needs {what}" for what in part(spec))
-    for cause in {*spec.silenced_by, spec.same_onset_as} - BY_NAME.keys() - {""}:
+    for cause in {*spec.silenced_by, spec.special.same_onset_as} - BY_NAME.keys() - {""}:
         yield f"{spec.alert} is inhibited by {cause}, which does not exist: correct `silenced_by` or `same_onset_as`"
 
 

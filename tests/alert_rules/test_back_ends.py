@@ -152,7 +152,7 @@ def test_alertmanager_inhibits_no_page_and_no_alert_about_a_job():
     pairs = inhibited("")
     targets = [BY_NAME[target] for _, target in pairs]
 
-    assert [] == [spec.alert for spec in targets if spec.is_owned or spec.severity is Severity.CRITICAL]
+    assert [] == [spec.alert for spec in targets if spec.special.is_owned or spec.severity is Severity.CRITICAL]
     assert set() == pairs & {(target, cause) for cause, target in pairs}
 
 

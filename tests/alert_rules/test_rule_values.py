@@ -108,10 +108,10 @@ def test_a_consequence_is_held_until_its_cause_can_have_come(spec, interval):
 
     for cause in map(rules.alert, spec.silenced_by):
         fires = budget.firing_seconds(cause.onset, cause.hold_seconds, times)
-        if cause.alert == spec.same_onset_as:
+        if cause.alert == spec.special.same_onset_as:
             fires = cause.hold_seconds
         held = rules.alert(spec.alert).hold_seconds
-        if cause.alert in {each.alert for each in SPECS if not each.lengthens_holds}:
+        if cause.alert in {each.alert for each in SPECS if not each.special.lengthens_holds}:
             # Both wait for failed scrapes, which are at most one interval apart. A hold ends at an evaluation.
             fires, held = cause.hold_seconds + interval, math.ceil(held / interval) * interval
         assert fires <= held + times.group_wait_seconds, cause.alert

@@ -16,7 +16,7 @@ from compose.commands.exporter import exporter_command
 from compose.lab.local.settings import default_agent_command
 from compose.settings.topology import load_regions
 from compose.settings.yaml_reader import SettingsError
-from telemetry.exporting.state.source import Source
+from telemetry.nomad.source import Source
 from tests.harness.waiting import wait_until
 from tests.telemetry.exporting.fake_nomad import FakeNomad
 

@@ -4,11 +4,14 @@ import ast
 import runpy
 import subprocess
 import sys
+from dataclasses import replace
 from importlib import import_module
 from pathlib import Path
 
 import pytest
 
+from alert_rules.alerts import BY_NAME
+from alert_rules.choices.settings import SHIPPED
 from telemetry.former_names import _FINDER, keep_importable
 
 ROOT = Path(__file__).parents[2]
@@ -138,3 +141,13 @@ def test_a_module_of_such_a_package_is_imported_alone(package, name):
 def test_python_m_runs_a_module_by_its_former_name():
     with pytest.raises(SystemExit, match="__main__"):
         runpy.run_module("shop.front.bell", run_name="__main__")
+
+
+@pytest.mark.filterwarnings("ignore::DeprecationWarning")
+def test_an_alert_spec_takes_its_released_arguments():
+    spec = replace(BY_NAME["NomadCommitSlow"], hold_is_stated=True, counts_events=True)
+
+    assert (True, 60) == (spec.hold_is_stated, spec.rule(SHIPPED, 60).stated_seconds)
+    assert spec.same_onset_as == BY_NAME["NomadCommitSlow"].special.same_onset_as != ""
+    with pytest.raises(TypeError, match="severity"):
+        type(spec)(alert="Incomplete")

@@ -17,8 +17,8 @@ from telemetry.catalogue.catalogue import metrics_of
 from telemetry.catalogue.metric import Metric
 from telemetry.exporting.polling.check_readers import ROUND_SECONDS_MAX
 from telemetry.exporting.polling.state_file import StateWriter
-from telemetry.exporting.state.source import Source
 from telemetry.judging.alerts import BY_NAME
+from telemetry.nomad.source import Source
 from telemetry.shared.finding import Weight
 
 _NAMES_SHOWN = 10

@@ -7,16 +7,14 @@ from dataclasses import replace
 from compose.serve.history import token_type
 from telemetry.apis.nomad_api import ApiFailure
 from telemetry.exporting.state.settings import ExporterSettings
-from telemetry.exporting.state.source import Source
-from telemetry.judging.alerts import BROKER_PAUSED, CSI_UNHEALTHY, DRAIN_STUCK, SECRETS_UNAVAILABLE
+from telemetry.judging.alerts import BY_NAME
+from telemetry.judging.figures import FIGURES
 from telemetry.judging.records import Record
 from telemetry.nomad.refusals import is_refusal
 
 SESSION_SECONDS = 12 * 3_600
 SESSIONS_MAX = 1_000
 _UNVERIFIED = "No Nomad server can verify your rights now, so jobs and clients are hidden."
-_NAME_ANY_JOB = frozenset(each.name for each in (CSI_UNHEALTHY, DRAIN_STUCK, SECRETS_UNAVAILABLE))
-"""Alerts about the cluster whose text can name a job or volume of any namespace."""
 
 
 class Sessions:
@@ -81,11 +79,12 @@ class Rights:
         """Say whether the visitor may see *record*."""
         if record.job:
             return self.reads_jobs(record.job[0])
-        return self._allows(Source.SCHEDULER.path) if record.alert == BROKER_PAUSED.name else self.reads_agents
+        path = next((each.source.path for each in FIGURES if each.alert.name == record.alert), None)
+        return self._allows(path) if path else self.reads_agents
 
     def cause(self, record: Record) -> str:
         """Return the text of a record that the visitor may see; nothing if it can name what the visitor may not."""
-        return "" if record.alert in _NAME_ANY_JOB and not self._is_management() else record.cause
+        return "" if BY_NAME[record.alert].names_any_job and not self._is_management() else record.cause
 
     def _is_management(self) -> bool:
         return self._allows("/v1/acl/tokens")

@@ -1,4 +1,4 @@
-"""Reads conditions that keep tasks from starting: a paused broker, a missing root key, unhealthy drivers, and drains.
+"""Reads the keyring, the drains, and the figures of `telemetry/judging/figures.py`.
 
 Source: Nomad 1.11.3, on which each condition was made.
 """
@@ -6,21 +6,21 @@ Source: Nomad 1.11.3, on which each condition was made.
 from collections.abc import Callable, Iterator
 from functools import partial
 from http import HTTPStatus
+from typing import Any
 from urllib.parse import quote
-
-import msgspec
 
 from telemetry.apis.nomad_api import ApiError, NomadApi
 from telemetry.catalogue import conditions
 from telemetry.exporting.polling.readers import Reading, Sessions
 from telemetry.exporting.state.settings import LEADERLESS_POLL_SECONDS, LIST_TIMEOUT_SECONDS, ExporterSettings
-from telemetry.exporting.state.source import Source
+from telemetry.judging.figures import FIGURES, ROUND_SECONDS, Figure
+from telemetry.judging.records import Finding
 from telemetry.metrics.registry import Sampled
 from telemetry.nomad.bodies import Client
 from telemetry.nomad.job_bodies import Allocation
 from telemetry.nomad.reader import read
+from telemetry.nomad.source import Source
 
-ROUND_SECONDS = 10.0
 KEPT_SECONDS = 60.0
 """How long a result stands while it cannot be read again, so that one failed read ends no alert."""
 DRAINS_MAX = 10
@@ -32,17 +32,8 @@ LETTERS_MAX = 100
 _Ask = Callable[[], Iterator[Sampled]]
 
 
-class _Scheduler(msgspec.Struct, frozen=True):
-    PauseEvalBroker: bool = False
-
-
-class _SchedulerAnswer(msgspec.Struct, frozen=True):
-    SchedulerConfig: _Scheduler | None
-    """Null until a new region's first leader has written it."""
-
-
 class ConditionsReader:
-    """Asks each server about its keyring, and one server about the broker and the drains."""
+    """Asks each server about its keyring, and one server about the figures and the drains."""
 
     task = "conditions"
 
@@ -65,7 +56,8 @@ class ConditionsReader:
         # A server without a leader may have just started, with an old or empty state.
         if not names or not board.knows_leader():
             return LEADERLESS_POLL_SECONDS
-        self._read(names[0], Source.SCHEDULER, "broker", partial(_broker, self._apis[names[0]]))
+        for figure in FIGURES:
+            self._read_figure(names[0], figure)
         for name in names:
             self._read(name, Source.KEYRING, f"keyring {name}", partial(_keyring, name, self._apis[name]))
         if (now := self._reading.clock.monotonic()) >= self._drains_due:
@@ -74,15 +66,21 @@ class ConditionsReader:
             self._read(names[0], Source.DRAINS, "drains", ask, self._settings.list_seconds)
         return ROUND_SECONDS
 
+    def _read_figure(self, server: str, figure: Figure[Any]) -> None:
+        alert, reading = figure.alert, self._reading
+        body = reading.read(server, figure.source, lambda: read(self._apis[server], figure.source.path, figure.body))
+        if isinstance(body, Exception) or reading.is_over:
+            return
+        faults = figure.faults(body, {name: self._settings.thresholds.number(alert, name) for name in alert.numbers})
+        until = reading.clock.monotonic() + KEPT_SECONDS
+        reading.board.report(alert, [Finding(*each) for each in faults.items()], until)
+        if alert.series is not None:
+            reading.board.show(alert.name, [Sampled(alert.series, float(len(faults)))], until)
+
     def _read(self, server: str, source: Source, topic: str, ask: _Ask, pause: float = 0.0) -> None:
         found = self._reading.read(server, source, lambda: list(ask()))
         if not isinstance(found, Exception) and not self._reading.is_over:
             self._reading.board.show(topic, found, until=self._reading.clock.monotonic() + pause + KEPT_SECONDS)
-
-
-def _broker(api: NomadApi) -> Iterator[Sampled]:
-    config = read(api, Source.SCHEDULER.path, _SchedulerAnswer).SchedulerConfig
-    yield Sampled(conditions.BROKER_PAUSED, float(config is not None and config.PauseEvalBroker))
 
 
 def _keyring(server: str, api: NomadApi) -> Iterator[Sampled]:

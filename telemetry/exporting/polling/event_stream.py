@@ -6,7 +6,7 @@ import threading
 from collections.abc import Iterator
 
 from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiUnreachable, NomadApi
-from telemetry.exporting.state.source import Source
+from telemetry.nomad.source import Source
 
 TOPICS = "topic=Job&topic=Allocation&topic=Deployment&topic=Evaluation"
 SILENCE_SECONDS = 65.0

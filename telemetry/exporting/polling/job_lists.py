@@ -10,7 +10,6 @@ from urllib.parse import quote
 from telemetry.apis.nomad_api import ApiError, ApiFailure, NomadApi
 from telemetry.exporting.state.journal import DENIED, is_denied
 from telemetry.exporting.state.settings import Observer
-from telemetry.exporting.state.source import index_only
 from telemetry.jobs.deployments import versions_as_intended
 from telemetry.jobs.jobs import JobKey
 from telemetry.jobs.sight import STALE_SECONDS
@@ -27,6 +26,7 @@ from telemetry.nomad.job_bodies import (
     decode_list,
     decode_versions,
 )
+from telemetry.nomad.source import index_only
 
 log = logging.getLogger(__name__)
 

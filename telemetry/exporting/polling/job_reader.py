@@ -15,13 +15,13 @@ from telemetry.exporting.polling.job_lists import ANY_NAMESPACE, PAGE_ITEMS, Job
 from telemetry.exporting.polling.readers import AVOIDED_SECONDS, Reading
 from telemetry.exporting.state.journal import DENIED, Trouble
 from telemetry.exporting.state.settings import LEADERLESS_POLL_SECONDS, LIST_TIMEOUT_SECONDS, ExporterSettings
-from telemetry.exporting.state.source import Source
 from telemetry.jobs.job_table import subjects_of
 from telemetry.jobs.jobs import JobKey
 from telemetry.jobs.sight import STALE_SECONDS, Blindness
 from telemetry.jobs.workload import Workload
 from telemetry.nomad.job_bodies import decode_events
 from telemetry.nomad.refusals import is_refusal
+from telemetry.nomad.source import Source
 
 __all__ = ["LINES_MAX", "PAGE_ITEMS", "SILENCE_SECONDS", "TOPICS", "JobsReader", "T"]
 

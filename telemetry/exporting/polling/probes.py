@@ -10,10 +10,10 @@ from urllib.parse import quote
 from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiMalformed, ApiUnreachable, NomadApi, Params
 from telemetry.exporting.polling.readers import Reading
 from telemetry.exporting.state.settings import CLIENTS_ASKED, ExporterSettings
-from telemetry.exporting.state.source import Source
 from telemetry.judging.servers import Answer
 from telemetry.nomad import bodies
 from telemetry.nomad.bodies import BodyError
+from telemetry.nomad.source import Source
 from telemetry.scrape.description import Target
 from telemetry.shared.address import is_host_port
 

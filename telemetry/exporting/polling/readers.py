@@ -17,9 +17,9 @@ from telemetry.exporting.state.journal import Journal, Trouble, is_denied, is_fi
 from telemetry.exporting.state.region_clock import RegionClock
 from telemetry.exporting.state.series import Expiry, Found, ServerView
 from telemetry.exporting.state.settings import LEADERLESS_POLL_SECONDS, LIST_TIMEOUT_SECONDS, ExporterSettings
-from telemetry.exporting.state.source import LISTS, Source, index_only
 from telemetry.nomad import bodies
 from telemetry.nomad.bodies import BodyError, NotAServer
+from telemetry.nomad.source import LISTS, Source, index_only
 from telemetry.scrape.description import Target
 from telemetry.shared.clock import Clock
 

@@ -21,17 +21,20 @@ from telemetry.exporting.state.series import (
     server_series,
 )
 from telemetry.exporting.state.settings import CLIENTS_ASKED, ExporterSettings
-from telemetry.exporting.state.source import OF_EACH_SERVER, OF_THE_CLUSTER, Source
 from telemetry.exporting.state.status import Status, troubled_clients
 from telemetry.exporting.state.verdict_series import VerdictSeries
 from telemetry.jobs.sight import Sight
 from telemetry.jobs.workload import Workload
 from telemetry.judging import conditions
 from telemetry.judging.clients import Clients
+from telemetry.judging.definition import Alert
+from telemetry.judging.figures import FIGURES
 from telemetry.judging.ledger import Ledger
+from telemetry.judging.records import Finding
 from telemetry.judging.servers import Answer, Evidence, Servers
 from telemetry.metrics.registry import Sampled
 from telemetry.nomad.bodies import Autopilot, Client, NodeCounts, Troubles
+from telemetry.nomad.source import OF_EACH_SERVER, OF_THE_CLUSTER, Source
 
 TASKS = (
     "server",
@@ -100,6 +103,7 @@ class Board:
         self._read_at: dict[Source, float] = {}
         self._denied: set[Source] = set()
         self._shown: dict[str, tuple[list[Sampled], float]] = {}
+        self._reported = {each.alert: (list[Finding](), -math.inf) for each in FIGURES}
         self._failures = dict.fromkeys(TASKS, 0)
         self.workload: Workload | None = None
         """The jobs, once they have been read. It outlives a reload and every loss of sight."""
@@ -229,6 +233,11 @@ class Board:
         with self._lock:
             self._shown[topic] = samples, until
 
+    def report(self, alert: Alert, findings: list[Finding], until: float) -> None:
+        """Store the findings of a figure, which are valid *until* that moment."""
+        with self._lock:
+            self._reported[alert] = findings, until
+
     def draining(self) -> tuple[Client, ...]:
         """Return the draining clients, the oldest drain first."""
         with self._lock:
@@ -270,6 +279,9 @@ class Board:
             self._server_judge.judge(self._evidence(now), wall)
             self._client_judge.judge(nodes, wall)
             ledger.judge(conditions.of_servers(shown, self._servers, ledger), wall)
+            ledger.judge(
+                {alert: found if now <= until else None for alert, (found, until) in self._reported.items()}, wall
+            )
             ledger.judge(conditions.of_clients(nodes, shown, ledger), wall)
             ledger.judge(conditions.of_storage(plugins, volumes, ledger), wall)
             self._verdicts.update(nodes, wall, settings.hold_seconds)

@@ -4,8 +4,8 @@ import logging
 import threading
 
 from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiUnreachable
-from telemetry.exporting.state.source import Source
 from telemetry.nomad.bodies import BodyError
+from telemetry.nomad.source import Source
 
 log = logging.getLogger(__name__)
 

@@ -6,9 +6,9 @@ from dataclasses import dataclass
 
 from telemetry.catalogue import conditions, exporter, outrider
 from telemetry.catalogue.metric import Metric
-from telemetry.exporting.state.source import Source
 from telemetry.metrics.registry import Sampled
 from telemetry.nomad.bodies import Autopilot, NodeCounts, OwnView, Troubles
+from telemetry.nomad.source import Source
 
 Counts = Mapping[str, int]
 Found = Autopilot | NodeCounts | Troubles | Counts

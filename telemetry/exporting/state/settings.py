@@ -6,11 +6,11 @@ from pathlib import Path
 
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.exporting.state.memory import Memory
-from telemetry.exporting.state.source import LIST_SECONDS
 from telemetry.jobs.owner import Default
 from telemetry.judging.alerts import Thresholds
 from telemetry.nomad.job_bodies import Allocation, Evaluation
 from telemetry.nomad.reader import Reader
+from telemetry.nomad.source import LIST_SECONDS
 from telemetry.scrape.access import Access
 from telemetry.scrape.description import Target
 

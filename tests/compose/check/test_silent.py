@@ -4,15 +4,16 @@ import pytest
 
 from alert_rules.alerts import SPECS
 from compose.inspection.check.silent import silent_alerts
+from telemetry.judging.figures import FIGURES
 from tests.compose.check.world import healthy, target, with_body, with_prometheus
 
-OF_JOBS = {spec.alert for spec in SPECS if spec.is_owned} - {"NomadJobOutOfMemory"}
+OF_JOBS = {spec.alert for spec in SPECS if spec.special.is_owned} - {"NomadJobOutOfMemory"}
 OF_THE_EXPORTER = {
     "OutriderHistoryFailing",
     "OutriderJobsSkipped",
     "OutriderCredentialExpiring",
     "NomadKeyringBroken",
-    "NomadEvalBrokerPaused",
+    *(each.alert.name for each in FIGURES),
     "NomadDriverUnhealthy",
     "NomadVaultSecretsUnavailable",
     "NomadTestJobFailing",

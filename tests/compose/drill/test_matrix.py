@@ -49,7 +49,7 @@ def test_a_fault_waits_for_a_hold_that_the_promise_leaves_out():
     for fault in FAULTS:
         for arrival in (each for arrivals in fault.arrives.values() for each in arrivals):
             spec = BY_NAME[arrival.alerts[0]]
-            assert not spec.hold_is_stated or arrival.needs_seconds >= spec.hold_seconds, fault.name
+            assert not spec.special.hold_is_stated or arrival.needs_seconds >= spec.hold_seconds, fault.name
 
 
 def test_the_table_of_what_arrives_is_kept():

@@ -9,8 +9,8 @@ from telemetry.catalogue import conditions, exporter, workload
 from telemetry.exporting.polling.conditions import DRAINS_MAX, KEPT_SECONDS, ConditionsReader
 from telemetry.exporting.polling.credentials import CredentialsReader
 from telemetry.exporting.state.memory import decoded, encoded
-from telemetry.exporting.state.source import Source
 from telemetry.nomad.job_bodies import Allocation, Event, Payload, Task, TaskEvent, TaskGroup, TaskState
+from telemetry.nomad.source import Source
 from tests.telemetry.exporting.fake_nomad import FakeNomad
 from tests.telemetry.exporting.workload_life import START, Life, moment
 from tests.telemetry.exporting.world import World

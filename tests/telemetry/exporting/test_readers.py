@@ -11,7 +11,7 @@ from telemetry.catalogue import exporter, outrider
 from telemetry.exporting.polling.readers import CERTIFICATE_SECONDS, ListsReader, Reading, ServerReader
 from telemetry.exporting.state.journal import Journal
 from telemetry.exporting.state.settings import ExporterSettings
-from telemetry.exporting.state.source import Source
+from telemetry.nomad.source import Source
 from telemetry.scrape.description import Target
 from telemetry.shared.clock import SystemClock
 from tests.certificates import AUTHORITY_DAYS, DAY_SECONDS, Authority, plain_context

@@ -14,8 +14,8 @@ import pytest
 from telemetry.apis.nomad_api import ApiSettings, NomadApi
 from telemetry.catalogue import exporter, outrider
 from telemetry.exporting.polling.readers import PAGE_ITEMS
-from telemetry.exporting.state.source import LISTS, Source
 from telemetry.nomad import bodies
+from telemetry.nomad.source import LISTS, Source
 from tests.telemetry.exporting.recorded import RecordedNomad, answer
 
 AT_REST = {

@@ -5,7 +5,8 @@ from random import Random
 import pytest
 
 from telemetry.catalogue.verdicts import ALERT, ALERT_JUDGED, ALERT_PENDING
-from telemetry.judging.alerts import AT_RISK, BROKER_PAUSED, JOB_DOWN, MEMORY_SECONDS, QUORUM_LOST, Thresholds
+from telemetry.judging.alerts import AT_RISK, JOB_DOWN, MEMORY_SECONDS, QUORUM_LOST, Thresholds
+from telemetry.judging.figures import BROKER_PAUSED
 from telemetry.judging.ledger import Ledger
 from telemetry.judging.records import Finding, Record
 

@@ -4,7 +4,7 @@ import pytest
 
 from telemetry.catalogue import conditions
 from telemetry.catalogue import workload as series
-from telemetry.judging import alerts
+from telemetry.judging import alerts, figures
 from telemetry.judging.conditions import of_clients, of_servers, of_storage
 from telemetry.judging.jobs import WARNINGS, JobSeries, judge_warnings
 from telemetry.judging.ledger import Ledger
@@ -95,7 +95,7 @@ def test_a_job_has_one_alert_at_a_time():
     [
         (alerts.MANY_CLIENTS_DOWN, "client", False),
         (alerts.MANY_CLIENTS_DOWN, "", True),
-        (alerts.BROKER_PAUSED, "", False),
+        (figures.BROKER_PAUSED, "", False),
     ],
 )
 def test_missing_allocations_that_another_alert_explains_are_not_reported(other, cause, warns):
@@ -132,12 +132,10 @@ def test_the_other_conditions_name_their_subjects():
     nodes = NodeCounts({}, 1, drains=(Client("c", "id"),), unhealthy_drivers=(("c", "id", "docker", "no socket"),))
     found = of_clients(nodes, [Sampled(conditions.DRAIN_ALLOCATIONS, 1, ("c", "id", "web[0]"))], Ledger())
     [plugin] = of_storage(Troubles({}), Troubles({("ebs", "shop", "data"): 2}), Ledger())[alerts.CSI_UNHEALTHY]
-    paused = [of_servers([Sampled(conditions.BROKER_PAUSED, each)], [], Ledger()) for each in (0, 1)]
 
     assert [(("c", "id", "docker"), "The driver reports: no socket.", "DRIVER docker")] == [
         (each.subject, each.cause, each.origin.key) for each in found[alerts.DRIVER_UNHEALTHY]
     ]
     assert [Finding(("c",), "Allocations left on the client: web[0].", "id")] == found[alerts.DRAIN_STUCK]
     assert (("ebs",), True) == (plugin.subject, "data" in plugin.cause)
-    assert [0, 1] == [len(each[alerts.BROKER_PAUSED]) for each in paused]
     assert {None} == {*of_clients(None, [], Ledger()).values(), *of_storage(None, None, Ledger()).values()}

@@ -1,0 +1,42 @@
+"""The definition of an alert that `outrider serve` decides."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+
+from telemetry.catalogue.metric import Metric
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Alert:
+    """An alert as `serve` knows it."""
+
+    name: str
+    subject: tuple[str, ...] = ()
+    """The labels of `outrider_alert` that say what a record is about. Without any, it is about the region."""
+    hold_seconds: float = 0.0
+    """The setting `for`: how long a finding must last before its record opens."""
+    numbers: Mapping[str, float] = field(default_factory=dict)
+    """The thresholds, by their names in outrider.yaml."""
+    has_fallback: bool = False
+    """Whether a rule on Nomad's metrics reports it while no process can judge it."""
+    role: str = ""
+    """The label `role` of an alert about one agent."""
+    phrase: str = ""
+    """What follows the job's name in the title of an alert about one job."""
+    is_cause: bool = False
+    """Whether it shares an incident with the alerts about the jobs that it affects."""
+    is_critical: bool = False
+    """Whether it is critical by default. Otherwise it is a warning."""
+    skips_group_wait: bool = False
+    """Whether Alertmanager sends it at once."""
+    names_any_job: bool = False
+    """Whether its cause can name a job or volume of any namespace. The web pages show that only to management tokens."""
+    fewest_servers: int = 1
+    """A region with fewer servers cannot have this alert."""
+    series: Metric | None = None
+    """A series from the same data. If it is missing, `outrider check` reports that the alert cannot fire."""
+
+    @property
+    def can_share(self) -> bool:
+        """Whether it can be a part of a larger incident."""
+        return self.is_cause or "job" in self.subject

@@ -1,0 +1,50 @@
+"""Alerts that follow from a single response of Nomad's API. `serve` reads and judges each entry of `FIGURES`."""
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from typing import Any, Generic, TypeVar
+
+import msgspec
+
+from telemetry.catalogue import conditions
+from telemetry.judging.definition import Alert
+from telemetry.nomad.source import Source
+
+ROUND_SECONDS = 10.0
+"""The interval between two reads of a figure."""
+
+Faults = Mapping[tuple[str, ...], str]
+"""One sentence for each fault, by the values of the alert's `subject` labels. A fault of the region has the key `()`."""
+
+_Body = TypeVar("_Body")
+
+
+@dataclass(frozen=True, slots=True)
+class Figure(Generic[_Body]):
+    """How an alert is read and judged. If the alert has a `series`, that series gets the number of faults."""
+
+    alert: Alert
+    source: Source
+    body: type[_Body]
+    """The type of the response, with only the fields that `faults` needs."""
+    faults: Callable[[_Body, Mapping[str, float]], Faults]
+    """Takes the response and the alert's thresholds."""
+
+
+class _Scheduler(msgspec.Struct, frozen=True):
+    PauseEvalBroker: bool = False
+
+
+class _SchedulerAnswer(msgspec.Struct, frozen=True):
+    SchedulerConfig: _Scheduler | None
+    """Null until a new region's first leader has written it."""
+
+
+def _paused(answer: _SchedulerAnswer, _: Mapping[str, float]) -> Faults:
+    is_paused = answer.SchedulerConfig is not None and answer.SchedulerConfig.PauseEvalBroker
+    return {(): "The scheduler configuration has `PauseEvalBroker` set."} if is_paused else {}
+
+
+BROKER_PAUSED = Alert("NomadEvalBrokerPaused", hold_seconds=60.0, series=conditions.BROKER_PAUSED)
+
+FIGURES: tuple[Figure[Any], ...] = (Figure(BROKER_PAUSED, Source.SCHEDULER, _SchedulerAnswer, _paused),)
