@@ -29,6 +29,14 @@ from tests.integration.test_check import OF_THE_MACHINE
 
 STEPS = ("threshold", "rotate", "add_client", "replace_server", "drain", "kill", "quorum")
 PROMISES = {"NomadJobDown": 60, "NomadQuorumLost": 27}
+COPY_DOWN = {"OutriderPrometheusDown", "OutriderAlertmanagerDown", "OutriderExporterDown"}
+TRUE_WARNINGS = {
+    "upgrade": {*COPY_DOWN, "OutriderJobsUnwatched"},  # The new rules see the old `serve`.
+    "replace_server": {"NomadQuorumAtRisk"},
+    "drain": COPY_DOWN,
+    "kill": {*COPY_DOWN, "NomadClientDown"},
+}
+"""The warnings that may fire in each step."""
 
 
 class Year:
@@ -36,6 +44,7 @@ class Year:
 
     def __init__(self, site):
         self.site, self.faults, self.repairs, self.wrong = site, {}, {}, []
+        self.began = [(0.0, "install")]
 
     def live(self, steps):
         names = [f"{when}-{step}" for step in steps for when in ("during", "after")]
@@ -48,6 +57,7 @@ class Year:
         time.sleep(20)  # A job pages only if it has served.
         for step in steps:
             print(f"=== {step} at {time.strftime('%T')}", flush=True)
+            self.began.append((time.time(), step))
             self.break_job(f"during-{step}")
             getattr(self, step)()
             self.break_job(f"after-{step}")
@@ -101,9 +111,12 @@ class Year:
                 self.wrong.append(f"{key} paged after {seconds:.0f} s")
             if not ended or min(ended) < max([self.repairs.get(key, float("inf")), *fired]):
                 self.wrong.append(f"{key} was not resolved, or too early")
-        others = {(key, alert.labels["severity"]) for _, key, alert in self.notified() if key not in self.faults}
-        print("warnings:", sorted({key[0] for key, severity in others if severity == "warning"}))
-        self.wrong += [f"false page {key}" for key, severity in others if severity != "warning"]
+        for at, key, alert in self.notified():
+            if key not in self.faults and alert.status == "firing":
+                step = max(each for each in self.began if each[0] <= at)[1]
+                print(f"{key[0]} during {step}")
+                if alert.labels["severity"] != "warning" or key[0] not in TRUE_WARNINGS.get(step, ()):
+                    self.wrong.append(f"false alert {key} during {step}: {alert.annotations}")
         print(*self.wrong, sep="\n", flush=True)
 
     def edit(self, *path, value):
@@ -119,6 +132,11 @@ class Year:
         self.site.renew("cli", "cli")
         self.site.renew("w1", "client")
         self.site.table.signal("w1", signal.SIGHUP)
+        time.sleep(3)
+        # Nomad loses its HTTP port if it forks a task during the reload.
+        if "failed to start HTTP listener" in (self.site.folder / "logs/w1.log").read_text():
+            self.site.table.signal("w1", signal.SIGKILL)
+            self.site.table.restart("w1")
         self.rotate_secrets()
 
     def add_client(self):
