@@ -105,6 +105,12 @@ SERVER_REACHABLE = _gauge(
     Unit.BOOLEAN,
     labels=("server",),
 )
+PEER_UNREACHABLE = _gauge(
+    "outrider_exporter_peer_unreachable",
+    "1 while this process cannot compare its alerts with the process at this address; 0 otherwise.",
+    Unit.BOOLEAN,
+    labels=("peer",),
+)
 AGE_SECONDS = _seconds(
     "outrider_exporter_age_seconds",
     "Time since that source was last read from this server; without a success, since the exporter began to watch it.",

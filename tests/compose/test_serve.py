@@ -28,6 +28,7 @@ from compose.serve.state import default_folder
 from compose.settings.file import parse_settings
 from compose.settings.yaml_reader import SettingsError
 from telemetry.apis.nomad_api import ApiSettings
+from telemetry.catalogue.exporter import PEER_UNREACHABLE
 from telemetry.exporting.polling.peers import PeerReader, with_peers
 from telemetry.exporting.polling.readers import Reading
 from telemetry.exporting.state.board import Board
@@ -238,6 +239,7 @@ def test_a_second_process_gets_the_records_of_its_region_at_its_start_and_later(
         reader.step()
     assert [first, second] == board.ledger.records()
     assert 1 == caplog.text.count("cannot compare alerts")
+    assert [1, 0] == [value for metric, value, _ in board.sample(0.0) if metric is PEER_UNREACHABLE]
 
 
 def test_the_settings_of_its_alerts_reach_serve(tmp_path):

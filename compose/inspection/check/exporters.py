@@ -26,6 +26,7 @@ _NAMES_SHOWN = 10
 _OF_ITS_VIEW = (
     workload.BLIND,
     workload.HISTORY_FAILING,
+    exporter.PEER_UNREACHABLE,
     workload.PARTIAL,
     workload.SKIPPED,
     exporter.CREDENTIAL_EXPIRATION_SECONDS,
@@ -125,7 +126,7 @@ class Watched:
 
     def gaps(self) -> list[Gap]:
         """Return everything that it does not see."""
-        looks = (_blindness, _namespaces, _skipped, _services, _round, _credentials, _state, _history)
+        looks = (_blindness, _namespaces, _skipped, _services, _round, _credentials, _state, _peers, _history)
         return [gap for look in looks for gap in look(self)]
 
 
@@ -255,6 +256,17 @@ def _state(watched: Watched) -> Iterator[Gap]:
             (),
             why="If the exporter restarts without its state file, a failing service check may send a warning instead"
             " of a page. The restarted exporter may also fail to report clients that are down.",
+        )
+
+
+def _peers(watched: Watched) -> Iterator[Gap]:
+    for each in watched.of(exporter.PEER_UNREACHABLE):
+        yield Gap(
+            Weight.WARNING,
+            f"cannot reach the exporter at {_label(each, 'peer')}",
+            "start that exporter, and open its port to the other exporter",
+            (),
+            why="Two exporters that cannot compare their alerts may page twice for one outage.",
         )
 
 

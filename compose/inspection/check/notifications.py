@@ -3,8 +3,12 @@
 from collections.abc import Iterator, Sequence
 
 from alert_rules.choices.backend import Kind
-from compose.inspection.check.check import Check, Seen
+from alert_rules.queries.dialect import ROLE
+from alert_rules.rule_set import rule_set
+from compose.inspection.check.check import Check, Seen, some
 from compose.inspection.check.facts import AlertmanagerFacts, Facts
+from compose.inspection.check.targets import of_clusters, takes
+from telemetry.judging.alerts import BY_NAME
 from telemetry.shared.finding import Weight
 
 _VALIDITY_SECONDS_MIN = 120.0
@@ -37,6 +41,28 @@ def _receivers(_: Facts, facts: Facts) -> Iterator[Seen]:
                 )
     if not loaded and facts.has_unrouted_pages:
         yield Seen(Weight.ERROR, "receivers in outrider.yaml", "no receiver gets critical alerts")
+
+
+def _routes_by_target(alertmanager: AlertmanagerFacts, facts: Facts) -> Iterator[Seen]:
+    """Yield the receivers that would get an alert about an agent only if the alert had all labels of its target."""
+    routing, dialect = alertmanager.routing, facts.dialect
+    if routing is None or facts.settings is None:
+        return
+    targets = [each for one in facts.prometheus[:1] for each in of_clusters(one.targets, facts.clusters, dialect)]
+    for rule in rule_set(facts.settings).alerts:
+        if not (rule.is_judged and BY_NAME[rule.alert].role):
+            continue
+        own = {"alertname": rule.alert, "severity": rule.severity.value, **rule.labels}
+        names, missed = dialect.grouping(tuple(rule.surely_labelled)), set[str]()
+        for target in (each for each in targets if takes(dialect, BY_NAME[rule.alert].role, each)):
+            sent = {name: value for name, value in target.labels.items() if name in names} | own
+            whole = {**target.labels, **own, ROLE: target.labels.get(ROLE, own[ROLE])}
+            missed |= {*routing.notified(whole)} - {*routing.notified(sent)}
+        if missed:
+            seen = (
+                f"{rule.alert} does not reach {some(sorted(missed))}, whose route matches a label of the scrape targets"
+            )
+            yield Seen(Weight.WARNING, alertmanager.url, seen)
 
 
 def _senders(facts: Facts) -> Sequence[str]:
@@ -80,6 +106,15 @@ NOTIFICATION_CHECKS = (
         remedy="Add a receiver to outrider.yaml, run `outrider build`, and load alertmanager.yml into Alertmanager.",
         subjects=_subjects,
         look=_receivers,
+    ),
+    Check(
+        name="route-labels",
+        what="A route for NomadServerDown or NomadClientDown should match only labels that these alerts have.",
+        why="These alerts do not have the label `job`, or your own labels of the scrape targets.",
+        remedy="Match on `alertname`, `cluster`, `region`, `datacenter` or `instance`. Or add your label to `alert_labels`"
+        " in outrider.yaml.",
+        subjects=_answering,
+        look=_routes_by_target,
     ),
     Check(
         name="alertmanagers",

@@ -11,16 +11,19 @@ from urllib.parse import urlsplit
 
 from telemetry.apis.job_login import own_login
 from telemetry.apis.nomad_api import ApiFailure, ApiSettings, NomadApi
+from telemetry.catalogue.exporter import PEER_UNREACHABLE
 from telemetry.exporting.polling.readers import Reading
 from telemetry.exporting.state.board import Board
 from telemetry.exporting.state.memory import Memory, decoded, encoded
 from telemetry.exporting.state.settings import ExporterSettings
+from telemetry.metrics.registry import Sampled
 from telemetry.scrape.endpoint import query_of
 
 log = logging.getLogger(__name__)
 
 ROUND_SECONDS = 1.0
 RECORDS_PER_SECOND = 1_000
+_KEPT_SECONDS = 10.0
 TIMEOUT_SECONDS = 1.0
 """Short, because a process asks its own address too before it serves."""
 
@@ -74,14 +77,19 @@ class PeerReader:
                 log.warning(
                     "cannot compare alerts with %s, so one outage may page twice error=%r", self._url, str(error)
                 )
-            self._has_failed = True
+            self._record(has_failed=True)
             return ROUND_SECONDS
-        self._has_failed = False
+        self._record(has_failed=False)
         board, now = self._reading.board, self._reading.clock.wall()
         board.ledger.learn(theirs.records, now)
         if 0 < theirs.started_at < board.started_at:
             board.ledger.older_seen_at = now
         return max(ROUND_SECONDS, len(theirs.records) / RECORDS_PER_SECOND)
+
+    def _record(self, *, has_failed: bool) -> None:
+        self._has_failed = has_failed
+        sample = Sampled(PEER_UNREACHABLE, float(has_failed), (urlsplit(self._url).netloc,))
+        self._reading.board.show(self._url, [sample], until=self._reading.clock.monotonic() + _KEPT_SECONDS)
 
 
 def _read(url: str, **query: str) -> Memory:

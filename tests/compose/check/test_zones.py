@@ -18,7 +18,7 @@ from tests.compose.check.world import healthy, target, with_body, with_target
     ],
 )
 def test_one_label_for_two_zones_is_reported(zones, labels, expected):
-    """Labels that are missing, finer than Nomad's datacenters or only named otherwise are the operator's choice."""
+    """Labels that are finer than Nomad's datacenters or only named otherwise are the operator's choice."""
     facts = healthy()
     for name, zone, label in zip(("c1", "c2"), zones, labels, strict=True):
         facts = with_body(facts, name, lambda body, zone=zone: body["config"].update(Datacenter=zone))
@@ -26,4 +26,4 @@ def test_one_label_for_two_zones_is_reported(zones, labels, expected):
 
     findings, _ = looked_at(CHECKS, facts)
 
-    assert expected == [each.seen for each in findings if each.check == "zone-labels"]
+    assert expected == [each.seen for each in findings if "several Nomad datacenters" in each.seen]
