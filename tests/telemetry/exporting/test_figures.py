@@ -26,7 +26,7 @@ def causes_after(world, server, alert, answer):
                 reader.step()
             world.board.judge(world.clock.monotonic(), world.clock.wall())
             world.clock.advance(1)
-    return " ".join(each.cause for each in world.board.ledger.notified(alert))
+    return " ".join(each.cause for each in world.board.ledger.open(alert).values())
 
 
 @pytest.mark.parametrize(("alert", "body", "cause"), RESPONSES)
