@@ -127,6 +127,10 @@ ENDS = {
         and steps[-1].kind == "signal"
         and any(key.endswith("/state/2") and key in nomad and key in ours for key in unlisted(nomad, ours))
     ),
+    "A poststop task with `leader = true` also runs when its allocation is stopped": lambda steps, _, nomad, ours: (
+        any(task.get("Leader") and (task.get("Lifecycle") or {}).get("Hook") == "poststop" for task in _tasks(steps))
+        and all("/tasks/u/" in key and not nomad.get(key) for key in unlisted(nomad, ours))
+    ),
     "With a new `distinct_hosts`, one allocation on each node is updated in place": lambda steps, state, *_: (
         steps[-1].kind in {"run", "revert"} and "distinct_hosts" in str(steps) and _running(state) > 1
     ),
@@ -140,6 +144,11 @@ LENIENT = "Some jobs that Nomad refuses are accepted"
 SCALES = "A group can be scaled during a deployment"
 SIGNALS = "A signal to all tasks skips those that do not run"
 TEXTS = (*STEPS, *KEYS, *ENDS, ONE_DEPLOYMENT, PURGED, PROMOTES, LENIENT, SCALES, SIGNALS)
+
+
+def _tasks(steps):
+    jobs = (step.arguments["job"] for step in steps if step.kind == "run")
+    return [task for job in jobs for group in job["TaskGroups"] for task in group["Tasks"]]
 
 
 def _counts(state):
