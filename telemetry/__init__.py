@@ -1,4 +1,4 @@
-"""What Outrider knows about metrics: the catalogue, the exporter, the discovery, and the parts that all packages share."""
+"""The metric catalogue, the exporter, service discovery, and the code that all packages share."""
 
 from telemetry.former import FORMER_NAMES
 from telemetry.former_names import keep_importable

@@ -3,10 +3,10 @@
 Each package has one table, `FORMER_NAMES` in `former/__init__.py`. The names in a table leave out the package:
 
     "old": "new"                        a module moved, or a package with all its modules
-    "old:*": "new"                      `old` still exists, perhaps as a package, and names that it lacks are in `new`
+    "old:*": "new"                      `old` still exists, perhaps as a package, and its missing names are in `new`
     "old:NAME": "new:OTHER"             one name moved; "new" alone means that it kept its name
     "old:Class.member": "new:function"  a method or property that the class lost
-    "old:function(a, b)": "new:other"   `function` lost these parameters, and `other` takes the calls in the former form
+    "old:function(a, b)": "new:other"   `function` lost these parameters, and `other` handles calls with the old signature
 
 A module of another package begins with two dots: "..telemetry.shared.clock". The other entries follow a module that moves, so
 a move needs only its own entry. Code that only former names need is in the modules beside the table, and loads on
@@ -40,24 +40,24 @@ class _Entry(NamedTuple):
         warnings.warn(f"{old} is deprecated; {advice}", DeprecationWarning, stacklevel=stacklevel + 1)
 
     def value(self) -> Any:
-        """Return what the former name stands for."""
+        """Return the object that the former name refers to."""
         return getattr(import_module(_FINDER.present(self.new_module)), self.new_name)
 
 
 class _Finder:
-    """Imports a module that moved by its former name, and gives other modules their former names as they load."""
+    """Imports moved modules by their former names, and adds former attributes to modules as they load."""
 
     def __init__(self) -> None:
         self._entries: list[_Entry] = []
         self._moves: dict[str, str] = {}
-        self._names: dict[str, list[_Entry]] = {}  # by today's name of the module
+        self._names: dict[str, list[_Entry]] = {}  # keyed by the current module name
 
     def add(self, entries: list[_Entry]) -> None:
-        """Take the table of one package."""
+        """Register the table of one package."""
         self._entries += entries
         moves = [each for each in self._entries if not each.name]
         self._moves = {each.module: each.new_module for each in moves}
-        for each in moves:  # a former module of a package that moved can be asked for in the new package too
+        for each in moves:  # if the package also moved, the old module name works in the new package too
             parent, _, last = each.module.rpartition(".")
             self._moves.setdefault(f"{self.present(parent)}.{last}", each.new_module)
         self._names = {}
@@ -70,20 +70,20 @@ class _Finder:
             self.equip(sys.modules[name])
 
     def present(self, name: str) -> str:
-        """Return today's name of the module *name*."""
+        """Return the current name of the module *name*."""
         parent, dot, last = name.rpartition(".")
         here = f"{self.present(parent)}.{last}" if dot else name
         moved = self._moves.get(name) or self._moves.get(here)
         return self.present(moved) if moved else here
 
     def find_spec(self, name: str, path: Sequence[str] | None = None, _target: object = None) -> ModuleSpec | None:
-        """Return how to load the module *name*; None if no table is about it."""
+        """Return the spec for the module *name*, or None if no table mentions it."""
         if self.present(name) != name:
             return ModuleSpec(name, _Alias())  # type: ignore[arg-type] # importlib.abc would slow every start
         if name not in self._names:
             return None
-        spec = PathFinder.find_spec(name, path) or ModuleSpec(name, None)  # of some modules, only former names are left
-        spec.loader = _Equipping(spec.loader)  # type: ignore[assignment] # the same
+        spec = PathFinder.find_spec(name, path) or ModuleSpec(name, None)  # some modules hold only former names
+        spec.loader = _Equipping(spec.loader)  # type: ignore[assignment] # as above
         return spec
 
     def equip(self, module: ModuleType) -> None:
@@ -103,7 +103,7 @@ class _Finder:
 
 
 class _Alias:
-    """Loads a former name as the module that it is today, not as a copy."""
+    """Resolves a former name to the current module object, without loading a copy."""
 
     def create_module(self, spec: ModuleSpec) -> ModuleType:
         _Entry(spec.name, "", spec.name, "").warn(2)
@@ -121,7 +121,7 @@ class _Alias:
 
 
 class _Equipping:
-    """Loads a module with *loader*, or an empty one without, and then adds its former names."""
+    """Loads a module with *loader*, then adds its former names. Without a loader, the module starts empty."""
 
     def __init__(self, loader: Any) -> None:
         self._loader = loader
@@ -158,7 +158,7 @@ def _is_member(entry: _Entry) -> bool:
 def _attribute(module: ModuleType, entries: list[_Entry], name: str) -> Any:
     """Return the former *name* of *module*."""
     found = [each for each in entries if each.name == name]
-    # `from package import name` asks here before it imports a submodule, which must load nothing else.
+    # `from package import name` calls this before it imports a submodule. Load nothing else in that case.
     if not name.startswith("__") and not ("__path__" in vars(module) and find_spec(f"{module.__name__}.{name}")):
         found += [each._replace(name=name, new_name=name) for each in entries if each.name == "*"]
     for entry in found:
@@ -169,10 +169,10 @@ def _attribute(module: ModuleType, entries: list[_Entry], name: str) -> Any:
 
 
 def _with_former_form(function: Callable[..., Any], former: list[str], entry: _Entry) -> Callable[..., Any]:
-    """Return *function* so that calls in its former form go to the target of *entry*.
+    """Wrap *function* so that calls with the old signature go to the target of *entry*.
 
-    A call has that form if it names one of the *former* parameters, has too few or too many arguments for today's, or
-    begins with a name or a number where *function* takes another type.
+    A call has the old signature if it names a *former* parameter, has the wrong number of arguments, or starts with a
+    string or number where *function* expects another type.
     """
     from inspect import Parameter, signature  # noqa: PLC0415, slow to import, and few modules need it
 

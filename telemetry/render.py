@@ -50,7 +50,7 @@ Where Outrider's agent differs from a Nomad in what both export:
 """
 
 _NO_AGENTS = (Absent.NEIGHBOUR, Absent.RULE)
-"""Reasons that are plain from who exports the metric."""
+"""Reasons that are not printed, because the metric's exporter makes them obvious."""
 
 _COLUMNS = ("Name", "Kind", "Unit", "Labels", "Series", "From", "Present", "Expires", "Meaning", "Source")
 
@@ -71,7 +71,7 @@ def write(path: Path = DOCUMENT) -> None:
 
 
 def printed_name(metric: Metric) -> str:
-    """Return the name with the words it is expanded with in braces, separated by commas."""
+    """Return the name with its expansions in braces, separated by commas."""
     return metric.name.format("{" + ",".join(metric.expansions) + "}") if metric.expansions else metric.name
 
 
@@ -85,7 +85,7 @@ def exporters(metric: Metric) -> str:
 
 
 def labels_in_words(metric: Metric) -> list[str]:
-    """Return the labels, and what more there may be by a setting."""
+    """Return the labels, including those that a setting can add."""
     more = ["metadata of the job"] * metric.labelled_by_job + [
         "identity (a Nomad with ACLs)"
     ] * metric.labelled_by_caller
@@ -93,17 +93,17 @@ def labels_in_words(metric: Metric) -> list[str]:
 
 
 def series_in_words(metric: Metric) -> str:
-    """Return how many series one agent makes of *metric*, in words; those of a name are meant, not all expansions."""
+    """Describe how many series of *metric* one agent exports per expanded name."""
     return per(metric).value + ("; with ACLs for each caller" if metric.labelled_by_caller else "")
 
 
 def newer_in_words(metric: Metric) -> str:
-    """Return which versions of Nomad export *metric*, nothing where all do that are watched."""
+    """Describe which Nomad versions export *metric*, or return "" if all supported versions do."""
     return "" if metric.oldest_nomad == OLDEST_NOMAD else f"; Nomad {metric.oldest_nomad} and newer"
 
 
 def expiry(metric: Metric) -> str:
-    """Return how long after its last update a series is gone, in words."""
+    """Describe how long after its last update a series expires."""
     return "never" if metric.expires_seconds is None else f"{metric.expires_seconds:g} s"
 
 

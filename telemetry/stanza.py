@@ -1,7 +1,7 @@
-"""The telemetry block of an agent: what is measured, how often, and to whom it is shown.
+"""An agent's telemetry block: what is measured, how often, and where it is published.
 
-A plain value: durations arrive as float seconds, from whoever parsed the file. Nothing here reads a file.
-Source: the telemetry block of Nomad's agent configuration; the defaults are Nomad's.
+This is a plain value. The caller parses the file and passes durations as float seconds. Source: the telemetry block of
+Nomad's agent configuration; the defaults are Nomad's.
 """
 
 from collections.abc import Iterator
@@ -10,27 +10,28 @@ from dataclasses import dataclass, replace
 from telemetry.shared.sink_address import UNIX, split_address
 from telemetry.shared.windows import Frame
 
-# Nomad's: a collection each second; the in-memory sink keeps intervals of 10 s for a minute.
+# Nomad's defaults: collect every second, and keep 10 s intervals in memory for a minute.
 DEFAULT_COLLECTION_INTERVAL_SECONDS = 1.0
 DEFAULT_IN_MEMORY_COLLECTION_INTERVAL_SECONDS = 10.0
 DEFAULT_IN_MEMORY_RETENTION_PERIOD_SECONDS = 60.0
 
-# Below it a window of the in-memory view would be shorter than the time a collection takes.
+# With a shorter interval, a window of the in-memory view would be shorter than one collection takes.
 IN_MEMORY_COLLECTION_INTERVAL_SECONDS_MIN = 1.0
 
 # A Prometheus series lives this long after its last update. Source: go-metrics prometheus.DefaultPrometheusOpts.
 PROMETHEUS_EXPIRY_SECONDS = 60.0
 
-# /v1/metrics in JSON shows the last finished interval, which began two intervals ago at most; its series must still live.
+# The JSON of /v1/metrics shows the last finished interval, which began up to two intervals ago. Its series must not
+# have expired yet.
 IN_MEMORY_COLLECTION_INTERVAL_SECONDS_MAX = PROMETHEUS_EXPIRY_SECONDS / 2
 
 
 @dataclass(frozen=True, slots=True)
 class TelemetryConfig:
-    """Every key of the telemetry block that has a meaning here; the circonus_* keys have none.
+    """The supported keys of the telemetry block. The circonus_* keys have no effect.
 
-    `prefix_filter` entries start with + (allow) or - (block) and stand in the order of the file. Empty sink addresses
-    mean that the sink is off.
+    `prefix_filter` entries start with + (allow) or - (block) and keep the file's order. An empty sink address turns
+    that sink off.
     """
 
     disable_hostname: bool = False
@@ -55,7 +56,7 @@ class TelemetryConfig:
     datadog_tags: tuple[str, ...] = ()
 
     def problems(self) -> tuple[tuple[str, str], ...]:
-        """Return (key as in the file, what is wrong and what to do) for every value that cannot work, sorted by key."""
+        """Return (key, problem and fix) for every invalid value, sorted by key. Keys are spelled as in the file."""
         found = [*self._of_times(), *self._of_addresses()]
         found += [
             (
@@ -68,7 +69,7 @@ class TelemetryConfig:
         return tuple(sorted(found))
 
     def warnings(self) -> tuple[str, ...]:
-        """Return a sentence for each value that may stand, but does less than it seems to."""
+        """Return a warning for each value that is valid but has less effect than it suggests."""
         found = []
         collection, interval = self.collection_interval_seconds, self.in_memory_collection_interval_seconds
         if collection > interval:
@@ -97,12 +98,12 @@ class TelemetryConfig:
 
     @property
     def frame(self) -> Frame:
-        """How the registry cuts time: for intervals of the length that was set, 30 s at most."""
+        """The registry's time windows for the configured interval, which is capped at 30 s."""
         interval = self.in_memory_collection_interval_seconds
         frame = Frame.of(
             min(interval, IN_MEMORY_COLLECTION_INTERVAL_SECONDS_MAX), self.in_memory_retention_period_seconds
         )
-        # As many as were asked for: with one, the interval under way is shown.
+        # Keep the configured number of intervals. If that is 1, the current interval is shown.
         return replace(frame, intervals_kept=max(1, int(self.in_memory_retention_period_seconds / interval)))
 
     def _of_times(self) -> Iterator[tuple[str, str]]:

@@ -1,7 +1,7 @@
-"""Limits the time and the size of a whole answer: status line, header and body together.
+"""Limits the total time and size of an HTTP response: status line, headers and body.
 
-The time limit that requests hands to a socket starts again with every byte, so a server
-that sends a byte every few seconds could hold its caller for ever.
+The socket timeout of `requests` restarts with every byte, so a server that sends a byte every few seconds could block
+its caller forever.
 """
 
 import http.client
@@ -30,7 +30,7 @@ class AnswerTooLarge(Exception):
 
 
 class TimedAnswer(http.client.HTTPResponse):
-    """An answer that comes within the time limit of its socket, whole."""
+    """A response that must arrive completely within its socket's timeout."""
 
     def __init__(self, sock: socket.socket, *args: Any, **options: Any) -> None:
         super().__init__(sock, *args, **options)
@@ -39,7 +39,7 @@ class TimedAnswer(http.client.HTTPResponse):
         self.fp = io.BufferedReader(self.reader)
 
     def _read_status(self) -> tuple[str, int, str]:
-        """Take "HTTP/0.0", with which some builds of Nomad 1.11.2 begin their event stream, for HTTP/1.1."""
+        """Treat "HTTP/0.0" as HTTP/1.1. Some builds of Nomad 1.11.2 start their event stream with it."""
         version, status, reason = super()._read_status()  # type: ignore[misc]
         return "HTTP/1.1" if version == "HTTP/0.0" else version, status, reason
 
@@ -74,14 +74,14 @@ class _SecuredPool(HTTPSConnectionPool):
 
 
 class TimelyAdapter(HTTPAdapter):
-    """Requests' adapter over such connections; with *server_name* certificates are checked against that name."""
+    """An adapter whose timeout covers the whole response. Verifies certificates against *server_name*, if set."""
 
     def __init__(self, server_name: str = "") -> None:
         self._server_name = server_name
         super().__init__()
 
     def init_poolmanager(self, *args: Any, **kwargs: Any) -> None:
-        """Make the pools, with the name for SNI and for the check, which stays OpenSSL's."""
+        """Create the pools. OpenSSL uses the server name for SNI and for hostname verification."""
         if self._server_name:
             kwargs["server_hostname"] = self._server_name
         super().init_poolmanager(*args, **kwargs)
@@ -89,7 +89,7 @@ class TimelyAdapter(HTTPAdapter):
 
 
 def use_in(session: requests.Session, server_name: str = "") -> None:
-    """Have *session* make its requests over such connections."""
+    """Make *session* send its requests through `TimelyAdapter`."""
     session.mount("http://", TimelyAdapter())
     session.mount("https://", TimelyAdapter(server_name))
 
@@ -97,7 +97,10 @@ def use_in(session: requests.Session, server_name: str = "") -> None:
 def new_session(
     authorities: str = "", cert_file: str = "", key_file: str = "", server_name: str = ""
 ) -> requests.Session:
-    """Return a session with such connections. It ignores proxies and .netrc, whose password would replace a token."""
+    """Return a session that uses `TimelyAdapter`.
+
+    It ignores proxies and .netrc, whose password would replace a token.
+    """
     session = requests.Session()
     session.trust_env = False
     session.verify = authorities or True
@@ -108,12 +111,12 @@ def new_session(
 
 
 def within(seconds: float) -> Any:
-    """Return what requests takes as `timeout` for all of a request in *seconds*: connection, request and answer."""
+    """Return a `timeout` for `requests` that limits connecting, sending and receiving to *seconds* in total."""
     return urllib3.Timeout(total=seconds)
 
 
 def cause_of(error: BaseException) -> str:
-    """Return the innermost reason for *error*. Its own text is full of object names."""
+    """Return the root cause of *error*. The outer message is cluttered with object names."""
     while error.__context__ is not None:
         error = error.__context__
     return str(getattr(error, "strerror", None) or type(error).__name__)
@@ -121,13 +124,13 @@ def cause_of(error: BaseException) -> str:
 
 def take_slowly(answer: requests.Response) -> None:
     """Remove the limit for the whole body of *answer*: from now on, the time limit starts again with every byte."""
-    cast("TimedAnswer", answer.raw._original_response).reader.wait_as_usual()  # noqa: SLF001 - the only way there
+    cast("TimedAnswer", answer.raw._original_response).reader.wait_as_usual()  # noqa: SLF001 - no public accessor
 
 
 def body_of(answer: requests.Response, bytes_max: int) -> bytes:
-    """Return the body of a streamed *answer*, unpacked.
+    """Return the decompressed body of a streamed *answer*.
 
-    Raises AnswerTooLarge for more than *bytes_max*, and what requests and urllib3 raise where it does not come.
+    Raises AnswerTooLarge above *bytes_max*. Read errors from `requests` and urllib3 propagate.
     """
     parts: list[bytes] = []
     size = 0

@@ -1,8 +1,8 @@
-"""When the certificate that a TLS port shows expires, and the authority that signed it.
+"""Reads the expiry time and the issuer of the certificate that a TLS port presents.
 
-An expired certificate is read as well: nothing is verified here, and nothing is sent after the handshake. `ssl` gives
-the fields of verified certificates alone, and `cryptography` comes with the agent only, so the few that are needed are
-read from DER. Source: RFC 5280, section 4.1.
+Expired certificates can be read too: nothing is verified, and nothing is sent after the handshake. The fields are
+parsed from DER, because `ssl` decodes only verified certificates and `cryptography` is installed only with the agent.
+Source: RFC 5280, section 4.1.
 """
 
 import math
@@ -18,13 +18,13 @@ from telemetry.apis.nomad_api import ApiSettings
 from telemetry.apis.tls import certificates_in, client_context
 
 _VERSION, _UTC_TIME = 0xA0, 0x17
-"""Tags of DER: of a version, which the first one leaves out, and of a time with two digits of the year."""
+"""DER tags of the version field, which v1 certificates omit, and of a time with a two-digit year."""
 
 WARNING_SECONDS = 14 * 86_400.0
 SHORT_SECONDS = 35 * 86_400.0
-"""What lasts less long is taken to be renewed by a program. Vault's default limit is 32 days."""
+"""Credentials with a shorter lifetime are assumed to renew automatically. Vault's default limit is 32 days."""
 WARNING_SHARE = 0.04
-"""Of such a lifetime. consul-template renews when 5 to 15 % are left."""
+"""A short-lived credential is due when this share of its lifetime is left. consul-template renews at 5 to 15 %."""
 
 
 class Validity(NamedTuple):
@@ -35,7 +35,7 @@ class Validity(NamedTuple):
 
     @property
     def text(self) -> str:
-        """The end of a sentence about it."""
+        """The expiry as a phrase, such as "expires in 3 days"."""
         if self.left <= 0:
             return "has expired"
         return (
@@ -45,7 +45,7 @@ class Validity(NamedTuple):
         )
 
     def is_due(self, left: float = WARNING_SECONDS, share: float = WARNING_SHARE) -> bool:
-        """Say whether it should have been renewed, by the thresholds of OutriderCredentialExpiring."""
+        """Return whether renewal is overdue, using the thresholds of OutriderCredentialExpiring."""
         return self.left < left and (self.lifetime >= SHORT_SECONDS or self.left <= share * self.lifetime)
 
 
@@ -55,7 +55,7 @@ class CertificateError(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Certificate:
-    """What is read of one: who signed it, whose it is (both as they stand in DER), and its end in Unix seconds."""
+    """A certificate's issuer and subject, both as raw DER, and its expiry in Unix seconds."""
 
     issuer: bytes
     subject: bytes
@@ -78,9 +78,9 @@ def shown_by(api: ApiSettings) -> Certificate:
 
 
 def authority_of(certificate: Certificate, api: ApiSettings) -> Certificate | None:
-    """Return the authority that signed *certificate*, of those that *api* trusts; None when its files have none such.
+    """Return the CA that signed *certificate*, or None if it is not in the CA files of *api*.
 
-    After a change of authorities a file may hold an old and a new certificate of one: the later end counts.
+    After a CA rotation, a file may hold two certificates with the same subject. The later expiry wins.
     """
     try:
         trusted = saved_in(Path(place)) if (place := api.ca_cert or api.ca_path) else []
@@ -99,7 +99,7 @@ def saved_in(path: Path) -> list[Certificate]:
 
 
 def parse(der: bytes) -> Certificate:
-    """Return what a certificate in DER says; raise CertificateError when it is none."""
+    """Parse a DER certificate. Raises CertificateError if it is invalid."""
     try:
         [(_, certificate)] = _elements(der)
         fields = _elements(_elements(certificate)[0][1])

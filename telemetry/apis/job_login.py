@@ -1,4 +1,4 @@
-"""The login of the ports of `outrider deploy`, as `outrider serve` demands it and shows it to the other copy."""
+"""The login that protects the ports of `outrider deploy`. `outrider serve` requires it and sends it to its peer."""
 
 import base64
 import hmac

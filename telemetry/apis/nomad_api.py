@@ -1,4 +1,4 @@
-"""The one HTTP client of a Nomad-compatible API: where to ask, as whom, for how long, and what went wrong.
+"""The shared HTTP client for Nomad-compatible APIs: address, credentials, timeouts and errors.
 
 Bodies are plain dictionaries in Nomad's JSON names. Proxies, .netrc and redirects are not followed: the token goes to
 the address that was named and nowhere else.
@@ -6,8 +6,8 @@ Source: Nomad, api/api.go (environment variables, "Unexpected response code"), H
 
     ApiFailure
     ├── ApiUnreachable    no answer: refused, unknown host, timed out, TLS refused
-    ├── ApiError          an answer that is no success; carries status and body
-    └── ApiMalformed      a success that is not JSON, or too large
+    ├── ApiError          an error response; carries status and body
+    └── ApiMalformed      a successful response that is not JSON, or too large
 """
 
 import base64
@@ -38,10 +38,13 @@ DEFAULT_ADDRESS = "http://127.0.0.1:4646"
 _NOMAD_HEADER = "X-Nomad-Token"
 
 TIMEOUT_SECONDS = 30.0
-"""For one answer: servers hold a request about five seconds for a leader, on either of two hops."""
+"""Timeout for one response. A server waits about five seconds for a leader, on each of up to two hops."""
 
 TRANSFER_SECONDS = 150.0
-"""For the next byte of a file, or for the answer to one that was sent: servers take up to a minute for each half."""
+"""Timeout for the next byte of a download, or for the response to an upload.
+
+Servers take up to a minute for each half of a transfer.
+"""
 
 BODY_BYTES_MAX = 256 * 1024 * 1024
 """A list of 50,000 allocations is about 100 MB."""
@@ -58,11 +61,11 @@ _INDEX_AND_UUID = re.compile(r"\d+\.([0-9a-f-]{36})")
 
 
 class ApiFailure(Exception):
-    """The root of what can go wrong between us and the API."""
+    """Base class of all errors from requests to the API."""
 
 
 class ApiUnreachable(ApiFailure):
-    """No answer came; the message names the request and the reason as Nomad's own client does."""
+    """No response arrived. The message gives the request and the reason in the format of Nomad's client."""
 
     @property
     def is_refused(self) -> bool:
@@ -71,14 +74,14 @@ class ApiUnreachable(ApiFailure):
 
     @property
     def is_about_tls(self) -> bool:
-        """Whether something listens, and TLS failed."""
+        """Whether the port is open but TLS failed."""
         return any(
             isinstance(cause, ssl.SSLError) and not isinstance(cause, ssl.SSLEOFError) for cause in _causes(self)
         )
 
 
 class ApiError(ApiFailure):
-    """The API answered that it will not, or cannot."""
+    """The API responded with an error status."""
 
     def __init__(self, status: int, body: str) -> None:
         super().__init__(f"Unexpected response code: {status} ({body.strip()})")
@@ -87,15 +90,15 @@ class ApiError(ApiFailure):
 
 
 class ApiMalformed(ApiFailure):
-    """The answer is nothing this client can read: not JSON, or larger than it accepts."""
+    """The response is not JSON, or is too large."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ApiSettings:
-    """Where the API is and how to speak to it. An empty text means: not set.
+    """The API's address and connection settings. An empty string means unset.
 
-    Raises ValueError when the address is no http or https URL, when the token does not fit into a header, or when only
-    one of `client_cert` and `client_key` is set.
+    Raises ValueError if the address is not an http or https URL, the token is not a valid header value, or only one of
+    `client_cert` and `client_key` is set.
     """
 
     address: str = DEFAULT_ADDRESS
@@ -110,7 +113,7 @@ class ApiSettings:
     tls_skip_verify: bool = False
     timeout_seconds: float = TIMEOUT_SECONDS
     retry_seconds: float = 0.0
-    """For how long a read that could not be sent is tried again; 0 for one try."""
+    """How long to retry a read that got no response. 0 disables retries."""
     token_header: str = _NOMAD_HEADER
     http_auth: str = ""
     """USER:PASSWORD for a proxy in front of the agent, which asks for HTTP basic authentication."""
@@ -135,7 +138,7 @@ class ApiSettings:
 
     @property
     def chooses_tls(self) -> bool:
-        """Whether something is chosen that means TLS: whom to trust, as whom to speak, or which name to expect."""
+        """Whether any TLS option is set."""
         return bool(self.ca_cert or self.ca_path or self.client_cert or self.tls_server_name or self.tls_skip_verify)
 
     @property
@@ -149,7 +152,7 @@ class ApiSettings:
 
     @classmethod
     def from_environment(cls, environment: Mapping[str, str] = os.environ) -> "ApiSettings":
-        """Return what Nomad's NOMAD_* variables say. Raises ValueError as the constructor does."""
+        """Return the settings from the NOMAD_* variables. Raises ValueError as the constructor does."""
         read = environment.get
         return cls(
             address=read("NOMAD_ADDR") or DEFAULT_ADDRESS,
@@ -168,7 +171,7 @@ class ApiSettings:
 
 @dataclass(frozen=True, slots=True)
 class ApiAnswer:
-    """A success: the decoded body, and what the X-Nomad headers say of it (zero or None where there are none)."""
+    """A successful response: the decoded body and the X-Nomad headers. Missing headers are zero or None."""
 
     value: Any
     status: int = 200
@@ -177,12 +180,12 @@ class ApiAnswer:
     last_contact_seconds: float = 0.0
     next_token: str = ""
     served_at: float | None = None
-    """When the agent's own clock says that it answered, in whole Unix seconds; None when it does not say."""
+    """The response time on the agent's clock, in whole Unix seconds. None without a Date header."""
     headers: Mapping[str, str] = field(default_factory=dict, compare=False, repr=False)
 
 
 class NomadApi:
-    """A session with one agent; not shared between threads, as requests' sessions are not."""
+    """A session with one agent. Like a `requests` session, it is not thread-safe."""
 
     def __init__(
         self,
@@ -219,8 +222,8 @@ class NomadApi:
     ) -> ApiAnswer:
         """Return the JSON at *path*, such as "/v1/jobs".
 
-        With *index* the query blocks until something newer is there, for *wait_seconds* at most. A status in *accept*
-        is a success too. *decode* raises ValueError for a body that it does not understand. Raises ApiFailure.
+        With *index*, this is a blocking query that waits up to *wait_seconds*. A status in *accept* also counts as
+        success. *decode* must raise ValueError for an invalid body. Raises ApiFailure.
         """
         query: dict[str, str | int] = dict(params or {})
         timeout = self.settings.timeout_seconds
@@ -229,12 +232,12 @@ class NomadApi:
         if index:
             query["index"] = index
             query["wait"] = f"{round(wait_seconds * 1000)}ms"
-            # A server adds up to a sixteenth.
+            # Nomad adds jitter of up to 1/16 of the wait time.
             timeout += wait_seconds * 17 / 16
         return _answer(self._send("GET", path, query, None, timeout), accept, decode)
 
     def find(self, path: str, params: Params | None = None, **how: Any) -> Any:
-        """Return the body that `get` would, or None if Nomad has no such thing."""
+        """Return the body at *path* as `get` does, or None on a 404."""
         try:
             return self.get(path, params, **how).value
         except ApiError as error:
@@ -250,19 +253,19 @@ class NomadApi:
         return response.text
 
     def put(self, path: str, body: Any, params: Params | None = None) -> ApiAnswer:
-        """Send *body* as JSON; never repeated. Raises ApiFailure."""
+        """Send *body* as JSON, without retries. Raises ApiFailure."""
         data = json.dumps(body).encode()
         return _answer(self._send("PUT", path, dict(params or {}), data, self.settings.timeout_seconds))
 
     def post(self, path: str, body: Any, params: Params | None = None) -> ApiAnswer:
-        """Send *body* as JSON; never repeated. Raises ApiFailure."""
+        """Send *body* as JSON, without retries. Raises ApiFailure."""
         data = json.dumps(body).encode()
         return _answer(self._send("POST", path, dict(params or {}), data, self.settings.timeout_seconds))
 
     def download(self, path: str, into: BinaryIO, *, stale: bool = False) -> None:
-        """Write the body at *path* to *into* as it comes; raises ApiFailure, also where it does not match its Digest."""
+        """Stream the body at *path* to *into*. Raises ApiFailure, including on a Digest mismatch."""
         query: dict[str, str | int] = {"stale": ""} if stale else {}
-        # The parts come from a generator, so that an error of *into* is not taken for one of the connection.
+        # Use a generator, so that a write error is not mistaken for a connection error.
         with closing(self._verified_parts(path, query)) as parts:
             into.writelines(parts)
 
@@ -279,9 +282,9 @@ class NomadApi:
     def follow(
         self, path: str, params: Params | None = None, *, silence_seconds: float = TRANSFER_SECONDS
     ) -> Iterator[bytes]:
-        """Return the body at *path* as it comes, for as long as it does.
+        """Yield chunks of the body at *path* until the stream ends.
 
-        Raises ApiFailure, also while being read, and when nothing came for *silence_seconds*.
+        Raises ApiFailure during iteration if the request fails or no data arrives for *silence_seconds*.
         """
         with self._transfer("GET", path, dict(params or {}), None, silence_seconds) as response:
             # Nomad compresses a stream whose first part is large.
@@ -289,12 +292,12 @@ class NomadApi:
                 yield part
 
     def upload(self, path: str, file: BinaryIO) -> None:
-        """Send *file* as the body; never repeated. Raises ApiFailure."""
+        """Send *file* as the body, without retries. Raises ApiFailure."""
         with self._transfer("PUT", path, {}, file):
             pass
 
     def delete(self, path: str, params: Params | None = None) -> ApiAnswer:
-        """Ask for a removal; never repeated. Raises ApiFailure."""
+        """Send a DELETE request, without retries. Raises ApiFailure."""
         return _answer(self._send("DELETE", path, dict(params or {}), None, self.settings.timeout_seconds))
 
     def pages(
@@ -305,13 +308,13 @@ class NomadApi:
         per_page: int = 1000,
         decode: Callable[[bytes], Any] = json.loads,
     ) -> Iterator[Any]:
-        """Return each item of a long list once. Raises ApiFailure, also while being read.
+        """Yield each item of a paginated list once. Raises ApiFailure during iteration.
 
-        Items are dictionaries or objects with `ID` and, if they have one, `Namespace`. Nomad compares page tokens as
-        text, in another order than the list has, so a page can start too early (for ever) or too late. A page counts
-        only if it starts with the item that its token names. Otherwise the rest comes from one read without pages.
-        The same happens if a token, which holds an ID, is too long for a header or a URL.
-        Source: Nomad, nomad/state/paginator.
+        Items are dictionaries or objects with `ID` and optionally `Namespace`. Nomad compares page tokens as text,
+        which differs from the list's order. A page can therefore start too early and loop forever, or start too late. A
+        page is accepted only if it starts with the item that its token names. Otherwise one unpaginated read fetches
+        the rest. The same happens if a token, which holds an ID, is too long for a header or a URL. Source: Nomad,
+        nomad/state/paginator.
         """
         seen: set[_Key] = set()
         token = ""
@@ -345,7 +348,7 @@ class NomadApi:
             query.setdefault("region", self.settings.region)
         if self.settings.namespace:
             query.setdefault("namespace", self.settings.namespace)
-        # Only a read may be sent twice, and only when no answer to it came.
+        # Retry only reads, and only if no response arrived.
         deadline = self._clock.monotonic() + (self.settings.retry_seconds if method == "GET" else 0.0)
         while True:
             try:
@@ -377,7 +380,7 @@ class NomadApi:
         file: BinaryIO | None,
         timeout_seconds: float = TRANSFER_SECONDS,
     ) -> Iterator[requests.Response]:
-        """Give the answer to a request about a file, once it is a success; raises ApiFailure."""
+        """Yield the streaming response of a successful file transfer. Raises ApiFailure."""
         if self.settings.region:
             query["region"] = self.settings.region
         url = self.settings.address.rstrip("/") + path
@@ -395,7 +398,7 @@ class NomadApi:
     def _request(
         self, method: str, url: str, query: Params, data: bytes | BinaryIO | None, timeout: Any
     ) -> requests.Response:
-        """Send through the adapter: `Session.request` adds cookies, redirects and merged settings, at a fifth of the CPU."""
+        """Call the adapter directly: cookies, redirects and settings in `Session.request` cost 20 % of the CPU."""
         session, request = self._session, requests.PreparedRequest()
         request.prepare_method(method)
         request.prepare_url(url, urlencode(query))
@@ -406,7 +409,7 @@ class NomadApi:
         return adapter.send(request, stream=True, timeout=timeout, verify=session.verify or False, cert=session.cert)
 
     def _body(self, response: requests.Response, request: str) -> bytes:
-        """Return the body; that of a refusal without the token, which a proxy may repeat."""
+        """Return the body. Redact the token in error responses, because a proxy may echo it."""
         try:
             body = answer_time.body_of(response, BODY_BYTES_MAX)
         except answer_time.AnswerTooLarge as error:
@@ -416,7 +419,7 @@ class NomadApi:
         return without_token(body.decode("latin-1"), self.settings.token).encode("latin-1")
 
     def _hint(self, error: BaseException) -> str:
-        """Return what may be behind a connection that ended without a word: few listeners say that they ask for more."""
+        """Return a hint if a client certificate may be missing. Most servers just close the connection."""
         if self.settings.token_header != _NOMAD_HEADER:
             return ""
         is_bare = self.settings.address.startswith("https:") and not self.settings.client_cert
@@ -430,7 +433,7 @@ class NomadApi:
 
 @dataclass(frozen=True, slots=True)
 class _Raw:
-    """An answer as it came."""
+    """An undecoded response."""
 
     status: int
     headers: Mapping[str, str]
@@ -443,12 +446,12 @@ class _Raw:
 
 
 def with_overrides(settings: ApiSettings, overrides: Mapping[str, Any]) -> ApiSettings:
-    """Return *settings* with what *overrides* sets; its None and "" values change nothing. Raises ValueError."""
+    """Return *settings* with *overrides* applied, ignoring None and "". Raises ValueError."""
     return replace(settings, **{name: value for name, value in overrides.items() if value not in {None, ""}})
 
 
 def from_options(options: Mapping[str, Any], environment: Mapping[str, str] = os.environ) -> ApiSettings:
-    """Return what the *options* of a command say, and otherwise the NOMAD_* variables. Raises ValueError."""
+    """Return the settings from a command's *options*, falling back to the NOMAD_* variables. Raises ValueError."""
     if options.get("token"):
         environment = {**environment, "NOMAD_TOKEN": ""}
         options = {**options, "token": token_in(options["token"], "-token")}
@@ -462,7 +465,7 @@ def _items(answer: ApiAnswer, path: str) -> Sequence[Any]:
 
 
 def _key(item: Any) -> _Key | None:
-    """Return what identifies *item*, or None if it has no ID."""
+    """Return the namespace and ID of *item*, or None if it has no ID."""
     if isinstance(item, dict):
         namespace, id_ = item.get("Namespace"), item.get("ID")
     else:
@@ -471,7 +474,7 @@ def _key(item: Any) -> _Key | None:
 
 
 def _names(token: str, key: _Key) -> bool:
-    """Tell whether *token* names the item with *key*: Nomad writes ID, NAMESPACE.ID or INDEX.ID."""
+    """Return whether *token* names the item with *key*: Nomad writes ID, NAMESPACE.ID or INDEX.ID."""
     namespace, id_ = key
     by_index = _INDEX_AND_UUID.fullmatch(token)
     return token in {id_, f"{namespace}.{id_}"} or (by_index is not None and by_index[1] == id_)
@@ -492,7 +495,7 @@ def _session(settings: ApiSettings) -> requests.Session:
         settings.ca_cert or settings.ca_path, settings.client_cert, settings.client_key, settings.tls_server_name
     )
     if settings.tls_skip_verify:
-        # Whoever asks for it need not be told at each request.
+        # The user turned verification off, so do not warn on every request.
         urllib3.disable_warnings(urllib3.exceptions.InsecureRequestWarning)
         session.verify = False
     session.headers.update(settings.credentials)
@@ -520,7 +523,7 @@ def _answer(raw: _Raw, accept: Collection[int] = (), decode: Callable[[bytes], A
 
 
 def _moment(text: str | None) -> float | None:
-    """Return the Unix seconds of a Date header, None when there is none or it says nothing."""
+    """Return a Date header as Unix seconds, or None if it is missing or invalid."""
     try:
         return parsedate_to_datetime(text).timestamp() if text else None
     except ValueError:
@@ -564,7 +567,7 @@ def _reason(error: BaseException, url: str) -> str:
 
 
 def _causes(error: BaseException) -> Iterator[BaseException]:
-    """Return the operating system's part of *error*'s chain, innermost last, ours and requests' left out."""
+    """Yield the exceptions in the chain of *error*, outermost first, except those from `requests`."""
     seen: set[int] = set()
     pending: list[object] = [error]
     while pending:

@@ -1,12 +1,12 @@
-"""A client of Prometheus' HTTP API for what people look at: queries at an instant and over a range, values of labels.
+"""A client for Prometheus' HTTP API: instant queries, range queries and label values.
 
 Proxies, .netrc and redirects are not followed. Source: Prometheus, HTTP API, "Expression queries" and "Querying
 metadata"; errors come as JSON with `errorType` and `error`, whatever the status.
 
     PrometheusFailure
-    ├── PrometheusUnreachable    no answer in time, none of a Prometheus, or a refused login
-    ├── ResultTooLarge           more than this client reads
-    └── QueryRefused             Prometheus says why it will not; the message is its own
+    ├── PrometheusUnreachable    a timeout, a response that is not from Prometheus, or a rejected login
+    ├── ResultTooLarge           the response exceeds the size limit
+    └── QueryRefused             Prometheus returned an error, which is the message
 """
 
 import json
@@ -23,18 +23,18 @@ import urllib3
 from telemetry.apis import answer_time
 
 TIMEOUT_SECONDS = 10.0
-"""For one question and its whole answer; who looks at a page will not wait longer for a panel."""
+"""Timeout for a query and its complete response. Users do not wait longer for a panel."""
 
 BODY_BYTES_MAX = 64 * 1024 * 1024
 """A thousand series of 1,500 points are about 50 MB."""
 
 
 class PrometheusFailure(Exception):
-    """The root of what can go wrong between us and Prometheus."""
+    """Base class of all errors from requests to Prometheus."""
 
 
 class PrometheusUnreachable(PrometheusFailure):
-    """No answer of a Prometheus came; the message names the address, the reason and the remedy."""
+    """No valid response arrived. The message gives the address, the reason and the fix."""
 
 
 class ResultTooLarge(PrometheusFailure):
@@ -42,12 +42,12 @@ class ResultTooLarge(PrometheusFailure):
 
 
 class QueryRefused(PrometheusFailure):
-    """Prometheus answered that it will not, or cannot; the message is what it said."""
+    """Prometheus rejected the query or failed to run it. The message is Prometheus' error."""
 
 
 @dataclass(frozen=True, slots=True)
 class Result:
-    """A series that a query returned: labels, with `__name__` among them, and (Unix seconds, value), oldest first."""
+    """One result series: its labels, including `__name__`, and (Unix seconds, value) points, oldest first."""
 
     labels: Mapping[str, str]
     points: tuple[tuple[float, float], ...]
@@ -76,7 +76,7 @@ class Credentials:
 
 
 class Prometheus:
-    """A Prometheus at an http or https URL; may be shared between threads. Raises ValueError for what is no URL."""
+    """A thread-safe Prometheus client. Raises ValueError unless *url* is an http or https URL."""
 
     def __init__(
         self, url: str, *, timeout_seconds: float = TIMEOUT_SECONDS, credentials: Credentials | None = None
@@ -92,18 +92,18 @@ class Prometheus:
         """The address without the password that it may hold."""
 
     def query(self, expr: str, at: float) -> list[Result]:
-        """Return what *expr* is at Unix seconds *at*. Raises PrometheusFailure."""
+        """Evaluate *expr* at the Unix time *at*. Raises PrometheusFailure."""
         return self._results("query", {"query": expr, "time": f"{at:.3f}"})
 
     def query_range(self, expr: str, start: float, end: float, step_seconds: float) -> list[Result]:
-        """Return what *expr* is from *start* to *end*, every *step_seconds*. Raises PrometheusFailure."""
+        """Evaluate *expr* from *start* to *end*, every *step_seconds*. Raises PrometheusFailure."""
         return self._results(
             "query_range",
             {"query": expr, "start": f"{start:.3f}", "end": f"{end:.3f}", "step": f"{step_seconds:g}"},
         )
 
     def label_values(self, label: str, selector: str, start: float, end: float) -> list[str]:
-        """Return the values of *label* on the series of *selector*, "" for all, in order. Raises PrometheusFailure."""
+        """Return the sorted values of *label* for *selector* ("" matches all series). Raises PrometheusFailure."""
         parameters = {"start": f"{start:.3f}", "end": f"{end:.3f}"} | ({"match[]": selector} if selector else {})
         return sorted(str(value) for value in self._ask("GET", f"label/{label}/values", parameters))
 
@@ -162,7 +162,7 @@ class Prometheus:
         raise QueryRefused(reason)
 
     def _session(self) -> requests.Session:
-        """Return the calling thread's session: requests' are not made to be shared."""
+        """Return the calling thread's session. `requests` sessions are not thread-safe."""
         session = getattr(self._sessions, "session", None)
         if session is None:
             session = self._sessions.session = self._credentials.session()

@@ -1,4 +1,4 @@
-"""Small reads that are made hundreds of times in a second. requests needs three times the CPU for each."""
+"""A light HTTP client for hundreds of small reads per second. `requests` needs three times the CPU per read."""
 
 import http.client
 import socket
@@ -13,7 +13,7 @@ _BYTES_MAX = 1024 * 1024
 
 
 class QuickReads:
-    """A connection to the agent of *api*. A read that fails is repeated by *api*, which words the error."""
+    """A connection to the agent of *api*. A failed read is retried through *api*, which formats the error."""
 
     def __init__(self, api: NomadApi) -> None:
         self._api = api

@@ -1,7 +1,7 @@
-"""The one maker of TLS contexts for clients. It accepts what the `nomad` command accepts, on every Python.
+"""Builds all client TLS contexts. They accept the same certificates as the `nomad` command, on any Python version.
 
-Go takes each certificate in a CA file as a trust anchor, also an intermediate, and asks no CA for a key usage. OpenSSL
-needs a flag for the first, and the defaults of Python 3.13 refuse the second.
+Go treats every certificate in a CA file as a trust anchor, even an intermediate; OpenSSL needs a flag for that. Go also
+accepts a CA without a key usage, which Python 3.13 rejects by default.
 """
 
 import re

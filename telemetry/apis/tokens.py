@@ -1,6 +1,6 @@
-"""Finds the token in what people save or export: the token alone, an assignment, or the output of `acl token create`.
+"""Extracts a token from a file or variable: a bare token, an assignment, or the output of `acl token create`.
 
-No message here repeats any of the content.
+Error messages never include the content.
 """
 
 import codecs
@@ -21,14 +21,14 @@ _COMMON = ("Secret ID", "SecretID", "token", "Authorization")
 TOKEN_BYTES_MAX = 64 * 1024
 """A token is a UUID, or a JWT of a few kB."""
 _HIDDEN_FROM = 8
-"""Characters. A shorter token would also match ordinary words."""
+"""Minimum length of a token that is redacted. A shorter token would also match ordinary words."""
 
 _BLANK = " \t\r\n\x0b\x0c\x1a\x85\xa0\u200b\ufeff"
 _QUOTES = {'"': '"', "'": "'", "`": "`", "\u201c": "\u201d", "\u2018": "\u2019"}
 _HEADER_VALUE = re.compile(r"[!-~]*")
 _NAMED = re.compile(r"(?i:export +|set +|\$env:)?(?P<name>Secret ID|[\w-]+)[ \t]*[=:](?P<value>.*)")
 _NOT_A_TOKEN = re.compile(r"""[$<{\['"`]|.*['"`]\Z|null\Z|[A-Z]+(_[A-Z]+)+=(?!=)""")
-"""What is left of a mistake: an unexpanded variable, a placeholder, cut JSON or quotes, another variable."""
+"""Matches common mistakes: an unexpanded variable, a placeholder, truncated JSON or quotes, or another variable."""
 _SECRET = re.compile(r"[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}|(glsa_|eyJ)[\w.=-]{20,}")
 
 
@@ -69,7 +69,7 @@ def token_in(text: str, place: str, names: tuple[str, ...] = NOMAD_NAMES) -> str
 
 
 def why_not_bare(path: Path) -> str:
-    """Return why a program that only trims white space gets no token from *path*; empty if it does. Raises OSError."""
+    """Return why *path* is not a bare token, ignoring surrounding whitespace, or "" if it is. Raises OSError."""
     with path.open("rb") as file:
         trimmed = file.read(TOKEN_BYTES_MAX).strip()
     with suppress(TokenError):
@@ -83,7 +83,7 @@ def why_not_bare(path: Path) -> str:
 
 
 def can_be_sent(token: str) -> bool:
-    """Tell whether *token* fits into an HTTP header. The errors of HTTP libraries repeat one that does not."""
+    """Return whether *token* is a valid header value. HTTP libraries would leak an invalid token in their errors."""
     return _HEADER_VALUE.fullmatch(token) is not None
 
 
@@ -93,7 +93,7 @@ def without_token(text: str, token: str) -> str:
 
 
 def shown_path(path: str | Path) -> str:
-    """Return how an error names a token file that cannot be opened: people also give the token in place of the path."""
+    """Return *path* for an error message, redacted if the user passed a token instead of a path."""
     return "<a token, not a path>" if _SECRET.fullmatch(str(path)) else str(path)
 
 

@@ -17,13 +17,13 @@ WORDS = {
     "ACL.DeletePolicies": "delete_policies", "ACL.DeleteRoles": "delete_roles", "ACL.DeleteTokens": "delete_tokens",
     "ACL.DeleteAuthMethods": "delete_auth_methods_by_name", "ACL.DeleteBindingRules": "delete_binding_rules",
 }  # fmt: skip
-"""The word of each call in `CALLS`."""
+"""Maps each RPC to its part of the metric name in `CALLS`."""
 APPLY_WORDS = {
     "put acl_policy": "policy_upsert",
     "put acl_bootstrap": "token_bootstrap",
     "put acl_token": "token_upsert",
 }
-"""The word in `APPLY`, by what a command does."""
+"""Maps each Raft command to its part of the metric name in `APPLY`."""
 _FOR_CLIENTS = ("get_policies", "get_roles_id", "resolve_token")
 
 CALLS = server_timer(

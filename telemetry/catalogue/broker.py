@@ -5,13 +5,13 @@ from functools import partial
 from telemetry.catalogue.metric import Presence, Unit, server_gauge, server_timer
 
 CORE = "_core"
-"""The scheduler by which a Nomad tidies up after itself; our agent has none."""
+"""Nomad's garbage collection scheduler. Our agent does not have it."""
 
 SCHEDULERS = ("service", "batch", "system", "sysbatch", CORE)
-"""The words in names that hold a scheduler type."""
+"""The scheduler types that appear in metric names."""
 
 FAILED = "_failed"
-"""Stands for a scheduler type where evaluations are kept that were delivered too often."""
+"""The queue of evaluations that reached the delivery limit. It replaces the scheduler type in metric names."""
 
 _BROKER_GO = "nomad/eval_broker.go"
 _BLOCKED_GO = "nomad/blocked_evals.go"

@@ -6,10 +6,10 @@ A word in braces names the call or the command. Recorded from Nomad 1.11.3 by `m
 from telemetry.catalogue.metric import Absent, Metric, Role, client_timer, server_timer
 
 TIMERS: dict[str, tuple[Metric, str]] = {}
-"""The metric and its word, by the name of the call. `CALL/VARIANT` stands for one operation of a call with several."""
+"""Maps each RPC to its metric and expansion. An RPC with several operations has `CALL/VARIANT` keys."""
 
 APPLY_TIMERS: dict[str, tuple[Metric, str]] = {}
-"""The metric and its word, by what a command does."""
+"""Maps each Raft command to its metric and expansion."""
 
 
 def _timed(endpoint: str, calls: dict[str, str]) -> Metric:

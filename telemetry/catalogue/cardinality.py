@@ -1,7 +1,7 @@
-"""How many series a metric makes: what it has one series for, and how many that is on a cluster of a given size.
+"""Predicts how many series a metric has on a cluster of a given size.
 
-Labels decide it, so nothing is typed in for each metric. A prediction is for the one agent that exports the most of
-it, at a moment when all of it is there: an upper bound for what comes and goes, exact for what is always there.
+The count is derived from the labels, so metrics need not declare it. It describes the agent that exports the most
+series of the metric, at its peak. It is exact for permanent series and an upper bound for transient ones.
 """
 
 from collections.abc import Iterable
@@ -14,23 +14,23 @@ LINES_OF_A_SAMPLE = 5
 """Three quantiles, `_sum` and `_count`."""
 
 LINES_BESIDE_BUCKETS = 3
-"""The bucket of infinity, `_sum` and `_count`."""
+"""The `+Inf` bucket, `_sum` and `_count`."""
 
 _TRIGGERS = 2
-"""Of evaluations that a job has within a minute; a registration and one more, in every recorded scrape."""
+"""Evaluation triggers per job within a minute. Every recorded scrape shows a registration and one other trigger."""
 _HOOKS = 16
-"""Hooks around an allocation or task of a Nomad 2.0.5; 14 and 13 were recorded."""
+"""Bound on the allocation hooks or task hooks in Nomad 2.0.5. The recordings show 14 and 13."""
 _RAFT_CALLS = 6
-"""Kinds of Raft calls: entries and heartbeats; votes, questions before them, snapshots and hand-overs for a minute."""
+"""Raft RPC types: entries and heartbeats, plus (for a minute) votes, pre-votes, snapshots and leader transfers."""
 _MEMBER_STATES = 4
 _SCHEDULERS = 5
-"""Service, batch, system, sysbatch, and the leader's own."""
+"""Service, batch, system, sysbatch and `_core`."""
 _SINKS = 3
 """Statsd, statsite, dogstatsd."""
 
 
 class Per(Enum):
-    """What a metric has one series for; the value is how the documents say it."""
+    """The dimension that a metric's series count grows with. The value is the wording for the docs."""
 
     AGENT = "1"
     NODE = "1, and for a minute 1 more after eligibility or status changed"
@@ -55,12 +55,12 @@ class Per(Enum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ClusterSize:
-    """How large a region is: servers, clients, task groups of all jobs, and tasks of all allocations that run.
+    """The size of a region: servers, clients, task groups of all jobs, and tasks of all running allocations.
 
-    *waiting* are the jobs with a blocked evaluation and the allocations to be rescheduled. *places* are the
-    combinations of datacenter, class and pool in which something waits, *node_states* those of eligibility and status
-    that a client had within the last minute. *cores*, *disks* and
-    *devices* are those of one client. Raises ValueError when there is no server, or a number is negative.
+    *waiting* counts jobs with a blocked evaluation and allocations to be rescheduled. *places* counts combinations of
+    datacenter, class and pool with waiting work. *node_states* counts a client's combinations of eligibility and status
+    in the last minute. *cores*, *disks* and *devices* are per client. Raises ValueError if there is no server or a
+    number is negative.
     """
 
     servers: int
@@ -83,10 +83,10 @@ class ClusterSize:
 
 
 def per(metric: Metric) -> Per:
-    """Return what *metric* has one series for."""
+    """Return the dimension that the series count of *metric* grows with."""
     labels = set(metric.labels)
     if Role.CLIENT in metric.exporter:
-        # The labels of the node itself have one value on one client.
+        # Node labels have a single value per client.
         for label, what in _OF_A_CLIENT:
             if label in labels:
                 return what
@@ -98,7 +98,7 @@ def per(metric: Metric) -> Per:
 
 
 _STATUS = "node_status"
-"""The label, beside eligibility, that changes while a client lives: the series with the old one stay for 60 s."""
+"""Like eligibility, this label changes while a client runs. Series with the old value remain for 60 s."""
 
 _OF_A_CLIENT = (
     ("alloc_id", Per.ALLOCATION),
@@ -124,10 +124,10 @@ _OF_A_SERVER = (
 
 
 def series(metric: Metric, size: ClusterSize, role: Role = Role.AGENT) -> int | None:
-    """Return how many series one process exports of *metric* on a cluster of this size; None where labels are open.
+    """Return how many series of *metric* one process exports at this cluster size, or None if that is unbounded.
 
-    The process is an agent, or of another *role*: an exporter says for each server what an agent says for itself. A
-    summary with all its lines is one series here; `lines` counts them.
+    *role* is the kind of process. An exporter reports on every server, and an agent only on itself. A summary counts as
+    one series here; `lines` counts its samples.
     """
     many = {
         Per.AGENT: 1,
@@ -157,11 +157,11 @@ def series(metric: Metric, size: ClusterSize, role: Role = Role.AGENT) -> int | 
 
 
 def lines(metric: Metric, size: ClusterSize) -> int:
-    """Return how many lines of an exposition, samples to Prometheus, those series are; 0 where labels are open."""
+    """Return the number of exposition lines (samples) of *metric*, or 0 if that is unbounded."""
     each = {Kind.SAMPLE: LINES_OF_A_SAMPLE, Kind.HISTOGRAM: len(metric.buckets) + LINES_BESIDE_BUCKETS}
     return (series(metric, size) or 0) * each.get(metric.kind, 1)
 
 
 def total_lines(metrics: Iterable[Metric], role: Role, size: ClusterSize) -> int:
-    """Return how many samples one scrape of an agent of *role* brings at most, of *metrics*."""
+    """Return the maximum number of samples of *metrics* in one scrape of an agent with *role*."""
     return sum(lines(metric, size) for metric in metrics if role in metric.exporter)

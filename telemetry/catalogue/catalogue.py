@@ -1,4 +1,4 @@
-"""The catalogue as a whole: looking up what a series is by the name Prometheus has for it."""
+"""The full catalogue, with lookup by Prometheus series name."""
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
@@ -23,11 +23,11 @@ MODULES = {
         "serf", "state", "tls", "vault", "verdicts", "worker", "workload",
     )
 }  # fmt: skip
-"""The subsystems by name, in the order of the alphabet."""
+"""The subsystems by name, in alphabetical order."""
 
 
 class Part(Enum):
-    """Which of the series of a metric a name is; the value is the suffix."""
+    """The part of a metric that a series holds. The value is the name's suffix."""
 
     VALUE = ""
     SUM = "_sum"
@@ -37,7 +37,7 @@ class Part(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """What a series is: its metric, which part of it, and the word its name was expanded with, or empty."""
+    """A series name with its metric, its part, and its expansion (empty if it has none)."""
 
     name: str
     metric: Metric
@@ -46,12 +46,12 @@ class Entry:
 
     @property
     def is_cumulative(self) -> bool:
-        """Whether the series only grows, so that `rate()` is meant for it."""
+        """Whether the series only increases, so `rate()` applies."""
         return self.part is not Part.VALUE or self.metric.kind is Kind.COUNTER
 
     @property
     def labels(self) -> frozenset[str]:
-        """The labels the exporter gives this series; those of the target come on top."""
+        """The exported labels of this series, without target labels."""
         if self.part is Part.BUCKET:
             return frozenset((*self.metric.labels, "le"))
         if self.part is Part.VALUE and self.metric.kind is Kind.SAMPLE:
@@ -60,7 +60,7 @@ class Entry:
 
 
 class Catalogue:
-    """A set of metrics that no two series names of clash.
+    """A set of metrics with unique series names.
 
     Raises ValueError when two metrics claim the same series.
     """
@@ -81,7 +81,7 @@ class Catalogue:
         return len(self._metrics)
 
     def find(self, series_name: str) -> Entry | None:
-        """Return what *series_name* is, `_sum`, `_count` and `_bucket` resolved, or None when no metric has it."""
+        """Return the entry for *series_name*, which may end in `_sum`, `_count` or `_bucket`, or None."""
         return self._entries.get(series_name)
 
     def series_names(self) -> frozenset[str]:
@@ -109,14 +109,14 @@ _PARTS = {
 
 
 def metrics_of(module: str) -> dict[str, Metric]:
-    """Return the constants of a subsystem by name, in the order they stand in its file."""
+    """Return the metric constants of a subsystem by name, in definition order."""
     return {name: value for name, value in vars(MODULES[module]).items() if isinstance(value, Metric)}
 
 
 CATALOGUE = Catalogue(metric for module in MODULES for metric in metrics_of(module).values())
-"""Every metric that Outrider, a Nomad or a neighbour exports and that Outrider knows."""
+"""Every known metric of Outrider, Nomad and related programs such as Prometheus."""
 
 
 def find(series_name: str) -> Entry | None:
-    """Return what *series_name* is in `CATALOGUE`, or None."""
+    """Return the entry for *series_name* in `CATALOGUE`, or None."""
     return CATALOGUE.find(series_name)

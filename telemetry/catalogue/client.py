@@ -8,10 +8,10 @@ from functools import partial
 from telemetry.catalogue.metric import Absent, Kind, Metric, Presence, Role, Unit, client_event, client_timer
 
 NODE_LABELS = ("datacenter", "node_class", "node_id", "node_pool", "node_scheduling_eligibility", "node_status")
-"""On every series of a node; a node without a class says `none`."""
+"""Labels on every node series. `node_class` is `none` for a node without a class."""
 
 ALLOC_LABELS = ("alloc_id", "job", "namespace", "task", "task_group", "parent_id", "periodic_id", "dispatch_id")
-"""On every series of a task; the last three are printed only for the child of a periodic or parameterized job."""
+"""Labels on every task series. The last three appear only for children of periodic or parameterized jobs."""
 
 _HOOK_LABELS = ("datacenter", "hook_name", "namespace", "node_class", "node_id", "node_pool")
 _CLIENT_GO = "client/client.go"
@@ -69,7 +69,7 @@ HOST_DISK_INODES_PERCENT = _host_disk(
     "nomad_client_host_disk_inodes_percent", "Used share of a file system's inodes.", Unit.PERCENT, dots=4
 )
 
-# What the node has promised and what it still has to give.
+# Allocated and unallocated resources of the node.
 
 ALLOCATED_CPU = _node("nomad_client_allocated_cpu", "CPU promised to allocations.", Unit.MEGAHERTZ)
 ALLOCATED_MEMORY = _node("nomad_client_allocated_memory", "Memory promised to allocations.", Unit.MEGABYTES)
@@ -108,7 +108,7 @@ TASKS_DEAD = _node_count(
     "nomad_client_tasks_dead", "Tasks that ended and are not cleaned up yet.", oldest_nomad="1.9.7"
 )
 
-# Events of a task: counters, whatever their names say.
+# Task events. These are counters, despite their names.
 
 ALLOCS_RUNNING = _task_event("nomad_client_allocs_running", "Times a task began to run.")
 ALLOCS_COMPLETE = _task_event("nomad_client_allocs_complete", "Times a task ended well.")

@@ -1,6 +1,6 @@
-"""The catalogue both ways: every sample of a scrape is an entry, and every entry that must be there is scraped.
+"""Checks that every scraped sample is in the catalogue, and that every required metric is scraped.
 
-Pure: a scrape and what is known of its agent go in, findings come out.
+The functions are pure: they take a scrape and the agent's state, and return findings.
 """
 
 import re
@@ -22,17 +22,19 @@ GIVEN_LABELS = frozenset({"host", "quantile", "le"})
 """Labels that the format or the setting `disable_hostname = false` adds to a series of any metric."""
 
 CALLER = "identity"
-"""The label by which a Nomad with access control tells who calls."""
+"""The label that identifies the caller when Nomad has ACLs enabled."""
 
 SETTLED_SECONDS = {Presence.ALWAYS: 15.0, Presence.LEADER_ONLY: 60.0, Presence.FOLLOWER_ONLY: 15.0}
-"""How long an agent has to be what it is before an entry must be there: a Nomad refreshes some gauges every 10 s, and
-a leader does some duties once a minute."""
+"""How long an agent must be in its state before a metric is required.
+
+Nomad refreshes some gauges every 10 s, and the leader runs some tasks once a minute.
+"""
 
 _PEER_IN_NAME = re.compile(r"(.+)_[0-9a-f]{8}(?:_[0-9a-f]{4}){3}_[0-9a-f]{12}(_sum|_count)?\Z")
 
 
 class Problem(Enum):
-    """What may be wrong between a scrape and the catalogue; the value says it for counts."""
+    """A kind of mismatch between a scrape and the catalogue. The value is printed next to its count."""
 
     UNKNOWN = "unknown"
     KIND = "wrong kind"
@@ -42,10 +44,10 @@ class Problem(Enum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AgentState:
-    """What is known of the agent that was scraped.
+    """The state of the scraped agent.
 
-    *seconds* is for how long it has run, *leads_seconds* for how long it has led where it is the leader; *servers* how
-    many its region has. *is_outrider* tells our agent from a Nomad, *version* is the Nomad's, "" where it does not say.
+    *seconds* is its uptime and *leads_seconds* its time as leader. *servers* counts the servers in its region.
+    *is_outrider* distinguishes our agent from Nomad. *version* is the Nomad version, or "" if unknown.
     """
 
     place: str
@@ -60,14 +62,14 @@ class AgentState:
 
 @dataclass(frozen=True, slots=True)
 class Difference:
-    """One difference: what kind it is, and as a finding."""
+    """One mismatch: its kind and its finding."""
 
     problem: Problem
     finding: Finding
 
 
 def compare(scrape: Scrape, state: AgentState, catalogue: Catalogue = CATALOGUE) -> list[Difference]:
-    """Return how *scrape* and *catalogue* differ, each difference once: what is scraped first, then what is missing."""
+    """Return each difference between *scrape* and *catalogue* once, with missing metrics last."""
     found: dict[tuple[Problem, str], Difference] = {}
     for sample in scrape.samples:
         for difference in _of_sample(sample, scrape, state, catalogue):
@@ -85,13 +87,13 @@ def required(state: AgentState, catalogue: Catalogue = CATALOGUE) -> Iterator[Me
 
 
 def is_required(metric: Metric, state: AgentState) -> bool:
-    """Say whether the agent must show *metric* in this state."""
+    """Return whether the agent must show *metric* in this state."""
     if not state.roles & metric.exporter or not is_made_by(metric, state):
         return False
     seconds = min(state.seconds, state.leads_seconds) if metric.present is Presence.LEADER_ONLY else state.seconds
     if seconds < SETTLED_SECONDS.get(metric.present, float("inf")):
         return False
-    # A server that is alone has nobody to send heartbeats to, nor to hear them from.
+    # A single server neither sends nor receives Raft heartbeats.
     if state.servers < 2 and (per(metric) is Per.PEER or metric is raft.LEADER_LAST_CONTACT):
         return False
     match metric.present:
@@ -104,7 +106,7 @@ def is_required(metric: Metric, state: AgentState) -> bool:
 
 
 def seen_names(scrape: Scrape, catalogue: Catalogue = CATALOGUE) -> frozenset[str]:
-    """Return the names of the catalogue, expanded and without suffixes, that a scrape brought."""
+    """Return the catalogue names found in *scrape*, expanded and without suffixes."""
     found = set()
     for name in scrape.names:
         entry, _ = find_scraped(name, catalogue)
@@ -114,9 +116,9 @@ def seen_names(scrape: Scrape, catalogue: Catalogue = CATALOGUE) -> frozenset[st
 
 
 def find_scraped(name: str, catalogue: Catalogue = CATALOGUE) -> tuple[Entry | None, bool]:
-    """Return the entry of a scraped name, and whether a peer's id stands in the name.
+    """Return the entry for a scraped name, and whether the name contains a peer ID.
 
-    A Nomad gives each series of a Raft peer twice: with the label `peer_id`, and with the id in the name.
+    Nomad exports each Raft peer series twice: with the label `peer_id`, and with the ID in the name.
     """
     entry = catalogue.find(name)
     if entry is not None:
@@ -127,7 +129,7 @@ def find_scraped(name: str, catalogue: Catalogue = CATALOGUE) -> tuple[Entry | N
 
 
 def unseen(states: Iterable[tuple[AgentState, Scrape]], catalogue: Catalogue = CATALOGUE) -> dict[str, Presence]:
-    """Return the names that agents like these export and none of the scrapes brought, each with when it is there."""
+    """Return the names that these agents can export but no scrape contains, each with its `Presence`."""
     pairs = list(states)
     seen = frozenset[str]().union(*(seen_names(scrape, catalogue) for _, scrape in pairs))
     makes = {(state.roles, state.is_outrider): state for state, _ in pairs}.values()
@@ -142,7 +144,7 @@ def unseen(states: Iterable[tuple[AgentState, Scrape]], catalogue: Catalogue = C
 
 
 def is_made_by(metric: Metric, state: AgentState) -> bool:
-    """Say whether this make and version of agent has the metric at all."""
+    """Return whether this kind and version of agent can export *metric*."""
     if state.is_outrider:
         return metric.exported
     return not metric.name.startswith("outrider_") and not is_older(state.version, metric.oldest_nomad)
@@ -155,7 +157,7 @@ def _of_sample(sample: Sample, scrape: Scrape, state: AgentState, catalogue: Cat
         return
     metric = entry.metric
     kind = _declared(sample.name, scrape)
-    # A kind that is not declared is no wrong one: the format allows it.
+    # The exposition format allows an undeclared type, so that is not a mismatch.
     if kind not in {None, metric.kind.value, Kind.UNTYPED.value}:
         seen = f"is a {kind}, but the catalogue says {metric.kind.value}"
         yield _difference(Problem.KIND, state, sample.name, seen, metric)
@@ -198,7 +200,7 @@ _SAID = {
         "Check prefix_filter and filter_default in the agent's telemetry block. If they allow the metric, correct its `present` in telemetry/catalogue.",
     ),
 }
-"""By problem, why it matters and what to do."""
+"""The impact and the fix for each problem."""
 
 
 def _difference(problem: Problem, state: AgentState, name: str, seen: str, metric: Metric | None = None) -> Difference:

@@ -1,4 +1,4 @@
-"""Where Outrider's agent differs from a Nomad in series with Nomad's names; what it does not export says so itself."""
+"""Nomad metrics that behave differently in Outrider's agent. For metrics that it omits, see `Metric.absent`."""
 
 import math
 from dataclasses import dataclass
@@ -9,13 +9,13 @@ from telemetry.catalogue.metric import Metric
 
 @dataclass(frozen=True, slots=True)
 class Deviation:
-    """*metrics* behave otherwise: *nomad* is what a Nomad does, *outrider* what our agent does, and why."""
+    """A difference in *metrics*. *nomad* describes Nomad's behaviour, and *outrider* ours and the reason for it."""
 
     metrics: tuple[Metric, ...]
     nomad: str
     outrider: str
     alone_seconds: float = 0.0
-    """For how long at a time our agent says them where a Nomad does not, at most."""
+    """The longest period in which our agent exports these metrics and Nomad does not."""
 
 
 DEVIATIONS = (
@@ -102,4 +102,4 @@ DEVIATIONS = (
         "has one series for all operations on variables",
     ),
 )
-"""All that are known, in the order of the document."""
+"""All known deviations, in the order that the docs list them."""

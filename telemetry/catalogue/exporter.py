@@ -14,7 +14,7 @@ _gauge = partial(_exporter, kind=Kind.GAUGE, present=Presence.ALWAYS)
 _seconds = partial(_gauge, unit=Unit.SECONDS)
 _total = partial(_exporter, kind=Kind.COUNTER, unit=Unit.COUNT, present=Presence.ALWAYS, labels=("server", "source"))
 
-# Of the cluster, each by the state of the server that `server` names; never a series a node, job or allocation.
+# Cluster state as seen by the server in the `server` label. There are no series per node, job or allocation.
 
 SERVER_INFO = _read(
     "outrider_server_info",
@@ -95,7 +95,7 @@ CREDENTIAL_LIFETIME_SECONDS = _read(
     labels=("credential",),
 )
 
-# Of the exporter itself.
+# The exporter's health.
 
 INFO = _gauge("outrider_exporter_info", "Always 1; its label says what this is.", Unit.BOOLEAN, labels=("version",))
 SERVERS_WATCHED = _gauge("outrider_exporter_servers", "Servers that the exporter watches.", Unit.COUNT)

@@ -69,7 +69,7 @@ ALERTS_FOR_STATE = _untyped(
     labels=("alertname", "severity"),
 )
 
-# Prometheus and Alertmanager about themselves.
+# Self-monitoring metrics of Prometheus and Alertmanager.
 
 _BUILD_LABELS = ("branch", "goarch", "goos", "goversion", "revision", "version")
 
@@ -220,7 +220,7 @@ ALERTMANAGER_CLUSTER_HEALTH_SCORE = _clustered(
     "alertmanager_cluster_health_score", "0 when its gossip is well, higher the worse; only where clustering is on."
 )
 
-# The process, as every Prometheus client library tells it; these never expire.
+# Standard process metrics of the Prometheus client libraries. They never expire.
 
 PROCESS_START_TIME_SECONDS = _process(
     "process_start_time_seconds", "When the process was started.", Unit.UNIX_SECONDS, Kind.GAUGE
@@ -252,7 +252,7 @@ PROCESS_NETWORK_TRANSMIT_BYTES_TOTAL = _process(
     absent=Absent.PROCESS,
 )
 
-# Go's own, on a real Nomad, Prometheus and Alertmanager.
+# Go runtime metrics of Nomad, Prometheus and Alertmanager.
 
 GO_GOROUTINES = _go("go_goroutines", "Goroutines.", Unit.COUNT, Kind.GAUGE)
 GO_THREADS = _go("go_threads", "Threads.", Unit.COUNT, Kind.GAUGE)

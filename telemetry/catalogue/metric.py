@@ -1,7 +1,7 @@
-"""What a metric is: one frozen value for each series that Nomad, Outrider or a neighbour exports.
+"""The `Metric` type: one frozen value for each metric of Nomad, Outrider or a related program.
 
-The constant is what the code uses at the point of action, what a rule resolves its PromQL against, and what the
-documentation is generated from. No metric name stands as a string anywhere else.
+Code records a metric through its constant, never by a name string. The PromQL of rules is checked against these
+constants, and the documentation is generated from them.
 """
 
 import math
@@ -19,11 +19,11 @@ _NOT_IN_A_NAME = re.compile(r"[.\-/ =]")
 _LABEL = re.compile(r"[a-zA-Z_][a-zA-Z0-9_]*\Z")
 
 OPTIONAL_LABELS = frozenset({"parent_id", "periodic_id", "dispatch_id"})
-"""Labels that are left out of a series for which they have no value; every other label is printed empty, as by Nomad."""
+"""Labels that are omitted when empty. All other empty labels are printed, as in Nomad."""
 
 
 class Kind(Enum):
-    """How a series behaves, named as Prometheus types it; the value is the word after `# TYPE`."""
+    """The Prometheus metric type. The value is the word after `# TYPE`."""
 
     GAUGE = "gauge"
     COUNTER = "counter"
@@ -65,13 +65,13 @@ class Role(Flag):
     RULE = auto()
     """A recording rule of ours, evaluated by Prometheus."""
     FOREIGN = auto()
-    """Prometheus, Alertmanager or another neighbour."""
+    """Prometheus, Alertmanager or another third-party program."""
     DISCOVERY = auto()
     """`outrider discovery serve`."""
 
 
 class Presence(Enum):
-    """When a series is there to be scraped."""
+    """When a series is exported."""
 
     ALWAYS = "always"
     AFTER_FIRST_EVENT = "after the first event, for 60 s"
@@ -83,7 +83,7 @@ class Presence(Enum):
 
 
 class Absent(Enum):
-    """Why Outrider's agent does not export what a Nomad does, or that no agent does."""
+    """The reason why Outrider's agent does not export a metric."""
 
     GOSSIP = "the agent's gossip has no user events, queries or coordinates"
     SNAPSHOT = "the agent begins and writes the file of a snapshot in one step"
@@ -106,7 +106,7 @@ class Absent(Enum):
 class Metric:
     """One entry of the catalogue.
 
-    Raises ValueError when the name or a label is not one Prometheus accepts, or when a label stands twice.
+    Raises ValueError if the name or a label is invalid in Prometheus, or a label is duplicated.
     """
 
     name: str
@@ -119,23 +119,23 @@ class Metric:
     source: str
     labels: tuple[str, ...] = ()
     dots: int = -1
-    """How many dots Nomad's own key has, where its last words keep their underscores: -1 is one for each underscore."""
+    """How many underscores, counted from the left, are dots in Nomad's key. -1 means all."""
     key: str = ""
-    """Nomad's own key, where a number of dots does not say it; see `dotted`."""
+    """Nomad's key, if `dots` cannot express it. See `dotted`."""
     expansions: tuple[str, ...] = ()
-    """For a name made at run time (`nomad_nomad_broker_<scheduler>_ready`): the closed set of words in its `{}`."""
+    """All values for the `{}` in a name built at run time, such as `nomad_nomad_broker_<scheduler>_ready`."""
     unused: tuple[str, ...] = ()
-    """Those of `expansions` that only a Nomad has a use for: our agent exports no series of such a name."""
+    """The `expansions` that Nomad exports and our agent does not."""
     buckets: tuple[float, ...] = ()
-    """For a histogram: the upper bounds of its buckets, rising, in its unit; infinity is not among them."""
+    """A histogram's upper bucket bounds, ascending, in its unit, without `+Inf`."""
     labelled_by_job: bool = False
-    """Whether a series may carry further labels, which an operator chose: the metadata of its job; see `telemetry.stanza`."""
+    """Whether a series may carry extra labels from job metadata, chosen by the operator. See `telemetry.stanza`."""
     labelled_by_caller: bool = False
-    """Whether a Nomad with access control gives a series to each caller, by the label `identity`; our agent never does."""
+    """Whether Nomad with ACLs exports one series per caller, labelled `identity`. Our agent never does."""
     oldest_nomad: str = OLDEST_NOMAD
     """The oldest version of Nomad that is known to export it."""
     absent: Absent | None = None
-    """Why our agent and exporter do not export it; rules may use it, the live check does not seek it. None for ours."""
+    """Why Outrider does not export the metric, or None if it does. Rules may still use it; the live check skips it."""
 
     def __post_init__(self) -> None:
         for name in self.names:
@@ -157,9 +157,9 @@ class Metric:
 
     @property
     def dotted(self) -> str:
-        """The key, as JSON, prefix filters and sinks spell it; holds `{}` when the name does.
+        """The dotted key that JSON, prefix filters and sinks use. It contains `{}` if the name does.
 
-        A name of ours keeps its words together behind the first: `outrider.raft_term`.
+        In Outrider's names, only the first underscore becomes a dot: `outrider.raft_term`.
         """
         return self.key or self.name.replace("_", ".", self.dots if self.name.startswith("nomad_") else 1)
 
@@ -170,14 +170,14 @@ class Metric:
 
     @property
     def names(self) -> tuple[str, ...]:
-        """The names of the series, before `_sum`, `_count` and `_bucket`: one, or one an expansion."""
+        """The series names without `_sum`, `_count` and `_bucket`: one per expansion, or just `name`."""
         if not self.expansions:
             return (self.name,)
         return tuple(self.name.format(word) for word in self.expansions)
 
     @property
     def exported_names(self) -> tuple[str, ...]:
-        """Those of `names` that an agent or exporter of ours exports."""
+        """The `names` that our agent or exporter exports."""
         if not self.exported:
             return ()
         without = {self.name.format(word) for word in self.unused}
@@ -185,11 +185,11 @@ class Metric:
 
     @property
     def expires_seconds(self) -> float | None:
-        """How long after its last update a series is gone; None for one that stays as long as its process."""
+        """How long after its last update a series expires, or None if it never does."""
         return PROMETHEUS_EXPIRY_SECONDS if self.name.startswith("nomad_") else None
 
 
-# What many entries have in common; each subsystem adds its own.
+# Shared defaults for entries. Each subsystem adds more.
 
 server_timer = partial(
     Metric, kind=Kind.SAMPLE, unit=Unit.MILLISECONDS, exporter=Role.SERVER, present=Presence.AFTER_FIRST_EVENT

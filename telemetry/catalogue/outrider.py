@@ -26,7 +26,7 @@ AGENT_INFO = _gauge(
     labels=("version", "role", "node", "datacenter"),
 )
 
-# One server. `server` is its node name: an exporter beside a real Nomad says the same of several servers at once.
+# Per server. `server` is the node name, because one exporter reports on several Nomad servers.
 
 SERVER_HAS_LEADER = _of_both(
     "outrider_server_has_leader",
@@ -106,7 +106,7 @@ QUEUE_CAPACITY = _of_server(
     "outrider_queue_capacity", "Items that queue holds at most.", Unit.COUNT, labels=("server", "queue")
 )
 
-# Durations for service levels: what share took at most so long. From the start of a server on, at zero.
+# Latency histograms for SLOs. They are initialised to zero when the server starts.
 
 EVALUATION_DURATION_SECONDS = _durations(
     "outrider_evaluation_duration_seconds",

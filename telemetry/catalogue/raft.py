@@ -39,7 +39,7 @@ _bolt_total = partial(_bolt, kind=Kind.COUNTER, unit=Unit.COUNT)
 _bolt_time = partial(_bolt, kind=Kind.SAMPLE, unit=Unit.MILLISECONDS)
 _bolt_size = partial(_bolt, kind=Kind.SAMPLE)
 
-# Elections and leadership: events that are born at 1 and gone 60 s later.
+# Elections and leadership. These counters first appear at 1 and expire 60 s later.
 
 STATE_LEADER = _event("nomad_raft_state_leader", "Times this server became the leader.")
 STATE_CANDIDATE = _event(
@@ -156,7 +156,7 @@ THREAD_FSM_SATURATION = _fsm(
     unit=Unit.RATIO,
 )
 
-# Snapshots. Each series is there for 60 s after one was taken, restored or received.
+# Snapshots. Each series exists for 60 s after a snapshot is taken, restored or received.
 
 SNAPSHOT_TAKE_SNAPSHOT = _snapshot(
     "nomad_raft_snapshot_takeSnapshot", "The whole of taking a snapshot and compacting the log; also when it failed."
@@ -181,7 +181,7 @@ RPC_INSTALL_SNAPSHOT = _timer(
     "nomad_raft_rpc_installSnapshot", "On a follower, receiving and loading a snapshot of the leader."
 )
 
-# The transport, of which our agent measures a part, and BoltDB under a Nomad's log.
+# The transport, which our agent measures in part, and Nomad's BoltDB log store.
 
 NET_GET_RPC_TYPE = _transport(
     "nomad_raft_net_getRPCType", "Waiting for and reading the first byte of a Raft call.", absent=Absent.TRANSPORT

@@ -36,7 +36,7 @@ def _request_counter(
     return metric
 
 
-# Those of rpc.go count what arrives, before it is known who asks.
+# The counters in rpc.go count incoming traffic before the caller is identified.
 _arrived = partial(server_event, source="nomad/rpc.go")
 
 CLIENT_REGISTER = _latency("nomad_nomad_client_register", "Node.Register")

@@ -9,7 +9,7 @@ from telemetry.catalogue.metric import Metric, Unit, exporter_gauge
 _JOB = ("namespace", "job")
 _GROUP = (*_JOB, "task_group")
 OWNER = ("team", "severity", "runbook")
-"""Labels that the owner of a job may choose; absent where nobody chose."""
+"""Labels that a job's owner may set. Unset labels are omitted."""
 
 
 def _gauge(name: str, unit: Unit, meaning: str, *labels: str) -> Metric:
@@ -85,7 +85,7 @@ CHECKS_ROUND_SECONDS = _gauge(
     "Time between two reads of Nomad's checks of a healthy group; absent if no group has such checks.",
 )
 
-# While there is something to say.
+# Exported only while they apply.
 
 NAME = _gauge(
     "outrider_job_name",

@@ -32,7 +32,7 @@ def with_credentials(command: Callable[..., None], *before: Callable[[Any], Any]
 
 
 def taken_credentials(options: dict[str, Any]) -> dict[str, Any]:
-    """Take what `CREDENTIALS` put into *options* out of it, and return it as what `from_options` takes."""
+    """Remove the `CREDENTIALS` values from *options* and return them as input for `from_options`."""
     chosen = {name: options.pop(name) for name in _CREDENTIAL_NAMES}
-    # A flag that is not given says nothing: what the environment skips stays skipped.
+    # An absent flag must not override NOMAD_SKIP_VERIFY.
     return chosen | ({"tls_skip_verify": True} if options.pop("tls_skip_verify") else {})

@@ -1,6 +1,6 @@
-"""Options with one dash or two: `-address=…` and `--address …` mean the same, in every command of Outrider.
+"""Lets every Outrider command take options with one dash or two: `-address=…` equals `--address …`.
 
-Pure but for click. Source: Go's flag package, which Nomad's command line uses.
+Pure apart from the click classes. Source: Go's flag package, which Nomad's command line uses.
 """
 
 import re
@@ -43,7 +43,7 @@ def two_dashes(args: Sequence[str], parameters: Iterable[click.Parameter], *, in
             continue
         result.append(spelt)
         if option is not None and not option.is_flag and not equals and at < len(args):
-            # Written as one word, as click would take a value that begins with a dash for an option.
+            # Join with "=", or click would mistake a value that starts with a dash for an option.
             result[-1] = f"{name}={args[at]}" if name.startswith("--") else name
             if not name.startswith("--"):
                 result.append(args[at])
@@ -52,7 +52,7 @@ def two_dashes(args: Sequence[str], parameters: Iterable[click.Parameter], *, in
 
 
 def _flag(name: str, value: str, spelt: str) -> list[str]:
-    """Return a flag that was given a value; what is no boolean is left for click to refuse."""
+    """Resolve a flag that was given a value. Leave a non-boolean value for click to reject."""
     if value.lower() in _TRUE:
         return [name]
     return [] if value.lower() in _FALSE else [spelt]
@@ -71,7 +71,7 @@ class DashedCommand(click.Command):
 
 
 class DashedGroup(click.Group):
-    """A group whose options, and whose commands', take one dash or two; -h is help."""
+    """A group that accepts options with one dash or two, as do its commands; -h is help."""
 
     command_class = DashedCommand
     group_class = type
@@ -80,7 +80,7 @@ class DashedGroup(click.Group):
         super().__init__(*args, **_with_help(kwargs))
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        """Spell the group's own options with two dashes, then parse; the commands' are theirs."""
+        """Spell the group's options with two dashes, then parse. Subcommands convert their options themselves."""
         words = two_dashes(args, self.get_params(ctx), interspersed=False)
         return super().parse_args(ctx, words)
 

@@ -12,7 +12,7 @@ _SECRET = re.compile(
 )
 _SECRET_ARGUMENTS = re.compile(rb"\0(?:var\0put|keyring\0(?:install|use|remove))\0(.+)\0", re.DOTALL)
 _ARGUMENTS_FIELD = 45
-"""Of /proc/self/stat, counted from behind the program's name: the address of the arguments. Source: proc(5)."""
+"""Index of the arguments' address in /proc/self/stat, counted after the program name. Source: proc(5)."""
 
 
 def hide_secrets() -> None:

@@ -1,1 +1,1 @@
-"""What `outrider exporter` says: bodies of the API to values, values to series, and the threads that read."""
+"""`outrider exporter`: threads that poll Nomad's API, and the conversion of the responses to series."""

@@ -1,9 +1,8 @@
-"""`outrider exporter`: exports as `outrider_*` series what Nomad's own metrics lack.
+"""`outrider exporter`: exports `outrider_*` series that fill the gaps in Nomad's metrics.
 
-Reads the API of a region's servers, and writes nothing but the optional test job.
-What it cannot read it does not say: an old value would look like
-a fresh one, and 0 like a lost leader; rules then stand on Nomad's own series, as without an exporter. Jobs are the
-exception: their last verdicts stay, beside a series that says that the exporter is blind.
+It reads the API of a region's servers, and writes only the optional test job. It omits values that it cannot read: a
+stale value would look fresh, and 0 would look like a lost leader. The rules then fall back to Nomad's metrics. Jobs are
+the exception: their last verdicts stay, and another series reports that the exporter is blind.
 """
 
 import threading
@@ -44,7 +43,7 @@ _PAGE = "Outrider exporter: the series are at /metrics.\n"
 
 
 class RegionExporter:
-    """Reads the servers of one region, and gives their series. It has no port of its own."""
+    """Polls the servers of one region and renders their series. It does not listen on a port."""
 
     def __init__(self, settings: ExporterSettings, clock: Clock, version: str = "") -> None:
         self._clock = clock = RegionClock(clock, len(settings.servers))
@@ -55,7 +54,7 @@ class RegionExporter:
         self._changing = threading.Lock()
 
     def watch(self, settings: ExporterSettings) -> None:
-        """Read the servers of *settings* from now on; from any thread."""
+        """Switch to the servers in *settings*. Thread-safe."""
         with self._changing:
             self._poller.watch(settings)
 
@@ -77,10 +76,10 @@ class RegionExporter:
         """Return the series in the format that the header *accept* asks for, and its type. *more* is appended."""
         encode, content_type = choose_encoder(accept)
         body = encode(self._registry)
-        # As text: each group has three series, and prometheus_client needs 10 µs for each.
+        # Render job series directly as text: each group has three, and prometheus_client needs 10 µs per series.
         jobs = (self.board.workload or Workload()).scraped(self._clock.wall(), self.board.sight)
         records = text_of(self.board.records(self._clock.wall()))
-        # OpenMetrics has a last line of its own. Before it, gauges look the same in both formats.
+        # OpenMetrics ends with "# EOF". Otherwise gauges look the same in both formats.
         end = _END if body.endswith(_END) else b""
         return b"".join((body.removesuffix(end), jobs.encode(), records.encode(), more, end)), content_type
 
@@ -98,7 +97,7 @@ class RegionExporter:
         return replace(settings, servers=servers or settings.servers[:1])
 
     def problems(self) -> list[str]:
-        """Return what it should see and cannot, with the remedy. A cluster without a leader is no fault of the exporter."""
+        """Return why jobs are not watched, with fixes. A missing leader is not listed: it is not an exporter fault."""
         reasons = (self.board.workload or Workload()).blindness(self._clock.wall(), self.board.sight)
         return [
             f"jobs are not watched: {reason.value}; {reason.remedy}"
@@ -122,7 +121,7 @@ class Exporter(BoundedServer):
 
     @property
     def address(self) -> tuple[str, int]:
-        """Where it listens."""
+        """The host and port that the exporter listens on."""
         host, port = self.server_address[:2]
         return str(host), port
 
@@ -138,11 +137,11 @@ class Exporter(BoundedServer):
         super().server_close()
 
     def watch(self, settings: ExporterSettings) -> None:
-        """Watch other servers from now on; from any thread."""
+        """Switch to the servers in *settings*. Thread-safe."""
         self.region.watch(settings)
 
     def stop(self) -> None:
-        """End `run`; from any thread, also from a signal handler."""
+        """Make `run` return. Safe to call from any thread or a signal handler."""
         # shutdown() waits for the loop, which may run in the thread that a signal's handler interrupts.
         threading.Thread(target=self.shutdown, name="stop", daemon=True).start()
 

@@ -1,6 +1,6 @@
 """The threads of an exporter: two for each server, and one for each other reader and judge.
 
-So a server that hangs costs nobody else's freshness, and a slow list costs no word about the leader.
+A hung server therefore delays no other server's data, and a slow list does not delay leader detection.
 """
 
 import logging
@@ -31,19 +31,19 @@ FAILED_PAUSE_SECONDS = 1.0
 
 
 class _Reader(Protocol):
-    """What a thread does again and again."""
+    """The work that one thread repeats."""
 
     task: str
 
     def step(self) -> float:
-        """Read what is due; return the seconds until something is."""
+        """Run the reads that are due, and return the seconds until the next step."""
 
     def close(self) -> None:
         """Close the connections."""
 
 
 class Poller:
-    """Starts and ends the readers. Used from one thread at a time."""
+    """Starts and stops the readers. Not thread-safe."""
 
     def __init__(self, board: Board, clock: Clock) -> None:
         self._board = board
@@ -96,7 +96,7 @@ class Poller:
             thread.start()
 
     def stop(self) -> None:
-        """Let every reader end after its present read. Waits only for the state file, because a server may hang."""
+        """Stop every reader after its current read. Wait only for the state file, because a server may hang."""
         self._stop.set()
         for thread in self._threads:
             if thread.name == StateWriter.task:
@@ -115,7 +115,7 @@ class Poller:
             except Exception:
                 if stop.is_set():
                     break  # While the process ends, Python refuses new work for thread pools.
-                # The root of the task: it goes on, and says so where it is looked for.
+                # Top level of the thread: log and count the error, then keep running.
                 log.exception("task failed task=%s", reader.task)
                 self._board.task_failed(reader.task)
                 pause = FAILED_PAUSE_SECONDS

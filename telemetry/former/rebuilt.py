@@ -31,7 +31,7 @@ SOONER = _about(serf.MEMBER_FAILED)
 
 
 def attributes_of(module: str) -> Callable[[str], Any]:
-    """Return the `__getattr__` of a package that has the name of a former module, which is now *module*."""
+    """Return a `__getattr__` for a package that took over a module's name. *module* is that module's new name."""
 
     def attribute(name: str) -> Any:
         own = f"{module.rpartition('.')[0]}.{name}"

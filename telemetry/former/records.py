@@ -1,4 +1,4 @@
-"""Former fields of the exporter's `Group` and `Run`. Today they follow from the allocations, so they are read-only."""
+"""Former fields of the exporter's `Group` and `Run`. They are derived from the allocations, so they are read-only."""
 
 import warnings
 from collections.abc import Iterable, Mapping

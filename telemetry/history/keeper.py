@@ -1,4 +1,4 @@
-"""Takes failures from the exporter's reader and saves them in threads of its own, so that no alert waits for the disk."""
+"""Saves the failures that the exporter reads. It uses separate threads, so that alerts never wait for the disk."""
 
 import logging
 import threading
@@ -23,9 +23,9 @@ log = logging.getLogger(__name__)
 
 PAUSE_SECONDS = 0.5
 TIDY_SECONDS = 60.0
-"""How often the file is opened although nothing has failed: old records expire, and a broken file is noticed."""
+"""How often to open the file even without new failures, to expire old records and detect damage."""
 WAITING_MAX = 20_000
-"""Records in memory while the disk does not take them: every allocation of a large cluster, about 50 MB."""
+"""Maximum records buffered while writes fail or lag. This fits every allocation of a large cluster, about 50 MB."""
 BATCH = 500
 LOGS_WAITING_MAX = 200
 SLOW_SECONDS = 30.0
@@ -69,7 +69,7 @@ class Keeper:
         self._saving_since: float | None = None
         self._tidy_at = 0.0
         self._damage: Damaged | None = None
-        """What a reader found, for the thread that writes."""
+        """Damage found during a read, for the writer thread to handle."""
         self._stop = threading.Event()
         self._threads = [
             threading.Thread(target=self._run, args=(step,), name=name, daemon=True)
@@ -86,13 +86,13 @@ class Keeper:
                 thread.start()
 
     def stop(self) -> None:
-        """Save what waits, unless the disk hangs, and end the threads."""
+        """Flush the queued records, unless the disk hangs, and stop the threads."""
         self._stop.set()
         if self._threads[0].is_alive():
             self._threads[0].join(2 * PAUSE_SECONDS)
 
     def offer(self, item: Allocation | Evaluation) -> None:
-        """Take *item* if it shows a failure. The reader of jobs calls this for everything that it reads."""
+        """Queue *item* if it shows a failure. The job reader calls this for every item that it reads."""
         if self._settings is None or not (item.FailedTGAllocs if isinstance(item, Evaluation) else _has_failed(item)):
             return
         key = item.ID if isinstance(item, Allocation) else (item.Namespace, item.JobID, item.CreateIndex)
@@ -105,7 +105,7 @@ class Keeper:
         self._report(Trouble.SLOW, f"more than {WAITING_MAX} records wait for {self._store.path}", SLOW_SECONDS)
 
     def read(self, namespace: str, job: str) -> History:
-        """Return what is kept about a job, with log lines only while logs are kept. Raises StoreError."""
+        """Return a job's history, with log lines only if keeping logs is enabled. Raises StoreError."""
         try:
             history = self._store.read(namespace, job, self._clock.wall())
         except Damaged as error:
@@ -131,7 +131,7 @@ class Keeper:
         return "".join([exposition.header(metric, metric.name), *lines]).encode() if lines else b""
 
     def save(self) -> None:
-        """Write the records that wait. They keep waiting if the write fails."""
+        """Write the queued records. They stay queued if the write fails."""
         self._saving_since = self._clock.monotonic()
         try:
             if self._damage is not None:
@@ -180,7 +180,7 @@ class Keeper:
                 text = settings.reader().ask(lambda api: stderr_of(api, allocation.Namespace, allocation.ID, task))  # noqa: B023
                 self._store.save_log(allocation, Log(allocation.ID, task, text))
             except ApiFailure as error:
-                # Other errors are usual: the task never started, has no logs, or its client is gone.
+                # Other errors are expected: the task never started, has no logs, or its client is gone.
                 if is_refusal(error):
                     self._report(Trouble.LOGS_DENIED, str(error), DAMAGE_REPORTED_SECONDS)
             except StoreError as error:
@@ -207,7 +207,7 @@ class Keeper:
 
 
 def _has_failed(allocation: Allocation) -> bool:
-    """Tell whether `faults_of` finds something. Most allocations just run, and their events need not be read."""
+    """Return whether `faults_of` finds a fault. Skip the events of healthy allocations, which are the majority."""
     states = (allocation.TaskStates or {}).values()
     is_calm = allocation.ClientStatus == "running" and all(
         state.State == "running" and not state.Restarts for state in states

@@ -9,7 +9,7 @@ from telemetry.nomad.job_bodies import Allocation, Evaluation, TaskState
 
 KEPT_SECONDS = 7 * 86_400.0
 EVENTS_MAX = 50
-"""Of one task. Nomad keeps ten, which a crash loop overwrites within three restarts."""
+"""Maximum events kept per task. Nomad keeps ten, which a crash loop overwrites within three restarts."""
 
 _RUN = re.compile(r"/(?:periodic|dispatch)-")
 
@@ -23,7 +23,7 @@ class Log(msgspec.Struct, frozen=True):
 
 
 class History(msgspec.Struct, frozen=True, kw_only=True):
-    """The failures of a job and of its runs. *notes* say what is missing, for the person who asked."""
+    """The failures of a job and of its runs. *notes* explain any gaps to the user."""
 
     allocations: list[Allocation]
     evaluations: list[Evaluation]

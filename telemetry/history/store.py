@@ -1,6 +1,6 @@
-"""The SQLite file of one region's history, bounded in age, in size and for each job.
+"""The SQLite file with one region's history, limited by age, total size and rows per job.
 
-Each call opens the file anew, so a file that was deleted, replaced or repaired needs no restart.
+Each call reopens the file, so deleting, replacing or repairing it needs no restart.
 """
 
 import sqlite3
@@ -20,12 +20,12 @@ FORMAT = 1
 """The file's `user_version`. Raise it with every change that an older release cannot read."""
 BYTES_MAX = 64 * 1024 * 1024
 ROWS_EACH_MAX = 200
-"""Allocations, and evaluations, of one job with its runs. One job that keeps failing must not push the others out."""
+"""Maximum allocations, and maximum evaluations, per job including its runs. One failing job must not evict the others."""
 LOCKED_SECONDS = 2.0
 
 _ALLOCATION, _EVALUATION = "allocation", "evaluation"
 _DAMAGE = frozenset({sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB, sqlite3.SQLITE_ERROR})
-"""The last is for a table or a column that is missing."""
+"""SQLITE_ERROR covers a missing table or column."""
 _SCHEMA = f"""
 PRAGMA auto_vacuum = FULL;
 BEGIN IMMEDIATE;
@@ -49,7 +49,7 @@ class StoreError(Exception):
 
 
 class Damaged(StoreError):
-    """The file's content is no history."""
+    """The file is not a valid history database."""
 
 
 class Store:
@@ -60,7 +60,7 @@ class Store:
         self._bytes_max = bytes_max
 
     def save(self, items: Iterable[Allocation | Evaluation], now: float) -> list[Allocation]:
-        """Add *items*, delete what is too old or too much, and return the allocations that have a new failure."""
+        """Add *items*, prune old and excess records, and return the allocations that have a new failure."""
         failed, touched = [], set()
         with self._opened() as database:
             for item in items:
@@ -121,7 +121,7 @@ class Store:
 
     @contextmanager
     def _opened(self) -> Iterator[sqlite3.Connection]:
-        """Give a connection whose changes are saved together."""
+        """Yield a connection whose changes are committed in one transaction."""
         try:
             if not self.path.exists():
                 self.path.parent.mkdir(parents=True, exist_ok=True)
@@ -155,7 +155,7 @@ def _put_allocation(database: sqlite3.Connection, key: tuple[str, ...], allocati
     failed_at = _failed_at(new)
     if new == old or (old is None and failed_at < now - KEPT_SECONDS):
         return False
-    # A client's clock may be ahead. An allocation that was disconnected for a while has no failure left to date it by.
+    # A client's clock may be ahead. A reconnected allocation has no failure time, so it gets the current time.
     _put(database, key, min(failed_at or now, now), new)
     return old is None or failed_at > _failed_at(old)
 

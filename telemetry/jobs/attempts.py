@@ -9,7 +9,7 @@ from telemetry.nomad.diagnosis import failures
 from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, Evaluation, Job, JobStub, TaskState
 
 SETTLED_SECONDS = 10.0
-"""How long after its last allocation ended a run is over: Nomad places another after 5 s, or says that it will."""
+"""A run is over this long after its last allocation ends. Nomad places or announces a replacement after 5 s."""
 REASON_LETTERS_MAX = 300
 
 # Nomad marks such an allocation complete. Source: AllocTimeoutReasonMaxRunDuration in Nomad's structs.
@@ -44,7 +44,7 @@ class Wait(NamedTuple):
 
 
 class Stage(Enum):
-    """Where an allocation is in its life."""
+    """The lifecycle stage of an allocation."""
 
     LIVE = auto()
     AWAITS_REPLACEMENT = auto()
@@ -52,7 +52,7 @@ class Stage(Enum):
 
 
 class Attempt(NamedTuple):
-    """What is kept of an allocation."""
+    """The stored summary of an allocation."""
 
     modified: int
     group: str
@@ -69,7 +69,7 @@ class Attempt(NamedTuple):
 
 @dataclass(slots=True)
 class Run:
-    """A job that runs: a child, or a plain batch job. Everything may be delivered again, and in any order."""
+    """A child job or a plain batch job. Updates may arrive repeatedly and in any order."""
 
     job: str
     started_at: float
@@ -86,7 +86,7 @@ class Run:
     _reasons_index: int = 0
 
     def status(self, job: Job | JobStub) -> bool:
-        """Take in the job's status; return whether that changed anything."""
+        """Apply the job's status, and return whether anything changed."""
         before = (self.is_stopped, self._is_dead, self._queued, self.was_placed)
         if job.ModifyIndex > self._modified:
             self._modified, self.is_stopped, self._is_dead = job.ModifyIndex, job.Stop, job.Status == "dead"
@@ -97,12 +97,12 @@ class Run:
         return before != (self.is_stopped, self._is_dead, self._queued, self.was_placed)
 
     def stop(self, index: int) -> None:
-        """Take in that the job was stopped or purged at *index*."""
+        """Record that the job was stopped or purged at *index*."""
         if index >= self._modified:
             self._modified, self.is_stopped = index, True
 
     def evaluation(self, evaluation: Evaluation) -> bool:
-        """Take in what the scheduler could not place; return whether that changed anything."""
+        """Record the evaluation's placement failures, and return whether anything changed."""
         before = (self._queued, self._reasons)
         if evaluation.QueuedAllocations is not None:
             self._queue(evaluation.QueuedAllocations, evaluation.ModifyIndex)
@@ -112,7 +112,7 @@ class Run:
         return before != (self._queued, self._reasons)
 
     def allocation(self, allocation: Allocation, now: float) -> bool:
-        """Take in an allocation; return whether it is newer than what was known."""
+        """Record an allocation, and return whether it is newer than the stored version."""
         known = self.attempts.get(allocation.ID)
         if known is not None and allocation.ModifyIndex <= known.modified:
             return False
@@ -211,7 +211,7 @@ def _attempt(allocation: Allocation, now: float) -> Attempt:
     else:
         is_replaced_later = allocation.FollowupEvalID and not allocation.NextAllocation
         stage = Stage.AWAITS_REPLACEMENT if is_replaced_later else Stage.ENDED
-        # The client's clock dates the end of a task, and may differ from the servers'.
+        # A task's end time comes from the client's clock, which may differ from the servers' clock.
         ended_at = max(created_at, min(allocation.ended_at, reported_at))
     states = allocation.TaskStates or {}
     unstarted = {task: _last_event(state) for task, state in states.items() if _has_not_started(state)}
@@ -237,7 +237,7 @@ def _last_event(state: TaskState) -> str:
 
 
 def _failure(allocation: Allocation) -> str:
-    """Return why an allocation failed; nothing if it did not."""
+    """Return why an allocation failed, or "" if it did not."""
     if allocation.ClientDescription == _TIMED_OUT:
         return _TIMED_OUT
     if allocation.ClientStatus == "failed":

@@ -1,4 +1,4 @@
-"""The deployments of a job: how far the newest is, and whether Nomad reverted the one before. Pure."""
+"""The progress of a job's newest deployment, and whether Nomad reverted the previous one. Pure."""
 
 import re
 from collections.abc import Iterable, Mapping
@@ -25,7 +25,7 @@ class Progress:
 
     @property
     def status(self) -> str:
-        """Nomad's word, or that it waits for a person."""
+        """Nomad's status, or "promotion" if the canaries are waiting to be promoted."""
         groups = (self.deployment.TaskGroups or {}).values()
         canaries = [group for group in groups if group.DesiredCanaries and not group.Promoted]
         waits = bool(canaries) and all(group.HealthyAllocs >= group.DesiredCanaries for group in canaries)
@@ -33,16 +33,16 @@ class Progress:
 
     @property
     def reverted_to(self) -> str:
-        """The version of the job that Nomad went back to when the deployment failed; nothing if it did not."""
+        """The job version that Nomad reverted to after the deployment failed, or "" without a revert."""
         found = _REVERTED.search(self.deployment.StatusDescription)
         return found[1] if found and self.deployment.Status == "failed" else ""
 
 
 def as_intended(job: Job, submitted_before: int) -> Job:
-    """Return a version of a job without a stop that no person asked for. *submitted_before* is of the version before it.
+    """Return *job* with `Stop` cleared if a revert set it. *submitted_before* is the previous version's `SubmitTime`.
 
-    A stopped version keeps the flag `Stable`, so `auto_revert` can go back to it, which stops the job. Only an automatic
-    revert brings back an earlier `SubmitTime`.
+    A stopped version keeps the flag `Stable`, so `auto_revert` can go back to it, which stops the job. Only an
+    automatic revert restores an earlier `SubmitTime`.
     """
     if job.Stop and job.SubmitTime < submitted_before:
         return replace(job, Stop=False, Stable=False, is_stopped_by_revert=True)
@@ -66,7 +66,7 @@ def progressed_at(deployment: Deployment, groups: Mapping[str, Group], now: floa
         passed = [deadline for deadline in deadlines.values() if deadline <= now]
         if modified_at or passed:
             return modified_at or min(passed)
-    # Each step moves the deadline of its group on by the job's `progress_deadline`.
+    # Each step resets the group's deadline to `progress_deadline` from that moment.
     steps = [
         deadline - update.ProgressDeadline / NANOSECONDS
         for name, deadline in deadlines.items()
@@ -76,6 +76,6 @@ def progressed_at(deployment: Deployment, groups: Mapping[str, Group], now: floa
 
 
 def steps_of(deployment: Deployment) -> object:
-    """Return what changes when a deployment gets on."""
+    """Return a value that changes whenever the deployment makes progress."""
     groups = (deployment.TaskGroups or {}).items()
     return deployment.ID, deployment.Status, [(name, group.HealthyAllocs, group.Promoted) for name, group in groups]

@@ -1,4 +1,4 @@
-"""The series of a task group that is changing or in trouble, and the words for what broke. Pure."""
+"""The series of a changing or unhealthy task group, and the text that explains the cause. Pure."""
 
 from collections import Counter
 from collections.abc import Iterator
@@ -13,7 +13,7 @@ from telemetry.nomad.job_bodies import NANOSECONDS
 
 LETTERS_MAX = 300
 NAMES_MAX = 3
-"""Sidecars and services of one group that get a series."""
+"""Maximum sidecars, and maximum services, per group that get a series."""
 
 
 def group_samples(key: GroupKey, group: Group, owner: Owner, now: float) -> Iterator[Sampled]:
@@ -68,7 +68,7 @@ def templates_of(group: Group, task: str) -> str:
 
 
 def lacks_secrets(group: Group) -> bool:
-    """Say whether a task waits for Vault, or an allocation is missing that failed because of Vault."""
+    """Return whether a task is waiting for Vault, or the group is short of allocations after a Vault failure."""
     if any(each.is_wanted and WAITS_FOR_SECRET in each.waiting for each in group.members.values()):
         return True
     return group.running < group.asked and any(each.last.reason == NO_SECRET for each in group.streaks.values())
@@ -98,7 +98,7 @@ def _last_end(group: Group) -> str:
     """Return the last thing that ended a task or an allocation in this outage."""
     ends = []
     for member in group.counted():
-        # A dead sidecar is a cause only where it took the allocation with it.
+        # A dead sidecar is a cause only if it failed the allocation.
         is_fatal = member.client_status == "failed"
         causes = [each for each in member.failures if is_fatal or each.task not in member.dead_sidecars]
         if causes:

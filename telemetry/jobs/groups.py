@@ -1,4 +1,4 @@
-"""One task group of a service or system job: its allocations, whether it serves, what fails, what is under way. Pure.
+"""One task group of a service or system job: its allocations, availability, failures and ongoing changes. Pure.
 
 Times are Unix seconds. Most come from the clocks of Nomad's agents, which must agree within seconds.
 """
@@ -28,14 +28,14 @@ from telemetry.nomad.job_bodies import (
 )
 
 WELL_SECONDS = 300.0
-"""How long an allocation has to run after a failure to be well again."""
+"""How long an allocation must run without a failure before its failure count resets."""
 FIRST_PROGRESS_SECONDS = 600.0
-"""The `progress_deadline` of a job that says nothing, for a deployment that has not placed anything yet."""
+"""Nomad's default `progress_deadline`, used for a deployment that has not placed anything yet."""
 SIDECAR_SECONDS = 45.0
 """How much longer failing sidecars can keep a page open."""
 OOM_SECONDS = 3_600.0
 REMEMBERED_MAX = 200
-"""Allocations that Nomad has collected and that a group in trouble still remembers."""
+"""Maximum garbage-collected allocations that an unhealthy group remembers."""
 
 UNREGISTERED = "A service is missing from Nomad's catalog."
 _NO_CLIENT = "no ready and eligible client matches its datacenters, node pool and constraints"
@@ -46,7 +46,7 @@ GroupKey = tuple[str, str, str]
 
 @dataclass(slots=True)
 class Streak:
-    """Consecutive failures in one place of a group, whatever allocation has it."""
+    """Consecutive failures in one slot of a group, across replacement allocations."""
 
     failed: int
     last: Failure
@@ -54,14 +54,14 @@ class Streak:
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """What replaces allocations now, and when it has to be done."""
+    """An ongoing deployment, drain or replacement, and its deadline."""
 
     kind: str
     deadline: float
 
 
 class StoredGroup(msgspec.Struct, frozen=True, omit_defaults=True):
-    """What is stored about a group. Nomad collects the allocations that served, and keeps no history of checks."""
+    """A group's saved state. Nomad garbage-collects old allocations and keeps no history of checks."""
 
     key: GroupKey
     index: int
@@ -69,17 +69,17 @@ class StoredGroup(msgspec.Struct, frozen=True, omit_defaults=True):
     verdict: Verdict
     passed: tuple[str, ...] = ()
     failing: tuple[tuple[str, str, float], ...] = ()
-    """An allocation, a service that fails there, and from when."""
+    """Each entry has an allocation, its failing service, and the time the failure began."""
     unusable: tuple[tuple[str, str, str], ...] = ()
     floor: int = 0
-    """Nomad keeps six versions of a job, so it can forget a stop and keep a failed allocation from before."""
+    """Stored because Nomad keeps only six job versions: it can forget a stop but keep an older failed allocation."""
 
 
 @dataclass(slots=True)
 class Group:
-    """One task group. Tell it of every allocation, deployment and check, let it `look`, then ask.
+    """One task group. Pass in every allocation, deployment and check, call `look`, then read the results.
 
-    *at_maximum_since* is when its autoscaler reached its maximum. *unplaced* is why the scheduler last found no client.
+    *at_maximum_since* is when its autoscaler reached its maximum. *unplaced* is why the last placement failed.
     """
 
     kind: str
@@ -93,13 +93,13 @@ class Group:
     deployed_at: float = 0.0
     spec: TaskGroup = field(default_factory=lambda: TaskGroup(""))
     roles: dict[str, Role] = field(default_factory=dict)
-    """Of all versions that were seen: allocations of an earlier one may still run."""
+    """Task roles from all job versions seen, because allocations of an earlier version may still run."""
     members: dict[str, Member] = field(default_factory=dict)
     checks: Checks = field(default_factory=Checks)
     floor: int = 0
     """The Raft index at which the group was last created, stopped or scaled to zero. Earlier allocations do not count."""
     was_stable: bool | None = None
-    """Whether Nomad deployed a version after *floor* with success; None if versions were missed and are not read yet."""
+    """Whether a version after *floor* deployed successfully. None until any missed versions have been read."""
     unplaced_at: float = OPEN
     verdict: Verdict = field(default_factory=lambda: Verdict(GroupState.STARTING))
     streaks: dict[str, Streak] = field(default_factory=dict)
@@ -109,21 +109,21 @@ class Group:
     is_elastic: bool = False
     """Whether its node pool may be empty. A system job may then run nowhere."""
     _unusable: dict[tuple[str, str], str] = field(default_factory=dict)
-    """Why an allocation that runs gets no requests, by allocation and by the source that says so."""
+    """Why a running allocation gets no traffic, keyed by allocation and reporting source."""
     _rechecked_at: float = 0.0
-    """Allocations that were healthy by then say nothing about the checks that the group has now."""
+    """Allocations marked healthy up to this time were not tested against the group's current checks."""
     _index: int = 0
     _judged_index: int = 0
     """The Raft index of the job's version, now and at the last verdict. Only a stop after that verdict ends its page."""
 
     @property
     def is_system(self) -> bool:
-        """Whether it runs on every client."""
+        """Whether the group belongs to a system job."""
         return self.kind == "system"
 
     @property
     def asked(self) -> int:
-        """How many allocations there should be: those of a system job are where Nomad placed or wants to place one."""
+        """The desired number of allocations. For a system job, count those that Nomad has placed or queued."""
         paused = sum(each.is_paused for each in self.members.values())
         if not self.is_system:
             return max(0, self.wanted - paused)
@@ -131,42 +131,42 @@ class Group:
 
     @property
     def blocked(self) -> tuple[int, str] | None:
-        """How many allocations find no client, and why. Nomad queues none for a system job that matches no client."""
+        """How many allocations cannot be placed, and why. Nomad queues none for a system job that matches no client."""
         if self.is_system and self.asked and not self._system_slots():
             return 1, self.unplaced or _NO_CLIENT
         return (self.queued, self.unplaced) if self.queued and self.unplaced else None
 
     @property
     def unusable(self) -> dict[str, str]:
-        """The allocations that run and get no requests, each with a sentence."""
+        """The running allocations that get no traffic, each with the reason."""
         return {
             name: why for (name, _), why in self._unusable.items() if name in self.members and self.members[name].serves
         }
 
     def _system_slots(self) -> int:
-        # Nomad replaces no failed allocation of a system job: it stays wanted until it is collected.
+        # Nomad does not replace a system job's failed allocation, so it counts until it is garbage-collected.
         placed = (each for each in self.members.values() if each.desired == "run" and not each.is_collected)
         slots = {each.standing.slot for each in placed if each.is_wanted or each.client_status == "failed"}
         return len(slots) + self.queued
 
     @property
     def running(self) -> int:
-        """How many serve."""
+        """The number of serving allocations."""
         return sum(each.serves for each in self.members.values())
 
     @property
     def pending(self) -> int:
-        """How many are placed and do not serve."""
+        """The number of allocations that are placed but not serving."""
         return len(self._pending())
 
     @property
     def unknown(self) -> int:
-        """How many are on disconnected clients."""
+        """The number of allocations on disconnected clients."""
         return sum(each.is_unknown for each in self.members.values())
 
     @property
     def is_calm(self) -> bool:
-        """Whether there is nothing to say but the counts, until something changes."""
+        """Whether the group is healthy and stable, so that only its counts need exporting."""
         if (
             self.streaks
             or self.ooms
@@ -190,7 +190,7 @@ class Group:
 
     @property
     def is_tried(self) -> bool:
-        """Whether it serves again after a break, and not yet for long enough."""
+        """Whether the group is serving again after an outage, but too briefly to count as recovered."""
         return self.verdict.state in {GroupState.INTERRUPTED, GroupState.RECOVERING} and self.running > 0
 
     @property
@@ -202,11 +202,11 @@ class Group:
         return any(each.client_status == "lost" for each in last.values())
 
     def counted(self) -> list[Member]:
-        """Return the allocations of the group's present life."""
+        """Return the allocations that are still wanted or were created at or after `floor`."""
         return [each for each in self.members.values() if each.is_wanted or each.created_index >= self.floor]
 
     def specify(self, spec: TaskGroup, index: int) -> None:
-        """Take in the group as the job has it at Raft *index*."""
+        """Apply the group's specification from the job version at Raft *index*."""
         if not spec.Count or not self.wanted:
             self.begin(index)
         if _health_tests(spec) - _health_tests(self.spec):
@@ -219,7 +219,7 @@ class Group:
         self.checks.specify(spec.checked_services)
 
     def begin(self, index: int) -> None:
-        """Take in that nobody wanted the group at Raft *index*: it has not served, and an open page ends."""
+        """Reset the group, because it was absent, stopped or at count zero at Raft *index*. An open page resolves."""
         if index > self.floor:
             self.floor, self.was_stable, self.unplaced_at, self.verdict = (
                 index,
@@ -230,13 +230,13 @@ class Group:
             self.checks = Checks(self.checks.services)
 
     def stored(self, key: GroupKey) -> StoredGroup:
-        """Return what the next process needs to go on."""
+        """Return the state to keep across a restart."""
         spans = sorted((*place, since) for place, since in self.checks.failing_since(self.members).items())
         passed, unusable = sorted(self.checks.passed), ((*place, why) for place, why in self._unusable.items())
         return StoredGroup(key, self._judged_index, self.verdict, (*passed,), (*spans,), (*unusable,), self.floor)
 
     def restore(self, stored: StoredGroup) -> None:
-        """Go on where an earlier process was, unless the job has been created again."""
+        """Restore the saved state, unless the job has been recreated."""
         if stored.index >= self.floor:
             self.verdict, self._judged_index, self.checks.passed = stored.verdict, stored.index, set(stored.passed)
             self.checks.failing_before = {each[:2]: each[2] for each in stored.failing}
@@ -244,7 +244,7 @@ class Group:
             self.floor = max(self.floor, stored.floor)
 
     def versions(self, versions: Sequence[Job]) -> None:
-        """Take in the versions that Nomad keeps of the job, the oldest first."""
+        """Apply the job's version history, oldest first."""
         floor, was_stable, is_copied = 0, False, False
         for job in versions:
             spec = next((each for each in job.TaskGroups or () if each.Name == self.spec.Name), None)
@@ -253,7 +253,7 @@ class Group:
                     name: role for name, role in spec.roles.items() if name not in self.spec.main_tasks
                 } | self.roles
             if spec is None or job.Stop or not spec.Count:
-                # Scaling copies the flag `Stable`, also up from zero.
+                # Scaling copies the `Stable` flag, even when scaling up from zero.
                 floor, was_stable, is_copied = job.JobModifyIndex, False, job.Stable
             else:
                 is_copied = is_copied and job.Stable
@@ -263,7 +263,7 @@ class Group:
         self.floor, self.was_stable = max(self.floor, floor), was_stable
 
     def allocation(self, allocation: Allocation, now: float) -> None:
-        """Take in a state of an allocation, unless a newer one is known."""
+        """Apply an allocation update, unless a newer one is known."""
         member = self.members.get(allocation.ID)
         if member is None:
             slot = allocation.NodeID if self.is_system else allocation.Name
@@ -273,7 +273,7 @@ class Group:
             member.take(allocation, self.roles)
 
     def evaluation(self, evaluation: Evaluation) -> None:
-        """Take in what the scheduler came to."""
+        """Record the evaluation's queued count and placement failure."""
         name = self.spec.Name
         queued, failure = evaluation.QueuedAllocations or {}, (evaluation.FailedTGAllocs or {}).get(name)
         if name not in queued and not (self.is_system and failure):
@@ -284,12 +284,12 @@ class Group:
             self.unplaced_at = min(self.unplaced_at, evaluation.CreateTime / NANOSECONDS)
 
     def needs_versions(self, now: float) -> bool:
-        """Say whether only the earlier versions of the job can tell if the group has served."""
+        """Return whether only the earlier versions of the job can tell if the group has served."""
         steady = (each.serves and now - each.standing.started_at >= RECOVERED_SECONDS for each in self.members.values())
         return bool(self.wanted) and self.was_stable is None and sum(steady) < self.asked
 
     def checked(self, provider: str, results: Mapping[str, Passes | None], now: float) -> bool:
-        """Take in whether each service passes on some allocations, None where that is unknown; return whether it is news."""
+        """Record check results by allocation (None means unknown), and return whether anything changed."""
         checks, is_news = self.checks, False
         if not checks.uses(provider):
             return False
@@ -311,12 +311,15 @@ class Group:
         return is_news
 
     def must_pass(self, allocation: str, service: str) -> bool:
-        """Say whether Nomad expects *service* to pass there. A replica that fails by design could not be deployed so."""
+        """Return whether Nomad requires *service* to pass on *allocation*.
+
+        If it does, the check cannot be failing by design, as on a replica: the group could not have been deployed.
+        """
         is_judged = self.spec.is_judged_by_checks and self.checks.decides_health(service)
         return is_judged and (self.spec.is_deployed or self.members[allocation].was_healthy)
 
     def registered(self, catalog: Sequence[Registration], now: float) -> bool:
-        """Take in the job's entries in Nomad's catalog; return whether they are news."""
+        """Record the job's entries in Nomad's catalog, and return whether anything changed."""
         counts, wanted, is_news = Counter(each.AllocID for each in catalog), self.spec.registrations, False
         for name, each in self.members.items():
             is_due = each.serves and now - each.standing.started_at >= RECOVERED_SECONDS
@@ -360,7 +363,7 @@ class Group:
             self._forget_collected()
 
     def change(self, now: float) -> Change | None:
-        """Return what is under way and within its deadline."""
+        """Return the ongoing change, if it is within its deadline."""
         if self.deployment is not None:
             deadline = self.deployment.deadline or self.deployed_at + FIRST_PROGRESS_SECONDS
             if deadline > now:
@@ -375,16 +378,16 @@ class Group:
         )
 
     def down_seconds(self, now: float) -> float | None:
-        """Return how long ago its outage began; None without one, and while it is being replaced or unknown."""
+        """Return the duration of the current outage. None if there is none, or the state is REPLACING or UNKNOWN."""
         state = self.verdict.state
         return now - self.verdict.since if state.is_paged or state is GroupState.INTERRUPTED else None
 
     def missing(self, now: float) -> int:
-        """Return how many allocations are known to be missing or unusable, while nothing is under way."""
+        """Return how many allocations are known to be missing or unusable, or 0 during an ongoing change."""
         return max(0, self.asked - self.running - self.unknown + len(self.unusable)) if self.change(now) is None else 0
 
     def pending_seconds(self, now: float) -> float:
-        """Return how long ago the oldest was placed whose main tasks never started; 0 for none."""
+        """Return the age of the oldest allocation whose main tasks never started, or 0."""
         waiting = (each.standing for each in self._pending() if not each.standing.has_started)
         return max((now - each.created_at for each in waiting if each.slot not in self.streaks), default=0.0)
 
@@ -396,7 +399,7 @@ class Group:
         return [each for each in self.members.values() if each.is_wanted and each.standing.status == "pending"]
 
     def _is_emptied_on_purpose(self, members: list[Member]) -> bool:
-        """Say whether a drain, `alloc stop` or an autoscaler took the last allocation of a system job."""
+        """Return whether a drain, `alloc stop` or an autoscaler took the last allocation of a system job."""
         if not self.is_system or not members or self.verdict.state.is_paged or self._system_slots():
             return False
         last = max(members, key=lambda each: each.spans[-1].end if each.spans else 0.0)
@@ -428,7 +431,7 @@ class Group:
         self.verdict = advance(replace(self.verdict, since=self.verdict.since or history.began_at), history)
 
     def _forget_collected(self) -> None:
-        """Forget collected allocations, unless they tell how a present trouble began."""
+        """Forget garbage-collected allocations, unless they show how a current problem began."""
         collected = sorted(
             (name for name, each in self.members.items() if each.is_collected),
             key=lambda name: self.members[name].standing.created_at,
@@ -449,11 +452,11 @@ def _health_tests(spec: TaskGroup) -> set[str]:
 
 
 def _wanted_since(members: Sequence[Member], now: float) -> float:
-    """Return from when the present service counts towards the end of a page; `OPEN` if there is none.
+    """Return when the current uptime starts to count towards resolving a page, or `OPEN` if nothing serves.
 
-    A sidecar that keeps failing usually ends its allocation: by Nomad's defaults, after about 35 s.
+    A sidecar that keeps failing usually fails its allocation, after about 35 s with Nomad's defaults.
     """
-    # Nomad stops a failed allocation when it replaces it, but its client had reported its times before.
+    # Nomad stops a failed allocation when it replaces it. Its times are reliable: the client reported them earlier.
     trusted = (each for each in members if each.desired == "run" or each.client_status == "failed")
     wanted = union(span for each in trusted for span in each.spans)
     if not wanted or wanted[-1].end <= now:
@@ -463,7 +466,7 @@ def _wanted_since(members: Sequence[Member], now: float) -> float:
 
 
 def _last_sidecar_failure(member: Member) -> float:
-    """Return when a task last failed beside the present run of the main tasks; 0 if none has."""
+    """Return when a sidecar last failed during the current run of the main tasks, or 0."""
     failed_at = member.failures[-1].at / NANOSECONDS if member.failures else 0.0
     return failed_at if member.dead_sidecars or failed_at >= member.standing.started_at else 0.0
 
@@ -471,7 +474,7 @@ def _last_sidecar_failure(member: Member) -> float:
 def _recovered_since(members: Sequence[Member]) -> float:
     """Return the start of the last allocation that served for 30 s before Nomad stopped and replaced it.
 
-    What its client reports for the time after that proves nothing: the client may have been dead.
+    Run time reported after the stop is ignored, because the client may have been dead.
     """
     ends = (
         (span.start, min(span.end, each.stopped_at))
@@ -487,7 +490,7 @@ def _deadline(strategy: Strategy | None) -> float:
 
 
 def _streaks(members: Sequence[Member], forgiven_at: float, now: float) -> dict[str, Streak]:
-    """Return the failures in each place since an allocation last ran well there; none for a place that was given up."""
+    """Return each slot's failures after its last healthy run. Skip slots that Nomad no longer fills."""
     if not any(each.failures for each in members):
         return {}
     slots: dict[str, list[Member]] = defaultdict(list)
@@ -499,7 +502,7 @@ def _streaks(members: Sequence[Member], forgiven_at: float, now: float) -> dict[
         if not newest.replacement and not any(each.desired == "run" and not each.is_collected for each in taken):
             continue
         failed = sorted(failure for each in taken for failure in each.failures)
-        # A sidecar may fail while the main tasks go on, so a good time is one without any failure.
+        # A sidecar may fail while the main tasks keep running, so any task failure interrupts a healthy run.
         moments = [Span(at, at) for failure in failed if (at := failure.at / NANOSECONDS)]
         runs = without((Span(start, min(end, now)) for each in taken for start, end in each.spans), moments)
         well_at = max((start + WELL_SECONDS for start, end in runs if end - start >= WELL_SECONDS), default=0.0)

@@ -1,4 +1,4 @@
-"""The jobs of a region as Nomad has them: built from lists, and kept current by events. Pure but for its lock."""
+"""A copy of a region's jobs, built from lists and updated by events. Pure apart from its lock."""
 
 import math
 import threading
@@ -41,7 +41,7 @@ def subjects_of(events: Iterable[Event]) -> Iterator[str | JobKey]:
 
 
 class JobTable:
-    """Lists and events may say the same many times, and older things than are known."""
+    """The jobs of a region. It tolerates duplicate and outdated updates from lists and events."""
 
     def __init__(
         self,
@@ -56,9 +56,9 @@ class JobTable:
         self.index = max((each.index for each in self._stored.values()), default=0)
         """The highest known Raft index of the list of jobs."""
         self.needs_lists = False
-        """Whether a skipped job is watched again, whose allocations are not known yet."""
+        """Whether the lists must be re-read, because a skipped job is watched again and its allocations are unknown."""
         self._streamed: set[str | JobKey] | None = None
-        """What events have brought while the lists are read."""
+        """The keys of the items that events updated while the lists were being read."""
         self._elastic_pools: Collection[str] = ()
         self._providers = {"nomad"}
         self._lock = threading.Lock()
@@ -76,7 +76,7 @@ class JobTable:
     def configure(
         self, defaults: tuple[Default, ...], elastic_pools: Collection[str] = (), *, has_consul: bool
     ) -> None:
-        """Take in the settings, at the start and after a reload."""
+        """Apply the settings, at startup and after a reload."""
         with self._lock:
             self._defaults, self._providers = defaults, {"nomad", "consul"} if has_consul else {"nomad"}
             self._elastic_pools = elastic_pools
@@ -95,7 +95,7 @@ class JobTable:
             return list(self._vanished.values())
 
     def stored(self) -> list[StoredGroup]:
-        """Return what the next process needs to go on."""
+        """Return the state to keep across a restart."""
         with self._lock:
             found = list(self._stored.values())
             for key, job in self._jobs.items():
@@ -104,10 +104,10 @@ class JobTable:
                 found += job.saved
             return found
 
-    # What Nomad says.
+    # Updates from Nomad.
 
     def indexed(self, index: int, stubs: Iterable[JobStub], now: float) -> None:
-        """Take in the list of jobs and its Raft index, before `load`. If the index has fallen, Nomad has lost data."""
+        """Record the job list and its Raft index, before `load`. If the index decreased, Nomad has lost data."""
         groups = self.stored() if 0 < index < self.index else []
         listed = {(stub.Namespace, stub.ID): stub for stub in stubs} if groups or self._vanished else {}
         with self._lock:
@@ -126,7 +126,7 @@ class JobTable:
             }
 
     def unreadable(self, key: JobKey, now: float) -> None:
-        """Take in that a job cannot be read, although other jobs can."""
+        """Skip a job that cannot be read although other jobs can."""
         with self._lock:
             self._skip(key, Skip(skipped.UNREADABLE, 0, now))
 
@@ -164,10 +164,10 @@ class JobTable:
         now: float,
         namespaces: Collection[str] | None = None,
     ) -> set[str | JobKey]:
-        """Take in the complete lists of *namespaces*, None for all, and the *jobs* that `changed` names.
+        """Load the complete lists of *namespaces* (None means all) and the *jobs* that `changed` selected.
 
-        Returns what they had that was not known: the keys of jobs, and the IDs of allocations and deployments. The
-        lists may be read as they are iterated, so the lock is held for one item at a time.
+        Return the job keys, allocation IDs and deployment IDs that are new or changed. Iterating over the lists may
+        make requests, so the lock is held for one item at a time.
         """
 
         def is_listed(namespace: str) -> bool:
@@ -184,12 +184,12 @@ class JobTable:
         with self._lock:
             self._stopped = {_version(stub) for stub in listed if stub.Stop}
             alive = {(stub.Namespace, stub.ID) for stub in listed if not stub.Stop}
-            # A stopped job is known only if a revert has stopped it.
+            # A stopped job stays in the table only if a revert stopped it.
             alive.update(
                 each[:2] for each in self._stopped if (known := self._jobs.get(each[:2])) and known.modified >= each[2]
             )
             gone = [key for key in (*self._jobs, *self._left_out) if is_listed(key[0]) and key not in alive]
-            # No event tells that a finished batch job was collected together with its children.
+            # Nomad sends no event when it garbage-collects a finished batch job with its children.
             news.update(key for key in gone if key in self._jobs and self._jobs[key].runs is None)
             for key in gone:
                 self._forget(key)
@@ -227,7 +227,7 @@ class JobTable:
             return list({key for key, group in groups if group.needs_versions(now)})
 
     def versions(self, key: JobKey, versions: Sequence[Job]) -> bool:
-        """Take in the versions of a job; return whether they change what its allocations mean."""
+        """Apply a job's version history, and return whether any task roles changed."""
         with self._lock:
             has_changed = False
             for group in self._jobs[key].groups.values() if key in self._jobs else ():
@@ -237,7 +237,7 @@ class JobTable:
             return has_changed
 
     def take(self, items: Iterable[Allocation | Evaluation], now: float) -> None:
-        """Take in allocations and evaluations that were read for one job."""
+        """Apply the allocations and evaluations that were read for one job."""
         with self._lock:
             for item in items:
                 if isinstance(item, Allocation):
@@ -246,7 +246,7 @@ class JobTable:
                     self._evaluated(item)
 
     def apply(self, events: Iterable[Event], now: float) -> None:
-        """Take in events in their order."""
+        """Apply *events* in order."""
         with self._lock:
             for event in events:
                 if self._streamed is not None:
@@ -270,7 +270,7 @@ class JobTable:
                     case payload if payload.evaluation is not None:
                         self._evaluated(payload.evaluation)
 
-    # Changes, under the lock.
+    # Mutations. The caller holds the lock.
 
     def _runs_of(self, namespace: str, job: str) -> Runs | None:
         """Return the runs of the batch job that *job* is, or descends from."""
@@ -288,8 +288,8 @@ class JobTable:
                 runs.listed(job)
             return
         known = self._jobs.get(key)
-        # Nomad sends an event each time the status of a job changes, too. A list is right even if its index is lower, as
-        # after a snapshot was restored.
+        # Nomad also sends an event when only the job's status changes. Data from a list is accepted even with a lower
+        # index, which happens after a snapshot restore.
         if known is not None and is_followed and job.JobModifyIndex <= known.modified:
             if known.runs is not None:
                 known.runs.register(job, now)
@@ -363,7 +363,7 @@ class JobTable:
             runs.listed(stub)
 
     def _collect(self, is_listed: Callable[[str], bool], jobs: list[JobKey], present: set[str], now: float) -> None:
-        """Take in what the lists no longer have: no event tells that an allocation or a deployment was collected."""
+        """Handle items missing from the lists. Garbage collection of allocations and deployments sends no event."""
         children: dict[str, set[str]] = {}
         for namespace, job in jobs:
             children.setdefault(namespace, set()).add(job)
@@ -418,7 +418,7 @@ class JobTable:
             self._touch(key)
 
     def _touch(self, key: JobKey) -> None:
-        """Have the next judgement look at a job that has changed."""
+        """Mark a changed job for the next evaluation."""
         self._jobs[key].lines = None
         self._touched.add(key)
         self._restless.add(key)

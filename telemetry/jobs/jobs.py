@@ -1,4 +1,4 @@
-"""What is known of one job, and its series. Pure."""
+"""The state of one job, and its series. Pure."""
 
 from collections.abc import Container, Iterable, Iterator
 from dataclasses import dataclass, field
@@ -19,12 +19,12 @@ from telemetry.nomad.job_bodies import NANOSECONDS, Deployment, DeploymentGroup,
 
 PROBLEM_LETTERS_MAX = 500
 COUNTS = (series.WANTED, series.RUNNING, series.PENDING)
-"""What is said of every group."""
+"""The metrics exported for every group."""
 
 
 @dataclass(slots=True)
 class Known:
-    """What is known of one job; a batch job has runs, any other has groups."""
+    """The state of one job. A batch job has runs, and any other job has groups."""
 
     modified: int
     owner: Owner
@@ -37,15 +37,15 @@ class Known:
     """What is wrong with the settings in its `meta`."""
     lines: list[str] | None = None
     saved: list[StoredGroup] | None = None
-    """Both are kept until the job changes."""
+    """`lines` and `saved` are cached until the job changes."""
     created: int = 0
     meta: dict[str, str] = field(default_factory=dict)
     name: str = ""
-    """Empty unless it differs from the ID."""
+    """The job's name, or "" if it equals the ID or is too long for a label."""
     submitted: int = 0
     pool: str = ""
     size: int = 0
-    """How much of its namespace's limit it takes."""
+    """How much the job counts against its namespace's group limit."""
 
     @property
     def is_deployed(self) -> bool:
@@ -54,7 +54,7 @@ class Known:
 
     @property
     def is_calm(self) -> bool:
-        """Whether there is nothing to say but the counts of its groups."""
+        """Whether the job is healthy and stable, so that only its group counts need exporting."""
         return (
             self.is_deployed
             and self.rolled_back is None
@@ -64,7 +64,7 @@ class Known:
         )
 
     def register(self, job: Job, now: float, *, is_followed: bool) -> None:
-        """Take in a version of the job. *is_followed* says that no version before it was missed."""
+        """Apply a version of the job. *is_followed* means that no earlier version was missed."""
         self.modified, self.created, self.submitted = job.JobModifyIndex, job.CreateIndex, job.SubmitTime
         self.meta = {name: value for name, value in (job.Meta or {}).items() if name.startswith(PREFIX)}
         self.pool, self.size = job.NodePool or "default", size_of(job)
@@ -86,14 +86,14 @@ class Known:
             group.at_maximum_since = since if spec.is_at_maximum else None
 
     def choose(self, key: JobKey, defaults: tuple[Default, ...], elastic_pools: Container[str] = ()) -> None:
-        """Take in what its owner chose, over *defaults*."""
+        """Apply the alert settings from the job's `meta` on top of *defaults*."""
         self.owner = owner_of(*key, self.meta, defaults)
         for group in self.groups.values():
             group.down_after_seconds = self.owner.down_after_seconds
             group.is_elastic = self.pool in elastic_pools
 
     def deployed(self, deployment: Deployment, now: float) -> bool:
-        """Take in a state of a deployment; return whether it was newer than what is known."""
+        """Apply a deployment update, and return whether it is newer than the stored one."""
         last = self.progress
         if last is not None and _order(deployment) <= _order(last.deployment):
             return False
@@ -109,13 +109,13 @@ class Known:
         return True
 
     def forget_deployment(self) -> None:
-        """Take in that Nomad has collected its newest deployment."""
+        """Forget the newest deployment after Nomad has garbage-collected it."""
         self.progress = None
         for group in self.groups.values():
             group.deployment = None
 
     def look(self, now: float) -> None:
-        """Judge it as it is at *now*."""
+        """Evaluate the job's groups at *now*."""
         self.saved = None
         for group in self.groups.values():
             group.look(now)
@@ -129,7 +129,7 @@ class Known:
                 yield Sampled(metric, count, (*key, name))
 
     def count_lines(self, key: JobKey) -> list[str]:
-        """Return the lines of each of `COUNTS`, made once a change: most jobs have none between two scrapes."""
+        """Return the lines for each of `COUNTS`. They are cached, because most jobs do not change between scrapes."""
         if self.lines is None:
             lines = dict.fromkeys((metric.name for metric in COUNTS), "")
             for metric, count, labels in self.counts(key):
@@ -138,7 +138,7 @@ class Known:
         return self.lines
 
     def troubles(self, key: JobKey, now: float) -> Iterator[Sampled]:
-        """Yield what is under way or in trouble at *now*, apart from pages."""
+        """Yield the series for ongoing changes and problems at *now*, except the series of pages."""
         for name, group in self.groups.items():
             yield from group_samples((*key, name), group, self.owner, now)
         if self.problems:
@@ -171,7 +171,7 @@ def line_of(metric: Metric, value: float, labels: tuple[str, ...]) -> str:
 
 @lru_cache(maxsize=2**15)
 def _prefix(name: str, names: tuple[str, ...], labels: tuple[str, ...]) -> str:
-    """In a large outage, escaping the same labels again would be most of a scrape's work."""
+    """Return a line's name and labels. Cached, because escaping labels would dominate a scrape in a large outage."""
     return exposition.prefix(name, [pair for pair in zip(names, labels, strict=True) if pair[1]])
 
 

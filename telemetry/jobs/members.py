@@ -1,7 +1,7 @@
-"""The life of one allocation of a service or system job: when it served, failed and ended. Pure.
+"""The lifecycle of one allocation of a service or system job: when it served, failed and ended. Pure.
 
-Everything comes from Nomad's task states and their times, so an exporter that starts later finds the same. A client keeps
-ten events of each task; what was seen of earlier ones is remembered.
+Everything is derived from Nomad's task states and timestamps, so an exporter that starts later gets the same result. A
+client keeps ten events per task; the exporter remembers older events that it has seen.
 """
 
 from collections.abc import Mapping
@@ -25,10 +25,10 @@ LOST_SECONDS = 15.0
 """An allocation stopped serving this long before Nomad marked it lost: a missed heartbeat takes 10 to 30 s to notice."""
 EVENTS_KEPT = 10
 RECOVERED_SECONDS = 30.0
-"""How long a group has to serve to end an outage: a task that lives for seconds serves nobody."""
+"""How long a group must serve to end an outage. A task that runs for only seconds has not recovered."""
 LOOP_SECONDS = 90.0
 HISTORY_MAX = 30
-"""Runs of a task, and failures of an allocation, that are remembered."""
+"""Maximum runs remembered per task, and failures per allocation."""
 
 _ENDS = frozenset({"Terminated", "Killed", "Restarting", "Not Restarting", "Failed Restoring Task"})
 _OVER = frozenset({"complete", "failed", "lost"})
@@ -36,7 +36,7 @@ _OVER = frozenset({"complete", "failed", "lost"})
 
 @dataclass(slots=True)
 class Standing:
-    """An allocation as it is now. *status* is Nomad's, but "running" only while all its main tasks run, or "paused"."""
+    """An allocation's current state. *status* is Nomad's or "paused"; "running" requires all main tasks to run."""
 
     slot: str
     status: str
@@ -69,20 +69,20 @@ class Member:
     is_migrated: bool = False
     is_collected: bool = False
     is_stopped_by_revert: bool = False
-    """Whether it ended because a revert stopped the job, which is no replacement and earns no grace."""
+    """Whether a revert stopped the job and so ended the allocation. That is not a replacement, so no grace applies."""
     has_forgotten: bool = False
-    """Whether Nomad had dropped events of it before the exporter saw them."""
+    """Whether Nomad dropped some of the allocation's events before the exporter saw them."""
     stopped_at: float = OPEN
-    """The earliest sign that Nomad has stopped it."""
+    """The earliest known time at which Nomad stopped the allocation."""
     healthy_at: float = OPEN
     unhealthy_at: float = OPEN
     spans: list[Span] = field(default_factory=list)
-    """When all its main tasks ran."""
+    """The periods in which all main tasks ran."""
     failures: list[Failure] = field(default_factory=list)
     ended_by: str = ""
-    """What ended it as a whole, as a sentence."""
+    """Why the whole allocation ended, as a sentence."""
     restarts: tuple[tuple[float, str], ...] = ()
-    """The restarts of main tasks that a person or a template asked for: when, and a sentence."""
+    """The time and description of each main task restart that an operator or a template requested."""
     loop: Loop | None = None
     waiting: str = ""
     """Which main task does not run, as a sentence."""
@@ -90,7 +90,7 @@ class Member:
     origin: Cause | None = None
     """The last cause in its events that other jobs can share."""
     _is_loss_undated: bool = False
-    """Whether it is lost, and its client had returned before the exporter saw that."""
+    """Whether the time of the loss is unknown, because the client returned before the exporter noticed the loss."""
     _runs: dict[str, list[Span]] = field(default_factory=dict)
 
     @property
@@ -105,17 +105,17 @@ class Member:
 
     @property
     def is_paused(self) -> bool:
-        """Whether a main task is paused on purpose, and the others run. Its `spans` go on meanwhile."""
+        """Whether a main task is paused on purpose while the others run. A pause does not interrupt `spans`."""
         return self.is_wanted and self.standing.status == "paused"
 
     @property
     def was_healthy(self) -> bool:
-        """Whether Nomad has called it healthy."""
+        """Whether Nomad has ever marked the allocation healthy."""
         return self.healthy_at != OPEN
 
     @property
     def is_unknown(self) -> bool:
-        """Whether it is wanted on a client that is disconnected."""
+        """Whether the allocation should run but its client is disconnected."""
         return self.desired == "run" and self.client_status == "unknown"
 
     @property
@@ -125,14 +125,14 @@ class Member:
         return min(self.failures[0].at / NANOSECONDS if self.failures else OPEN, self.unhealthy_at, ended)
 
     def was_stopped_at(self, moment: float) -> bool:
-        """Say whether it served until *moment*, and ended then only because Nomad stopped it on purpose."""
+        """Return whether it served until *moment*, and ended then only because Nomad stopped it on purpose."""
         if self.is_stopped_by_revert or self.desired != "stop" or self.client_status in {"failed", "lost", "unknown"}:
             return False
         has_crashed = bool(self.failures) and self.failures[-1].at / NANOSECONDS >= moment
         return bool(self.spans) and self.spans[-1].end == moment and not has_crashed
 
     def take(self, allocation: Allocation, roles: Mapping[str, Role]) -> None:
-        """Take in a newer state; *roles* has the tasks with a `lifecycle`."""
+        """Apply a newer state of the allocation. *roles* holds the tasks that have a `lifecycle`."""
         self.is_collected, self.standing.modified = False, allocation.ModifyIndex
         self.replacement = allocation.NextAllocation or ""
         if self.client_status == "lost":
@@ -140,11 +140,11 @@ class Member:
             self.desired = allocation.DesiredStatus
             return
         status = "lost" if allocation.was_lost else allocation.ClientStatus
-        # The missed heartbeat of a disconnected client is long past, and its tasks may have run ever since.
+        # Do not backdate the loss for a disconnected client: its tasks may have run long after the missed heartbeat.
         unnoticed = LOST_SECONDS if status == "lost" and self.client_status != "unknown" else 0.0
         self._is_loss_undated = status != allocation.ClientStatus
         if (status, allocation.DesiredStatus) != (self.client_status, self.desired):
-            # Nomad stops a failed or lost allocation when it replaces it, which does not end it a second time.
+            # Nomad stops a failed or lost allocation when it replaces it. Keep the original end time.
             if self.client_status not in _OVER or status not in _OVER:
                 self.since = allocation.ModifyTime / NANOSECONDS
             self.client_status, self.desired = intern(status), intern(allocation.DesiredStatus)
@@ -155,7 +155,7 @@ class Member:
         if (health := allocation.DeploymentStatus) is not None and health.Healthy is not None:
             judged_at = seconds_of(health.Timestamp) or self.since
             self.healthy_at = min(self.healthy_at, judged_at if health.Healthy else OPEN)
-            if self.desired == "run":  # Nomad also calls one unhealthy that it stops during its start.
+            if self.desired == "run":  # Nomad also marks an allocation unhealthy if it is stopped while starting.
                 self.unhealthy_at = OPEN if health.Healthy else judged_at
         self._take_faults(allocation, roles)
         states = allocation.TaskStates or {}
@@ -174,19 +174,19 @@ class Member:
             name
             for name, state in states.items()
             if roles.get(name) is Role.SIDECAR and state.State != "running" and not state.is_paused
-            # A task that has finished well was no sidecar in this allocation's version of the job.
+            # A task that finished successfully was not a sidecar in this allocation's job version.
             if state.State != "dead" or any(each.task == name for each in self.failures)
         )
 
     def replaced_at(self, moment: float) -> None:
-        """Take in when its replacement was placed: it was lost by then, whatever its client reported later."""
+        """Record when the replacement was placed. Any loss happened before that, whatever the client reports later."""
         self.stopped_at = min(self.stopped_at, moment)
         if self._is_loss_undated and moment < self.since:
             self.since, last = moment, moment - LOST_SECONDS
             self.spans = [Span(start, max(start, min(end, last))) for start, end in self.spans if start <= moment]
 
     def collect(self, now: float) -> None:
-        """Take in that Nomad no longer has it. If its end was not seen, that is *now*."""
+        """Mark the allocation as garbage-collected. If its end was not seen, assume that it ended *now*."""
         self.is_collected = True
         if self.client_status not in _OVER:
             self.client_status = self.standing.status = "complete"
@@ -196,7 +196,7 @@ class Member:
     def _take_faults(self, allocation: Allocation, roles: Mapping[str, Role]) -> None:
         faults = diagnose(allocation)
         counted = (Failure(each.counted_at, each.task, each.reason) for each in faults if each.counted_at)
-        # The first diagnosis of a failure stays: Nomad drops the event with the cause before that of the restart.
+        # Keep the first diagnosis of a failure, because Nomad drops the causing event before the restart event.
         self.failures = sorted({each[:2]: each for each in (*counted, *self.failures)}.values())[-HISTORY_MAX:]
         self.origin = next(filter(None, map(cause_in, reversed(faults))), self.origin)
         self.ended_by = next((each.reason for each in faults if not each.task), "")
@@ -210,7 +210,7 @@ class Member:
                 )
 
     def _take_runs(self, main: Mapping[str, TaskState], allocation: Allocation, ended_at: float) -> None:
-        """Tasks whose end the client has not reported ran until *ended_at*, unless the allocation is wanted and runs.
+        """Update `spans`. Unless the allocation is wanted and running, a run with no reported end stops at *ended_at*.
 
         That includes a stopped allocation: a dead client never reports its end, and Nomad does not mark it lost.
         """
@@ -231,7 +231,7 @@ class Member:
 
 
 def _with_pauses(runs: list[Span], state: TaskState, changed_at: float) -> list[Span]:
-    """Count a pause as a run, because it is no outage. Source: nomad/structs/task_sched.go; not tried on Enterprise."""
+    """Count pauses as runs, not outages. Source: nomad/structs/task_sched.go; not tested on Enterprise."""
     events, pauses = state.Events or (), []
     for start in (each.Time for each in events if each.Type == "Pausing"):
         ends = (each.Time / NANOSECONDS for each in events if each.Type in {"Running", "Started"} and each.Time > start)
@@ -248,7 +248,7 @@ def _runs(known: list[Span], state: TaskState, changed_at: float, created_at: fl
     events = (event for event in state.Events or () if event.Type == "Started" or event.Type in _ENDS)
     marks += [(event.Time / NANOSECONDS, event.Type == "Started") for event in events]
     if started_at := seconds_of(state.StartedAt):
-        # The event of this start may be forgotten. Where it is not, the two times differ by microseconds.
+        # Nomad may have dropped the "Started" event. If not, its time differs from `StartedAt` by microseconds.
         is_listed = any(is_start and abs(at - started_at) < 1 for at, is_start in marks)
         marks += [] if is_listed else [(started_at, True)]
     elif state.State == "running":

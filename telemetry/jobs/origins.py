@@ -1,4 +1,4 @@
-"""Finds the cause of a group's trouble that other jobs can share. Without evidence, there is none. Pure."""
+"""Finds a cause of a group's failure that other jobs can share. A cause is reported only with evidence. Pure."""
 
 from typing import NamedTuple
 
@@ -10,7 +10,7 @@ from telemetry.judging.incidents import CAUSE_SECONDS
 from telemetry.nomad.job_bodies import NANOSECONDS
 
 SKEW_SECONDS = 2.0
-"""Between the clocks of servers and clients."""
+"""Allowed clock skew between servers and clients."""
 
 
 class Break(NamedTuple):
@@ -33,7 +33,7 @@ def last_break(group: Group) -> Break | None:
 
 
 def origin_of(job: JobKey, group: Group, signs: Signs) -> Cause | None:
-    """Return the cause of the group's last break. Nomad's own statements come before coincidences in time or place."""
+    """Return the cause of the group's last failure. Causes that Nomad reports outrank correlation in time or place."""
     if (broken := last_break(group)) is None:
         return None
     if lost := [each for each in broken.members if each.client_status in {"lost", "unknown"}]:
@@ -59,12 +59,12 @@ def origin_of(job: JobKey, group: Group, signs: Signs) -> Cause | None:
 
 
 def could_break(changed_at: float, broken_at: float) -> bool:
-    """Say whether a change came just before a break."""
+    """Return whether a change came just before a break."""
     return -SKEW_SECONDS <= broken_at - changed_at <= CAUSE_SECONDS
 
 
 def _broke_at(member: Member) -> float:
-    """Return 0 if it never broke."""
+    """Return when the allocation last failed or was lost, or 0 if it never did."""
     failed_at = member.failures[-1].at / NANOSECONDS if member.failures else 0.0
     lost_at = member.since if member.client_status in {"lost", "unknown"} else 0.0
     return max(failed_at, lost_at, member.origin.since if member.origin else 0.0)

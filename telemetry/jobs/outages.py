@@ -1,7 +1,7 @@
-"""Whether a service group serves: one table of states and events, `TRANSITIONS`. Pure.
+"""The state machine that decides whether a service group is serving. See `TRANSITIONS`. Pure.
 
-The verdict is stored. Events are read from the times that Nomad has for the group's allocations, so a verdict catches up
-after blindness or a restart.
+The verdict is stored. Events are derived from Nomad's allocation timestamps, so the verdict catches up after a restart
+or a gap in the data.
 """
 
 from collections.abc import Collection, Iterator, Mapping
@@ -13,11 +13,11 @@ from telemetry.jobs.spans import OPEN, Span
 from telemetry.nomad.job_bodies import NANOSECONDS, STEADY_SECONDS
 
 REPLACED_SECONDS = 300.0
-"""How long a replacement may take to start: the `healthy_deadline` of a job that says nothing."""
+"""How long a replacement may take to start: Nomad's default `healthy_deadline`."""
 
 
 class GroupState(Enum):
-    """What a group does; the value is the label `state`."""
+    """The state of a group. The value is the label `state`."""
 
     STARTING = "starting"
     SERVING = "serving"
@@ -34,7 +34,7 @@ class GroupState(Enum):
 
 
 class Event(Enum):
-    """What can be true of a group."""
+    """A condition that can trigger a state transition."""
 
     HAS_SERVED = "It has served for 10 s, or Nomad has called it healthy."
     STOPPED = "Its last service has ended."
@@ -80,32 +80,34 @@ class Verdict:
 
     state: GroupState
     since: float = 0.0
-    """When its outage began. In STARTING, when the group began."""
+    """When the outage began. In STARTING, when the group began."""
     due_at: float = 0.0
     """When the page about the outage is or was due."""
     served_from: float = 0.0
-    """When its last service began; 0 if Nomad has no times of it."""
+    """When the group last began serving, or 0 if Nomad has no timestamp for that."""
     recovered_at: float = 0.0
-    """When the service began that ended its last page. Earlier failures are no news."""
+    """The start of the uptime that resolved the last page. Earlier failures are not reported again."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class History:
-    """What is known of a group at the moment *now*."""
+    """The known facts about a group at *now*."""
 
     now: float
     served: list[Span]
     members: Collection[Member]
     was_healthy: bool
-    """Whether Nomad vouches for a service of which it has no times left."""
+    """Whether Nomad shows that the group once served, although the timestamps are gone."""
     began_at: float
-    """The oldest sign of the allocations that Nomad still has."""
+    """The earliest timestamp of the allocations that Nomad still has."""
     down_after_seconds: float
     broken_at: Collection[float] = ()
-    """When checks failed that had passed on the same allocation."""
+    """The times at which a check went from passing to failing on one allocation."""
     wanted_since: float = 0.0
-    """From when allocations serve that Nomad has not stopped. Only they end a page: a client that comes back reports
-    stopped ones as ending now, although they may have died with it."""
+    """When the allocations that Nomad has not stopped began serving. Only they resolve a page.
+
+    A returning client reports stopped allocations as ending now, although they may have died with it.
+    """
     recovered_since: float = -OPEN
     """The start of the last allocation that served for 30 s, and that Nomad then replaced on purpose."""
     update_deadline_seconds: float = REPLACED_SECONDS
@@ -118,7 +120,7 @@ class History:
 
 
 def advance(verdict: Verdict, history: History) -> Verdict:
-    """Return the verdict that follows. After blindness that can take several transitions."""
+    """Return the next verdict. After a gap in the data, that can take several transitions."""
     for _ in GroupState:
         events, before = dict(_events(verdict, history)), verdict.state
         for event, state in TRANSITIONS[before].items():
@@ -131,7 +133,7 @@ def advance(verdict: Verdict, history: History) -> Verdict:
 
 
 def _events(last: Verdict, history: History) -> Iterator[tuple[Event, Verdict]]:
-    """Yield each event that is true, with the times that the verdict has after it."""
+    """Yield each event that applies, with the verdict that holds its updated times."""
     now, running_since = history.now, history.running_since
     if last.state is GroupState.STARTING:
         if (start := _first_service(history)) is not None or history.was_healthy:
@@ -168,15 +170,15 @@ def _first_service(history: History) -> float | None:
 
 
 def _outage(last: Verdict, history: History) -> Verdict | None:
-    """Return *last* with the times of the present outage; None if there is none.
+    """Return *last* with the times of the current outage, or None if there is no outage.
 
-    They are read again until the page opens, because a client can report the end of a task late.
+    The times are recomputed until the page fires, because a client can report the end of a task late.
     """
     ended = [span for span in history.served if last.served_from <= span.end <= history.now]
     is_unbroken = last.state is GroupState.SERVING and history.running_since != OPEN and not ended
     if is_unbroken or history.now - history.running_since >= RECOVERED_SECONDS:
         return None
-    # A short run within an outage is no service.
+    # A short run during an outage does not count as serving.
     ends = [end for start, end in ended if start <= last.served_from or end - start >= RECOVERED_SECONDS]
     if not ends and last.state in {GroupState.INTERRUPTED, GroupState.UNKNOWN}:
         return last
@@ -187,12 +189,13 @@ def _outage(last: Verdict, history: History) -> Verdict | None:
 
 
 def _last_grace(history: History, served: list[Span], since: float | None) -> tuple[float | None, float]:
-    """Return when the group last served, and the end of the grace that followed.
+    """Return when the group last served, and the end of the grace period that followed.
 
-    A replacement that starts within the grace is service however short its run, because no outage had begun.
+    A replacement that starts within the grace period counts as serving however briefly it runs, because no outage had
+    begun.
     """
     until = _grace_until(history, since)
-    # A check that fails at its first read may never have passed, so that ends no run.
+    # A check that fails at its first read may never have passed, so that does not count as the end of a run.
     ends = {span.end for each in history.members for span in each.spans} | set(history.broken_at) if until else ()
     for start, end in served:
         if start < end and start <= until and (since is None or start > since) and end in ends:
@@ -201,9 +204,9 @@ def _last_grace(history: History, served: list[Span], since: float | None) -> tu
 
 
 def _grace_until(history: History, since: float | None) -> float:
-    """Return until when a healthy group is being replaced that served until *since*, None if that is not known."""
+    """Return when the replacement grace period ends, or 0. *since* is when the group last served, or None if unknown."""
     if since is None:
-        # Nomad has collected the allocation that served. One that replaces a failure says so itself.
+        # Nomad has garbage-collected the allocation that served. A rescheduled successor shows that it failed.
         if any(each.is_rescheduled for each in history.members):
             return 0.0
         since, stopped = history.began_at, []
@@ -211,7 +214,7 @@ def _grace_until(history: History, since: float | None) -> float:
         return 0.0
     is_migrated = any(each.is_migrated for each in stopped)
     deadline = since + (history.migrate_deadline_seconds if is_migrated else history.update_deadline_seconds)
-    # Any failure ends the grace, also one beside the replacement: the group is no longer healthy.
+    # Any failure ends the grace period, even in another allocation: the group is no longer healthy.
     failures = [failure.at / NANOSECONDS for each in history.members for failure in each.failures]
     deadline = min([deadline, *(at for at in (*failures, *history.broken_at) if at >= since)])
     until = since

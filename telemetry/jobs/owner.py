@@ -1,4 +1,4 @@
-"""What the owner of a job chose about its alerts, in the job's `meta`, over the defaults of outrider.yaml. Pure."""
+"""A job's alert settings: its `meta` applied on top of the defaults in outrider.yaml. Pure."""
 
 import re
 from collections.abc import Mapping
@@ -11,7 +11,7 @@ from telemetry.scrape.duration import parse_duration
 
 PREFIX = "outrider_"
 DOWN_AFTER_SECONDS = 30.0
-"""A task that ends once runs again within it: Nomad waits 15 s, and up to a quarter more, before it restarts one."""
+"""Long enough for one task restart: Nomad waits 15 s plus up to 25 % jitter before it restarts a task."""
 DOWN_AFTER_SECONDS_MAX = 86_400.0
 LETTERS_MAX = 200
 SEVERITIES = {"critical": "critical", "warning": "warning", "info": "info", "page": "critical", "ticket": "warning"}
@@ -21,7 +21,7 @@ _NOT_IN_URL = re.compile(r'[ "<>\\`{|}]')
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Owner:
-    """What was chosen; an empty text leaves what the alert says. *alerts* tells whether there are any."""
+    """A job's alert settings. An empty string keeps the alert's default. *alerts* turns the job's alerts on or off."""
 
     team: str = ""
     severity: str = ""
@@ -31,27 +31,27 @@ class Owner:
 
     @property
     def labels(self) -> tuple[str, str, str]:
-        """What its series carry, in the order of the catalogue."""
+        """The owner's label values, in catalogue order."""
         return self.team, self.severity, self.runbook
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Default:
-    """What holds for jobs whose namespace and name match these patterns, such as "shop-*"."""
+    """Default settings for jobs whose namespace and name match these patterns, such as "shop-*"."""
 
     namespace: str = "*"
     job: str = "*"
     settings: Mapping[str, str]
 
     def holds_for(self, namespace: str, job: str) -> bool:
-        """Say whether it is about that job."""
+        """Return whether this default applies to the job."""
         return fnmatchcase(namespace, self.namespace) and fnmatchcase(job, self.job)
 
 
 def owner_of(namespace: str, job: str, meta: Mapping[str, str], defaults: tuple[Default, ...] = ()) -> Owner:
-    """Return what was chosen for a job: by the defaults that match it, later ones first, and by its own *meta* above all.
+    """Return a job's alert settings. Later *defaults* override earlier ones, and *meta* overrides them all.
 
-    A value that cannot be understood changes nothing.
+    Invalid values are ignored.
     """
     owner = Owner()
     for default in defaults:
@@ -62,13 +62,13 @@ def owner_of(namespace: str, job: str, meta: Mapping[str, str], defaults: tuple[
 
 
 def problems(meta: Mapping[str, str]) -> list[str]:
-    """Return what is wrong with the settings in a job's *meta*, each as a phrase that says what to write."""
+    """Return a message with a fix for each invalid setting in a job's *meta*."""
     chosen = {name.removeprefix(PREFIX): value for name, value in meta.items() if name.startswith(PREFIX)}
     return [f"{PREFIX}{problem}" for problem in _with(Owner(), chosen)[1]]
 
 
 def _with(owner: Owner, chosen: Mapping[str, str]) -> tuple[Owner, list[str]]:
-    """Return *owner* with what *chosen* sets, and what of it cannot be."""
+    """Return *owner* with *chosen* applied, and a message for each invalid setting."""
     wrong: list[str] = []
     for name, value in chosen.items():
         problem = problem_of(name, value)
@@ -80,7 +80,7 @@ def _with(owner: Owner, chosen: Mapping[str, str]) -> tuple[Owner, list[str]]:
 
 
 def problem_of(name: str, value: str) -> str:
-    """Return what is wrong with *value* for the setting *name*, and what to write; nothing for a good one."""
+    """Return why *value* is invalid for the setting *name* and how to fix it, or "" if it is valid."""
     try:
         _understood(name, value.strip())
     except ValueError as error:
@@ -117,4 +117,4 @@ def _understood(name: str, value: str) -> dict[str, Any]:
 
 
 SETTINGS = tuple(field.name.removesuffix("_seconds") for field in fields(Owner))
-"""What may be chosen, by its name behind the prefix."""
+"""The names of the settings, without `PREFIX`."""

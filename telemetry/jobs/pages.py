@@ -1,4 +1,4 @@
-"""From the verdicts on groups to the records of NomadJobDown, and to the series of those pages. Pure."""
+"""Turns group verdicts into NomadJobDown records and their series. Pure."""
 
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping
 
@@ -19,7 +19,7 @@ from telemetry.metrics.registry import Sampled
 
 _WELL = frozenset({GroupState.STARTING, GroupState.SERVING})
 ENDED_SECONDS = 200.0
-"""How long the end of a page is exported: longer than Prometheus may be away before Alertmanager ends its alerts."""
+"""How long a resolved page is exported. It exceeds the time Alertmanager keeps an alert while Prometheus is down."""
 
 
 def judge_jobs(
@@ -64,7 +64,7 @@ def judge_jobs(
         for key, group in outages.items()
         if group.verdict.state.is_paged
     ]
-    # After blindness, the history can show a recovery that is already over. "Resolved" would be false by now.
+    # After a gap in the data, the group may have recovered and failed again. Do not send a false "resolved".
     kept[JOB_DOWN] += (
         Finding((*key, name), may_open=False)
         for key, (known, _) in troubled.items()

@@ -1,7 +1,7 @@
-"""The runs of a batch job: its own, and those of the children that a periodic or parameterized job starts. Pure.
+"""The runs of a batch job, including the children of a periodic or parameterized job. Pure.
 
-Verdicts and ages come from Nomad's own times, so a restarted exporter reaches the same ones for every run that Nomad
-still has. Only the results of runs that Nomad has collected are lost with the exporter.
+Verdicts and ages come from Nomad's timestamps, so a restarted exporter gets the same results for every run that Nomad
+still has. A restart loses only the results of garbage-collected runs.
 """
 
 from collections.abc import Container, Iterator
@@ -27,9 +27,9 @@ __all__ = ["SETTLED_SECONDS", "FailedRun", "Run", "Runs", "lineage"]
 FAILED_SECONDS = 3_600.0
 USUAL_MIN, USUAL_MAX = 3, 10
 ENDED_MAX = 1_000
-"""Failed runs of the last hour that are counted for one job."""
+"""Maximum failed runs counted per job in the last hour."""
 _WAIT_SECONDS_MIN = 5.0
-"""Every run waits for a moment, and each would make a new series."""
+"""Shorter waits are not exported: every run waits briefly, and each would create a new series."""
 _LAST_INDEX = 2**64
 
 
@@ -42,7 +42,7 @@ def lineage(job: str) -> Iterator[str]:
 
 @dataclass(slots=True)
 class Runs:
-    """All runs of a job. Tell it of the job, then of children, then of allocations and evaluations, as often as you like."""
+    """All runs of a job. Pass in the job, then its children, then allocations and evaluations. Repeats are harmless."""
 
     cron: tuple[Cron, ...] = ()
     may_overlap: bool = True
@@ -65,10 +65,10 @@ class Runs:
     """Dispatched children of a job that is also periodic: they do not run, but start runs."""
     _results: dict[str, list[Result]] = field(default_factory=dict)
     _main_tasks: dict[str, frozenset[str]] = field(default_factory=dict)
-    """By group, for the groups that ask for allocations."""
+    """The main tasks of each group with a count above zero."""
     _modified: int = -1
     _is_parameterized: bool = False
-    """Nomad then starts the job only when it is dispatched, whatever its schedule says."""
+    """Nomad starts a parameterized job only when it is dispatched, regardless of its schedule."""
     _has_finished_children: bool = True
     _dequeued_at: float = 0.0
     _due: tuple[float, float] | None = None
@@ -78,7 +78,7 @@ class Runs:
         return job == self.name or job in self._runs or job in self._launchers
 
     def register(self, job: Job, now: float) -> None:
-        """Take in the job itself, after any change of it or of its status."""
+        """Apply the job itself, after any change to its specification or status."""
         if job.JobModifyIndex > self._modified:
             self.name, self._modified = job.ID, job.JobModifyIndex
             self._main_tasks = {group.Name: group.main_tasks for group in job.TaskGroups or () if group.Count}
@@ -90,7 +90,7 @@ class Runs:
         self.listed(job)
 
     def schedule(self, periodic: Schedule | None, registered_at: float, now: float) -> None:
-        """Take in when the job is to run. A schedule that cannot be read sets `problem`."""
+        """Apply the job's schedule. An invalid schedule sets `problem`."""
         self.cron, self.problem = (), ""
         if periodic is not None and periodic.Enabled:
             try:
@@ -101,7 +101,7 @@ class Runs:
         self.registered_at, self.known_at, self._due = registered_at, now, None
 
     def listed(self, job: Job | JobStub) -> None:
-        """Take in the status of this job, or of a job whose `ParentID` it `has`."""
+        """Apply the status of this job or of a descendant."""
         if self.name == job.ID:
             if isinstance(job, JobStub) and job.JobSummary is not None and job.JobSummary.Children is not None:
                 self._has_finished_children = job.JobSummary.Children.Dead > 0
@@ -115,29 +115,29 @@ class Runs:
             self.open[job.ID] = run
 
     def deregistered(self, job: str, index: int) -> None:
-        """Take in that a child was stopped, purged or collected. A run that was over keeps its result."""
+        """Record that a child was stopped, purged or garbage-collected. A finished run keeps its result."""
         run = self.open.get(job)
         if run is not None and run.is_active:
             run.stop(index)
 
     def begun(self, at: float) -> None:
-        """Take in that a run was started."""
+        """Record the start of a run."""
         self.started_at = max(self.started_at, at)
 
     def allocation(self, allocation: Allocation, now: float) -> None:
-        """Take in an allocation of a job that it `has`."""
+        """Apply an allocation of this job or of a descendant."""
         run = self._runs.get(allocation.JobID)
         if run is not None and run.allocation(allocation, now):
             self.open[run.job] = run
 
     def evaluation(self, evaluation: Evaluation) -> None:
-        """Take in an evaluation of a job that it `has`."""
+        """Apply an evaluation of this job or of a descendant."""
         run = self._runs.get(evaluation.JobID)
         if run is not None and run.evaluation(evaluation):
             self.open[run.job] = run
 
     def keep_only(self, child_ids: Container[str], allocation_ids: Container[str]) -> None:
-        """Forget the children and allocations that Nomad no longer has. Both may also hold the IDs of other jobs."""
+        """Forget children and allocations that Nomad no longer has. Both arguments may include other jobs' IDs."""
         self._launchers = {job for job in self._launchers if job in child_ids}
         for job, run in list(self._runs.items()):
             if job != self.name and job not in child_ids:
@@ -159,7 +159,7 @@ class Runs:
 
     @property
     def failures(self) -> int:
-        """How many failed lately, the last one whenever that was."""
+        """The number of runs that failed in the last hour. At least 1 if the latest run failed, however long ago."""
         return max(len(self.failed), int(self.last_failed))
 
     @property
@@ -171,16 +171,16 @@ class Runs:
 
     @property
     def usual_seconds(self) -> float | None:
-        """The longest of the last good ones, None before there are some."""
+        """The longest duration among recent successful runs, or None with fewer than `USUAL_MIN` of them."""
         return max(self.usual) if len(self.usual) >= USUAL_MIN else None
 
     def running_seconds(self, now: float) -> float:
-        """Return how long the oldest run has taken that is placed and not over."""
+        """Return the age of the oldest placed run that has not finished."""
         placed = (run.placed_at() for run in self.open.values())
         return max((now - at for at in placed if at is not None), default=0.0)
 
     def longest_wait(self) -> Wait | None:
-        """Return the run that has waited longest to start. A queue waits only from the time that it last moved."""
+        """Return the run that has waited longest to start. For queued runs, count from when the queue last advanced."""
         waits: list[Wait] = []
         for run in self.open.values():
             waits += run.pending(self._main_tasks)
@@ -188,12 +188,12 @@ class Runs:
         return min(waits, default=None)
 
     def late_seconds(self, now: float) -> float:
-        """Return how long ago a run was due that did not start, unless it gave way to a run that has a client."""
+        """Return how overdue the next run is, or 0 if Nomad skipped it because a placed run is still active."""
         if not self.cron or self._is_parameterized:
             return 0.0
         since = max(self.registered_at, self.started_at)
         if not self.may_overlap:
-            # Nomad skips the starts that fall into a run, as the job asks.
+            # With `prohibit_overlap`, Nomad skips launches during a run.
             if any(run.attempts or not run.is_active for run in self.open.values()):
                 return 0.0
             since = max(since, self.ended_at)
@@ -234,7 +234,7 @@ class Runs:
                 yield Sampled(metric, seconds, (*key, *owner.labels))
 
     def _judge(self, run: Run, now: float) -> bool:
-        """Replace the results of *run* with what its allocations say now; return whether they differ."""
+        """Recompute the results of *run* from its allocations, and return whether they changed."""
         rounds, is_over = run.rounds(), run.is_over(now)
         if rounds and not run.is_child:
             self.begun(rounds[-1][0].created_at)

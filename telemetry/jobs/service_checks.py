@@ -1,7 +1,7 @@
-"""The checks of one group's services: when a service passed on no allocation, and which allocation to ask next. Pure.
+"""Tracks a group's service checks: when a service failed on all allocations, and which allocation to read next. Pure.
 
-Each service is judged by itself, because in a pair of primary and replica every allocation fails one. An allocation
-whose checks were not read counts as passing: only a result can make a service fail.
+Each service is evaluated separately, because in a primary/replica pair every allocation fails one of the services. An
+allocation whose checks were not read counts as passing.
 """
 
 import math
@@ -16,7 +16,7 @@ from telemetry.nomad.job_bodies import Service
 READ_SECONDS = 4.0
 """The least time between two reads of an allocation's checks."""
 HOLDS_SECONDS = 2 * READ_SECONDS
-"""How long a result holds."""
+"""How long a result stays valid."""
 UNREADABLE_SECONDS = 60.0
 """How long reads may fail before the services count as not watched; a dead client is marked lost sooner."""
 YOUNG_SECONDS = 60.0
@@ -30,7 +30,7 @@ Passes = Mapping[str, bool | None]
 
 @dataclass(slots=True)
 class _Results:
-    """What the checks of one allocation said."""
+    """The check results of one allocation."""
 
     passes: dict[str, bool] = field(default_factory=dict)
     failing: dict[str, list[Span]] = field(default_factory=dict)
@@ -44,23 +44,23 @@ class Checks:
 
     services: tuple[Service, ...] = ()
     passed: set[str] = field(default_factory=set)
-    """The services that are known to have passed. The others cannot make an outage."""
+    """The services that are known to have passed. Only these can cause an outage."""
     failing_before: dict[tuple[str, str], float] = field(default_factory=dict)
-    """By allocation and service: the stored start of a failure. It counts if the first read fails too."""
+    """Saved failure start times, by allocation and service. They are used if the first read also fails."""
     first_read_at: float = OPEN
-    """When this process got its first result. Nomad keeps only the last one, so nothing is proven before that."""
+    """When this process got its first result. Nomad keeps only the latest result, so earlier health is unknown."""
     broken_at: tuple[float, ...] = ()
     """When a service last failed on an allocation on which it had passed."""
     _results: dict[tuple[str, str], _Results] = field(default_factory=dict)
-    """By allocation and provider."""
+    """The results, keyed by allocation and provider."""
 
     @property
     def proven_from(self) -> float:
-        """From when the results can show that the group serves."""
+        """The earliest time for which the results can prove that the group serves."""
         return self.first_read_at if self.services and self.passed else 0.0
 
     def failing_since(self, members: Mapping[str, Member]) -> dict[tuple[str, str], float]:
-        """Return what is stored as `failing_before`, for the services that fail on every allocation."""
+        """Return the failure start times to save as `failing_before`, for services that fail on every allocation."""
         found = {key: since for key, since in self.failing_before.items() if key[0] in members}
         for service in self.failing(members).keys() & self.passed:
             for (name, _), results in self._results.items():
@@ -69,17 +69,17 @@ class Checks:
         return found
 
     def specify(self, services: tuple[Service, ...]) -> None:
-        """Take in the services with checks that the job has now."""
+        """Set the job's current services with checks."""
         if {each.Name for each in self.services} - {each.Name for each in services}:
             self._results.clear()
         self.services = services
 
     def uses(self, provider: str) -> bool:
-        """Say whether *provider*, "nomad" or "consul", runs checks of the group."""
+        """Return whether *provider*, "nomad" or "consul", runs checks of the group."""
         return any(each.provider == provider for each in self.services)
 
     def keep_only(self, members: Mapping[str, Member]) -> None:
-        """Forget the results of other allocations."""
+        """Forget the results of allocations that are not in *members*."""
         self._results = {key: results for key, results in self._results.items() if key[0] in members}
 
     def keep_providers(self, providers: set[str]) -> None:
@@ -89,14 +89,14 @@ class Checks:
             self.first_read_at = 0.0
 
     def take(self, key: tuple[str, str], member: Member, passes: Passes | None, now: float) -> bool:
-        """Take in whether each service passes, None if that could not be read; return whether that is news.
+        """Record an allocation's check results (None if unreadable), and return whether anything changed.
 
         *key* is the allocation and the provider.
         """
         results = self._results.setdefault(key, _Results())
         asked_before, results.asked_at = results.asked_at, now
         is_young = not member.was_healthy and now - member.standing.started_at < YOUNG_SECONDS
-        # A client that restarts, or takes in a changed check, calls it pending for half its interval. That is no result.
+        # After a client restart or a change to the check, it is pending for half its interval. That is not a result.
         pending = {name for name, each in (passes or {}).items() if each is None}
         if not passes or (pending - results.passes.keys() and not is_young):
             results.unreadable_since = min(results.unreadable_since, now)
@@ -111,7 +111,7 @@ class Checks:
             is_failing = bool(spans) and spans[-1].end == OPEN
             since = self.failing_before.pop((key[0], service), now)
             if passes.get(service, True) and is_failing:
-                # While another allocation passed, this one was not asked.
+                # This allocation may have recovered earlier: it was not read while another allocation passed.
                 spans[-1] = Span(spans[-1].start, min(now, asked_before + HOLDS_SECONDS))
             elif not passes.get(service, True) and not is_failing:
                 has_never_passed = is_young and service not in results.passes
@@ -125,9 +125,9 @@ class Checks:
         return True
 
     def vouch(self, healthy: Collection[str], members: Mapping[str, Member], now: float) -> bool:
-        """Take in that Nomad found the allocations *healthy* by their checks; return whether that is news.
+        """Record that Nomad marked the allocations *healthy* based on checks, and return whether anything changed.
 
-        That proves that a failing service has passed, although no read saw it. Its outage counts from *now*.
+        This proves that a failing service once passed, although no read saw that. Its outage counts from *now*.
         """
         unseen = self.failing(members).keys() - self.passed if healthy else set()
         proven = set(filter(self.decides_health, unseen))
@@ -154,7 +154,7 @@ class Checks:
         return found
 
     def failing(self, members: Mapping[str, Member]) -> dict[str, int]:
-        """Return the services that pass on no serving allocation now, each with the number on which it fails."""
+        """Return the services that pass on no serving allocation, each with its number of failing allocations."""
         fails, passes = Counter[str](), set[str]()
         for (name, _), results in self._results.items():
             if members[name].serves:
@@ -163,7 +163,7 @@ class Checks:
         return {service: count for service, count in fails.items() if service not in passes}
 
     def known_until(self, members: Mapping[str, Member]) -> float:
-        """Return until when the results of the serving allocations hold without another read."""
+        """Return when the results of the serving allocations expire."""
         read = (
             min(results.asked_at, results.unreadable_since)
             for (name, _), results in self._results.items()
@@ -174,8 +174,8 @@ class Checks:
     def next_read(self, members: Mapping[str, Member], now: float) -> str | None:
         """Return an allocation whose Nomad checks should be read now.
 
-        One passing allocation for each service proves that it serves. While all pass, they take turns at that.
-        Otherwise the passing ones are read each time, and the others take turns beside them.
+        One passing allocation proves that a service is up. While all allocations pass, they are read in rotation.
+        Otherwise the passing allocations are read every time, and the others in rotation.
         """
         serving = {name: self._results.get((name, "nomad")) for name, each in members.items() if each.serves}
         known = {name: results for name, results in serving.items() if results is not None}
@@ -198,7 +198,7 @@ class Checks:
         return min(due, key=asked_at.__getitem__, default=None)
 
     def is_in_trouble(self, members: Mapping[str, Member]) -> bool:
-        """Say whether a service fails everywhere, or its checks cannot be read."""
+        """Return whether a service fails everywhere, or its checks cannot be read."""
         return bool(self.failing(members)) or any(self.unwatched(members, OPEN, has_consul=True))
 
     def unwatched(self, members: Mapping[str, Member], now: float, *, has_consul: bool) -> Iterator[tuple[str, str]]:
@@ -222,17 +222,17 @@ class Checks:
 
     def _has_passed(self, service: str, now: float) -> None:
         if service not in self.passed:
-            # The time before its first pass was a start, not an outage.
+            # Failures before a service's first pass count as startup, not as an outage.
             self.passed.add(service)
             for results in self._results.values():
                 results.failing[service] = without(results.failing.get(service, ()), [Span(-OPEN, now)])
 
     def decides_health(self, service: str) -> bool:
-        """Say whether Nomad calls an allocation healthy only if *service* passes. Its name may be made from variables."""
+        """Return whether *service* must pass for an allocation to be healthy. Service names may be interpolated."""
         named = [each for each in self.services if each.Name == service] or self.services
         return all(each.decides_health for each in named)
 
 
 def _end(member: Member) -> float:
-    """Return when the results of an allocation stopped to matter."""
+    """Return the time after which an allocation's results no longer count."""
     return member.spans[-1].end if member.spans else member.standing.created_at

@@ -7,7 +7,7 @@ from enum import Enum
 STALE_SECONDS = 10.0
 """A view that nothing has confirmed for this long is not current."""
 SETTLE_SECONDS = 15.0
-"""Clients retry every 5 to 10 s: after an outage of the servers, the state lacks their news for up to this long."""
+"""After a server outage, client updates may be missing for this long, because clients retry every 5 to 10 s."""
 
 
 class Blindness(Enum):
@@ -41,9 +41,9 @@ _CUT_OFF = frozenset({Blindness.NO_LEADER, Blindness.UNREACHABLE})
 
 @dataclass(slots=True)
 class Sight:
-    """Written by the reader of jobs, read by the judge and by scrapes. Times are Unix seconds.
+    """The freshness of the job data. The job reader writes it; the judge and scrapes read it. Times are Unix seconds.
 
-    *is_partial* says that the token allows only some namespaces, and *denied* has those that it has lost.
+    *is_partial* means that the token allows only some namespaces. *denied* holds the namespaces that it lost access to.
     """
 
     lost: Blindness | None = Blindness.STARTING
@@ -57,29 +57,29 @@ class Sight:
     behind: Mapping[str, int] = field(default_factory=dict)
     """For each namespace, the number of jobs whose checks are overdue."""
     catalog_unread: Mapping[str, int] = field(default_factory=dict)
-    """The same for jobs whose entries in Nomad's catalog could not be read."""
+    """For each namespace, the number of jobs whose entries in Nomad's catalog could not be read."""
     repeats_the_past: bool = False
     _was_cut_off: bool = False
-    """Whether this blindness had a time without a leader. A server that comes back may first deny the token."""
+    """Whether the servers were leaderless or unreachable during this gap. A returning server may first deny the token."""
 
     def confirm(self, watched: frozenset[str], now: float) -> None:
-        """Take in that the jobs of the *watched* namespaces are known as they are *now*."""
+        """Record that the jobs of the *watched* namespaces are current at *now*."""
         if (self._was_cut_off or self.blindness(now) in _CUT_OFF) and now >= self.settled_at:
             self.settled_at = now + min(SETTLE_SECONDS, now - self.confirmed_at)
         self.confirmed_at, self.watched, self.lost = now, watched, None
         self._was_cut_off = False
 
     def lose(self, reason: Blindness) -> None:
-        """Take in that the view is no longer current."""
+        """Record that the view is no longer current."""
         self.lost, self.settled_at = reason, 0.0
         self._was_cut_off |= reason in _CUT_OFF
 
     def is_confirmed(self, now: float) -> bool:
-        """Say whether the view equals that of the servers, which may still lack news of their clients."""
+        """Return whether the view matches the servers' state, which may still be missing client updates."""
         return self.lost is None and now - self.confirmed_at <= STALE_SECONDS
 
     def blindness(self, now: float) -> Blindness | None:
-        """Return why no namespace is seen, None while the view is current."""
+        """Return why the whole view is stale, or None if it is current."""
         if not self.is_confirmed(now):
             return self.lost or Blindness.UNREACHABLE
         return Blindness.NO_LEADER if now < self.settled_at else None

@@ -10,14 +10,14 @@ from telemetry.metrics.registry import Sampled
 from telemetry.nomad.job_bodies import Job, JobStub
 
 GROUPS_MAX = 25_000
-"""Task groups of one namespace. Each has three series while all is well."""
+"""Maximum task groups per namespace. A healthy group has three series."""
 JOB_GROUPS_MAX = 2_000
 SCHEDULES_MAX = 100
 NAME_BYTES_MAX = 500
-"""Of a name that becomes a label. Mimir allows 2,048 bytes, and titles are shorter still."""
+"""Maximum size of a name that becomes a label. Mimir allows 2,048 bytes, and titles are shorter still."""
 NAMED_MAX = 5
 AGAIN_SECONDS = 60.0
-"""Until a job that could not be read is tried again."""
+"""Retry interval for a job that could not be read."""
 
 FULL = f"its namespace has more than {GROUPS_MAX:,} groups"
 UNREADABLE = "it cannot be read"
@@ -27,7 +27,7 @@ _GROUP_BYTES = 128
 
 
 class Skip(NamedTuple):
-    """Why a job is not watched, the Raft index of its version, and from when."""
+    """Why a job is not watched, the Raft index of its version, and when it was skipped."""
 
     reason: str
     modified: int
@@ -35,12 +35,12 @@ class Skip(NamedTuple):
 
 
 def is_long(name: str) -> bool:
-    """Say whether *name* is too long for a label."""
+    """Return whether *name* is too long for a label."""
     return len(name[: NAME_BYTES_MAX + 1].encode()) > NAME_BYTES_MAX
 
 
 def past_limit(job: Job | JobStub) -> str:
-    """Return why *job* cannot be watched; nothing if it can. A stub tells less than the whole job."""
+    """Return why *job* cannot be watched, or "" if it can. For a stub, only the ID is checked."""
     if job.ID in {".", ".."}:
         return "no URL of Nomad's API can name its ID"
     if isinstance(job, JobStub):

@@ -1,11 +1,11 @@
-"""Sets of time, as ordered lists of spans that do not touch. Pure."""
+"""Set operations on time, using sorted lists of disjoint spans. Pure."""
 
 import math
 from collections.abc import Iterable
 from typing import NamedTuple
 
 OPEN = math.inf
-"""The end of a span that lasts."""
+"""The end value of an ongoing span."""
 
 
 class Span(NamedTuple):

@@ -1,6 +1,6 @@
-"""Groups that had served, and that Nomad has lost with its data. Pure.
+"""Groups that had served and then disappeared because Nomad lost data. Pure.
 
-A purge raises the Raft index of the list of jobs. So a job that is gone while that index has fallen was not purged.
+A purge increases the Raft index of the job list. If a job disappears and that index decreases, it was not purged.
 """
 
 from collections.abc import Iterable, Iterator
@@ -18,7 +18,7 @@ _CAUSE = "The job is gone from Nomad, but nobody purged it. The servers lost the
 
 
 class VanishedGroup(msgspec.Struct, frozen=True):
-    """What is stored about one. *owner* has team, severity and runbook."""
+    """The saved state of a vanished group. *owner* has team, severity and runbook."""
 
     key: GroupKey
     since: float

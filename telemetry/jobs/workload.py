@@ -1,6 +1,6 @@
-"""Judges a region's jobs every second, and gives their series. Pure but for its lock.
+"""Evaluates a region's jobs every second, and renders their series. Pure apart from its lock.
 
-A job is judged only while the view of its namespace is current. Otherwise its time stands still, and its last verdict stays.
+A job is evaluated only while the view of its namespace is current. Otherwise it keeps its last verdict.
 """
 
 import logging
@@ -43,7 +43,7 @@ log = logging.getLogger(__name__)
 
 UNWATCHED_MAX = 100
 WARM_UP_SECONDS = 45.0
-"""How long a process without state ends no page. By then it has read the checks, and has opened its own page."""
+"""A process without saved state resolves no page for this long, so it can first read the checks and reopen the page."""
 
 
 class Workload(JobTable):
@@ -65,7 +65,7 @@ class Workload(JobTable):
         """The series of the last judgement."""
         self._in_consul: Mapping[str, Mapping[str, bool]] = {}
 
-    # What checks say.
+    # Check results.
 
     def checked_groups(self, *, in_trouble: bool) -> list[GroupKey]:
         """Return the groups whose checks Nomad runs: all, or only those of jobs that are changing or in trouble."""
@@ -84,13 +84,13 @@ class Workload(JobTable):
             return None if group is None or name is None else (name, group.members[name].node)
 
     def checked(self, key: GroupKey, allocation: str, passes: Passes | None, now: float) -> None:
-        """Take in whether each service of an allocation passes Nomad's checks, None if that could not be read."""
+        """Record the results of an allocation's Nomad checks. *passes* is None if the read failed."""
         with self._lock:
             if key in self._checked and self._checked[key].checked("nomad", {allocation: passes}, now):
                 self._restless.add(key[:2])
 
     def checked_in_consul(self, results: Mapping[str, Mapping[str, bool]], now: float) -> None:
-        """Take in whether each service passes Consul's checks, for every allocation."""
+        """Record the results of Consul's checks for all allocations."""
         with self._lock:
             before, self._in_consul = self._in_consul, results
             changed = (
@@ -113,7 +113,7 @@ class Workload(JobTable):
             return list(self._registering), {key for key, each in groups if UNREGISTERED in each.unusable.values()}
 
     def registered(self, key: JobKey, catalog: Sequence[Registration], now: float) -> None:
-        """Take in the entries of a job in Nomad's catalog. An earlier version may have had fewer services."""
+        """Record a job's catalog entries, unless an earlier version, perhaps with fewer services, may still run."""
         with self._lock:
             known = self._jobs.get(key)
             for group in known.groups.values() if known and known.is_deployed else ():
@@ -198,12 +198,12 @@ class Workload(JobTable):
             else:
                 self._troubles[key] = list(known.troubles(key, now))
         except Exception:
-            # Whatever a job contains, the others are still judged.
+            # One bad job must not stop the evaluation of the others.
             log.exception("cannot judge a job namespace=%s job=%.100r", *key)
             self._skip(key, Skip(skipped.UNREADABLE, 0, now))
 
     def _is_unseen(self, sight: Sight | None, now: float, alert: Alert, subject: Subject) -> bool:
-        """Say whether there is no evidence about a record, although other jobs can be seen."""
+        """Return whether the data for this record is missing, although other jobs can be read."""
         namespace, job = subject[:2]
         if sight is not None and namespace not in sight.watched:
             is_hidden = sight.is_partial and now - self._first_judged_at < alerts.MEMORY_SECONDS
@@ -232,7 +232,7 @@ class Workload(JobTable):
         return "".join(lines)
 
     def samples(self, now: float, sight: Sight | None = None) -> list[Sampled]:
-        """Judge, and return every series: the counts of all groups, and what is under way or in trouble."""
+        """Evaluate the jobs and return all series: group counts, ongoing changes and problems."""
         self.judge(now, sight)
         with self._lock:
             troubles = self._samples(now, sight)

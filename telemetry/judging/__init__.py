@@ -1,1 +1,1 @@
-"""What `outrider serve` decides and remembers: findings, and the records of open alerts. Pure but for the ledger's lock."""
+"""Alert evaluation in `outrider serve`: findings, and the records of open alerts. Pure apart from the ledger's lock."""

@@ -114,11 +114,11 @@ class Thresholds:
         return self.chosen.get((alert.name, name), alert.numbers[name])
 
     def is_enabled(self, alert: Alert) -> bool:
-        """Say whether the rules have *alert*."""
+        """Return whether *alert* is enabled in the rules."""
         return bool(self.chosen.get((alert.name, "enabled"), True))
 
     def is_page(self, alert: Alert, severity: str = "") -> bool:
-        """Say whether *alert* is critical. *severity* is the choice of a job's owner."""
+        """Return whether *alert* is critical. *severity* is the choice of a job's owner."""
         return (
             severity == "critical" if severity else bool(self.chosen.get((alert.name, "critical"), alert.is_critical))
         )

@@ -1,4 +1,4 @@
-"""What can break several jobs at once, the evidence for it, and the words for it."""
+"""Causes that can break several jobs at once, with their evidence and wording."""
 
 import re
 from collections.abc import Collection, Mapping
@@ -19,7 +19,7 @@ _IMAGE = re.compile(r"(?:Failed to pull `|failed to create image: )(?:\w+://)?(?
 
 
 class CauseKind(Enum):
-    """The value begins the title of an incident."""
+    """A kind of shared cause. The value is the start of the incident's title."""
 
     ZONE = "Zone {} is down"
     CLIENTS = "Clients are lost"
@@ -34,7 +34,7 @@ class CauseKind(Enum):
 
 
 class Cause(NamedTuple):
-    """*since* is when it hit, in Unix seconds; 0 for the start of the finding. *hosts* is what it took down beside jobs."""
+    """A shared cause. *since* is its start in Unix seconds (0: the finding's start). *hosts* counts the lost agents."""
 
     kind: CauseKind
     name: str = ""
@@ -43,12 +43,12 @@ class Cause(NamedTuple):
 
     @property
     def key(self) -> str:
-        """Equal for the same cause. Whether lost clients still run is learned later than their loss."""
+        """The identity of the cause. CUT and CLIENTS share a key, because the difference shows only after the loss."""
         return f"{(CauseKind.CLIENTS if self.kind is CauseKind.CUT else self.kind).name} {self.name}"
 
     @property
     def text(self) -> str:
-        """A sentence without its full stop."""
+        """The cause as a sentence, without the full stop."""
         return self.kind.value.format(self.name[:_NAME_LETTERS_MAX])
 
     @property
@@ -58,11 +58,11 @@ class Cause(NamedTuple):
 
 
 class Visit(NamedTuple):
-    """What a closer look at a lost client found. *of* is the time of the loss; *answers* is None if its agent was not asked."""
+    """The result of investigating a lost client. *of* is the time of the loss. *answers* is None without a probe."""
 
     of: float
     jobs: frozenset[JobKey] = frozenset()
-    """Of this client, and of those that were lost with it."""
+    """The jobs on this client and on the clients that were lost with it."""
     answers: bool | None = None
 
 
@@ -73,9 +73,9 @@ class Signs:
     names: Mapping[str, str] = field(default_factory=dict)
     ready: tuple[str, ...] = ()
     lost: Mapping[str, Cause] = field(default_factory=dict)
-    """The clients that were lost lately, also those that are back."""
+    """Recently lost clients, including those that have returned."""
     visits: Mapping[str, Visit] | None = None
-    """None until the reader of causes runs."""
+    """The results of `LossReader`, or None until it has run."""
     drivers: Collection[tuple[str, str]] = ()
     """Each client with an unhealthy driver, and that driver."""
     full_disks: Collection[str] = ()
@@ -99,7 +99,7 @@ def cause_in(fault: Fault) -> Cause | None:
 
 
 def sentence(cause: Cause | None) -> str:
-    """Return the cause for the text of an alert about one job; nothing where the job's own events say the same."""
+    """Return the cause as a sentence for a job's alert, or "" if the job's events already state it."""
     if cause is None or cause.kind in {CauseKind.CLIENTS, CauseKind.PREEMPTION, CauseKind.VAULT}:
         return ""
     when = f" at {datetime.fromtimestamp(cause.since, UTC):%H:%M:%S} UTC" if cause.kind is CauseKind.VARIABLE else ""

@@ -1,7 +1,7 @@
-"""Judges clients and zones by Nomad's list of nodes. A client that Nomad lists as ready is not down.
+"""Evaluates clients and zones from Nomad's node list. A client that Nomad lists as ready is not down.
 
-The exception is an election, after which Nomad lists dead clients as ready for five minutes. So each client is then in doubt
-until it answers a server or this process.
+The exception is an election, after which Nomad lists dead clients as ready for five minutes. Each client is then
+unconfirmed (`doubted`) until it responds to a server or to this process.
 """
 
 import logging
@@ -30,21 +30,21 @@ OUTAGE_SECONDS = 600.0
 AHEAD_SECONDS = 300.0
 """How long before a loss an autoscaler may start the replacement."""
 YOUNGER_SECONDS = 10.0
-"""How much later than a lost client its replacement must have joined. Clients that start together replace nobody."""
+"""A replacement must have joined this much later than the lost client. Clients that start together do not qualify."""
 FIRST_AGE_SECONDS = 8.0
 """The assumed age of the clients in the first list. They are usually old, but a new cluster may still be starting."""
 RECONNECT_SECONDS = 90.0
-"""The wait for a client in doubt if a firewall may hide it: a client can take 40 s to give up a server that hangs."""
+"""The wait for an unconfirmed client that a firewall may hide. A client can take 40 s to give up on a hung server."""
 DOUBTED_MAX = 500
-"""Clients that are asked after an election."""
+"""Maximum clients probed after an election."""
 VISIT_SECONDS = 3.0
-"""How long the page about many clients waits to learn their jobs, and whether their agents still run."""
+"""How long NomadManyClientsDown waits to learn the clients' jobs and whether their agents still run."""
 CLIENTS_MAX = 1_000
-"""Clients that get their own warning, so that no cluster can make series without bound."""
+"""Maximum clients that get an individual warning. This bounds the number of series."""
 
 
 class KnownClient(msgspec.Struct, frozen=True, omit_defaults=True):
-    """What is stored about a client, because Nomad's list has no times."""
+    """A client's saved state. Nomad's node list has no timestamps."""
 
     joined_at: float
     lost_at: float | None = None
@@ -63,7 +63,7 @@ class Clients:
         self.hosts: Mapping[str, str] = {}
         """The host of each client that outrider.yaml lists, by the name of its target."""
         self.reached: Mapping[str, bool] = {}
-        """For each dark zone, whether one of its ready clients answers this process or a server."""
+        """For each zone with no responding server, whether a ready client responds to this process or a server."""
         self.doubted = {node_id: 0.0 for node_id, each in self.known.items() if each.is_unreachable}
         """The time of the election, for each client that has not answered after it."""
         self._unreachable = set(self.doubted)
@@ -77,11 +77,14 @@ class Clients:
         self.missing: list[ListedClient] = []
 
     def suspects(self) -> dict[str, list[str]]:
-        """Return the ready clients of each dark zone. If the zone had the leader, Nomad lists them so for five minutes."""
+        """Return the ready clients of each zone with no responding server.
+
+        If the zone had the leader, Nomad lists its dead clients as ready for five minutes.
+        """
         return {zone: self._ready.get(zone, []) for zone in self._servers.dark_zones()}
 
     def asked(self, reached: Mapping[str, bool | None], now: float, *, has_route: bool) -> None:
-        """Take in which clients in doubt have answered. *has_route* says that another client answers this process."""
+        """Record which unconfirmed clients responded. *has_route* means that this process reaches another client."""
         wait = HEARTBEAT_SECONDS if has_route else RECONNECT_SECONDS
         self.doubted = {node_id: since for node_id, since in self.doubted.items() if not reached.get(node_id)}
         self._unreachable |= {
@@ -90,7 +93,7 @@ class Clients:
         self._nodes = None
 
     def judge(self, nodes: NodeCounts | None, now: float) -> None:
-        """Take in Nomad's list; None if there is no current one."""
+        """Evaluate the client and zone alerts. *nodes* is None if there is no current node list."""
         if nodes is None:
             self._ledger.judge(dict.fromkeys((alerts.ZONE_DOWN, alerts.MANY_CLIENTS_DOWN, alerts.CLIENT_DOWN)), now)
             return
@@ -101,7 +104,7 @@ class Clients:
             self._take(nodes, now)
         zones = self._zones(now)
         self._sign(zones, now)
-        # A token that may not read the agents shows no server's zone.
+        # The servers' zones are unknown if the token may not read the agents.
         self._ledger.judge({alerts.ZONE_DOWN: zones if self._servers.known else None}, now)
         # A zone's page covers its clients, and an agent that is also a server is reported as a server.
         covered = self._ledger.notified(alerts.ZONE_DOWN)
@@ -156,7 +159,7 @@ class Clients:
         return [*self._ready.get(zone, ()), *(each.node_id for each in lost)]
 
     def _visits(self, nodes: Collection[str]) -> list[Visit]:
-        """Return what is known about the present loss of *nodes*."""
+        """Return the investigation results for the current loss of *nodes*."""
         visits, lost = self.signs.visits or {}, self.signs.lost
         return [
             visits[each] for each in nodes if each in visits and each in lost and visits[each].of == lost[each].since
@@ -172,7 +175,7 @@ class Clients:
         for client in lost:
             known, lost_at, pool = self.known[client.node_id], self._lost_at(client), pools.get(client.pool, [])
             first = bisect_left(pool, (max(known.joined_at + YOUNGER_SECONDS, lost_at - AHEAD_SECONDS), ""))
-            # A client that was lost long before does not use up a replacement.
+            # A new client that replaced a much earlier loss can replace this client too.
             free = (new for _, new in pool[first:] if new not in used_at or used_at[new] < lost_at - OUTAGE_SECONDS)
             if not known.replaced_by and (found := next(free, "")):
                 self.known[client.node_id], used_at[found] = replace(known, replaced_by=found), lost_at
@@ -201,7 +204,7 @@ class Clients:
     def _many(self, alone: list[ListedClient], alive: int, now: float) -> list[Finding]:
         alert, thresholds = alerts.MANY_CLIENTS_DOWN, self._ledger.thresholds
         record = self._ledger.open(alert).get(())
-        # The page of a zone that is partly back hands its clients over.
+        # When a zone partly recovers, this alert takes over the clients that are still down.
         earlier = [record] if record else []
         earlier += self._ledger.ended(alerts.ZONE_DOWN, (record.opened_at if record else now) - OUTAGE_SECONDS)
         start, lost = min((each.opened_at for each in earlier), default=now), []
@@ -250,7 +253,7 @@ class Clients:
         return (names[0] if len(names) == 1 else client.name,)
 
     def _age(self, client: ListedClient, now: float) -> float:
-        """A client that is still missing when a page ends gets the whole wait again, because it may be starting."""
+        """Return the initial age of a finding. A client still missing after a page gets 0, as it may be starting."""
         return HEARTBEAT_SECONDS if now - self._lost_at(client) <= GAP_SECONDS else 0.0
 
     def _lost_at(self, client: ListedClient) -> float:
@@ -258,5 +261,5 @@ class Clients:
 
 
 def _jobs(visits: list[Visit]) -> set[Subject]:
-    """Clients that were lost together share one set of jobs."""
+    """Return the jobs of all *visits*. Clients that were lost together share one set of jobs."""
     return {job for jobs in {each.jobs for each in visits} for job in jobs}

@@ -12,7 +12,7 @@ from telemetry.nomad.bodies import TROUBLES_MAX, NodeCounts, Troubles
 
 
 def of_servers(read: Collection[Sampled], servers: Collection[str], ledger: Ledger) -> Findings:
-    """Return the findings in the series that were *read* lately. The keyring of a silent server stays as it was."""
+    """Return the keyring findings in the recently *read* series. A server that was not read keeps its last state."""
     keyrings = {labels: value for metric, value, labels in read if metric is conditions.KEYRING_BROKEN}
     broken = [Finding(server, 'The server reports "no such key".') for server, value in keyrings.items() if value]
     unread = {(name,) for name in servers} - keyrings.keys()
@@ -21,7 +21,7 @@ def of_servers(read: Collection[Sampled], servers: Collection[str], ledger: Ledg
 
 
 def of_clients(nodes: NodeCounts | None, read: Iterable[Sampled], ledger: Ledger) -> Findings:
-    """Return the findings about drivers and drains. A client that restarts says nothing about its drivers."""
+    """Return the findings about drivers and drains. A restarting client does not report its drivers."""
     if nodes is None:
         return dict.fromkeys((alerts.DRIVER_UNHEALTHY, alerts.DRAIN_STUCK))
     left = {
@@ -45,7 +45,7 @@ def of_clients(nodes: NodeCounts | None, read: Iterable[Sampled], ledger: Ledger
 
 
 def of_storage(plugins: Troubles | None, volumes: Troubles | None, ledger: Ledger) -> Findings:
-    """Return the findings about CSI plugins. Of a plugin that is gone altogether, only its volumes show the loss."""
+    """Return the findings about CSI plugins. If a plugin is gone entirely, only its volumes show the loss."""
     if plugins is None and volumes is None:
         return {alerts.CSI_UNHEALTHY: None}
     causes: dict[str, list[str]] = {}

@@ -18,7 +18,7 @@ class Alert:
     numbers: Mapping[str, float] = field(default_factory=dict)
     """The thresholds, by their names in outrider.yaml."""
     has_fallback: bool = False
-    """Whether a rule on Nomad's metrics reports it while no process can judge it."""
+    """Whether a rule on Nomad's metrics raises the alert while no `serve` process can evaluate it."""
     role: str = ""
     """The label `role` of an alert about one agent."""
     phrase: str = ""
@@ -28,7 +28,7 @@ class Alert:
     is_critical: bool = False
     """Whether it is critical by default. Otherwise it is a warning."""
     skips_group_wait: bool = False
-    """Whether Alertmanager sends it at once."""
+    """Whether Alertmanager sends the alert without `group_wait`."""
     names_any_job: bool = False
     """Whether its cause can name a job or volume of any namespace. The web pages show that only to management tokens."""
     fewest_servers: int = 1

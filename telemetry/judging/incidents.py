@@ -17,17 +17,17 @@ from telemetry.judging.records import AND_MORE, Finding, Shared, Subject
 
 WAVE_JOBS = 3
 WAVE_SECONDS = 30.0
-"""This many jobs that fail so close together are one incident, also without a known cause."""
+"""`WAVE_JOBS` jobs that fail within this time are one incident, even without a known cause."""
 CAUSE_SECONDS = 60.0
-"""A cause that hits again after a longer time is a new incident."""
+"""A cause that recurs after more than this time starts a new incident."""
 JOIN_SECONDS = 600.0
-"""How long an incident takes in alerts. After an election, Nomad needs five minutes to mark a zone's allocations lost."""
+"""How long alerts can join an incident. After an election, Nomad needs five minutes to mark a zone's allocations lost."""
 JOBS_BYTES_MAX = 1_400
-"""Of the names of the affected jobs. They share a label with the cause, and Mimir allows 2,048 bytes."""
+"""Maximum size of the list of affected jobs. It shares a label with the cause, and Mimir allows 2,048 bytes."""
 
 
 class Trouble(NamedTuple):
-    """A job with a finding that no incident has yet, and its start."""
+    """A job whose finding is not in an incident yet, and the finding's start time."""
 
     start: float
     job: Subject
@@ -35,7 +35,7 @@ class Trouble(NamedTuple):
 
 
 def _names(jobs: set[Subject]) -> str:
-    """Namespaces take turns, the shortest names first, so that no team crowds another out of a list that is cut off."""
+    """List *jobs* round-robin by namespace, shortest names first, so that truncation treats teams fairly."""
     teams = ([f"{job[0]}/{job[1]:.200}" for job in own] for _, own in groupby(sorted(jobs), lambda job: job[0]))
     names = ", ".join(name for turn in zip_longest(*teams) for name in sorted(filter(None, turn), key=len)).encode()
     return (
@@ -46,7 +46,7 @@ def _names(jobs: set[Subject]) -> str:
 
 
 class Grouping:
-    """Places the findings of one alert that open in one judgement."""
+    """Assigns one alert's newly due findings to incidents."""
 
     def __init__(self, alert: Alert, recent: Iterable[Shared], troubles: Iterable[Trouble], now: float) -> None:
         self._alert = alert
@@ -88,7 +88,7 @@ class Grouping:
         return (origin.key, origin.since or start) if origin else (self._alert.name, start)
 
     def _title(self, origin: Cause | None, jobs: int) -> str:
-        """A title never changes, so it says "at least" where more can follow."""
+        """Return the incident's title. It never changes, so it says "at least" if more jobs can join."""
         if origin is None and self._alert is JOB_DOWN:
             return f"{jobs} jobs failed together, cause unknown"
         if origin is None:

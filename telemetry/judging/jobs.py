@@ -1,7 +1,7 @@
-"""Judges the warnings about jobs by the series of each job, so that an alert and its dashboard agree.
+"""Evaluates job warnings from each job's series, so that an alert and its dashboard agree.
 
-A job has one alert at a time. No warning opens while the job is down, and none of `GENERAL` beside another warning. So
-a crash loop that makes a deployment fail is reported once.
+A job has one alert at a time. No warning opens while the job is down, and no `GENERAL` warning opens while another
+warning is open. So a crash loop that fails a deployment is reported once.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -52,7 +52,7 @@ _Found = Iterator[tuple[Alert, Finding]]
 
 
 class JobSeries:
-    """The series of one job that is in trouble, and the sentences that they give."""
+    """The series of one unhealthy job, and the alert texts built from them."""
 
     def __init__(self, samples: Iterable[Sampled], origins: Mapping[str, Cause | None] | None = None) -> None:
         self._origins = origins or {}
@@ -67,7 +67,7 @@ class JobSeries:
         return self._rows.get((metric.name, group), [])
 
     def say(self, metric: Metric, text: str, group: str | None = None) -> str:
-        """Return *text* with the labels of the first series of *metric*; nothing if there is none."""
+        """Return *text* formatted with the labels of the first series of *metric*, or "" if there is none."""
         return next((text.format_map(row.labels) for row in self.rows(metric, group)), "")
 
     @property
@@ -120,7 +120,7 @@ def judge_warnings(
     for alert in filter(found.get, WARNINGS):
         others = (each for each in (*_PRECISE, *GENERAL) if each is not alert and alert in GENERAL)
         busy = set() if alert in _OTHERS else down | {subject[:2] for subject in ledger.notified(*others)}
-        # A finding that is left out waits from its start again, so it is not reported just as the other alert ends.
+        # Omitting a finding restarts its `for` timer, so it does not fire as soon as the other alert resolves.
         free = {each.subject for each in found[alert] if each.may_open and each.subject[:2] not in busy}
         free.update(ledger.open(alert))
         ledger.judge({alert: [each for each in found[alert] if each.subject in free]}, now)
@@ -172,7 +172,11 @@ def _changes(job: JobSeries, limits: Thresholds) -> _Found:
 
 
 def _missing(job: JobSeries, *, has_lost_clients: bool, schedules: bool) -> _Found:
-    """During a deployment, only a failed placement counts. An alert about the clients or the scheduler explains the rest."""
+    """Yield the findings about missing allocations.
+
+    During a deployment, only a failed placement counts. A finding opens no alert if a client or scheduler alert
+    explains it.
+    """
     unplaced = job.rows(series.UNPLACED) if job.rows(series.DEPLOYMENT_SECONDS) else []
     for row in (*unplaced, *job.rows(series.MISSING)):
         unusable = job.say(series.UNUSABLE, "{reason}", row.labels["task_group"])

@@ -1,7 +1,7 @@
 """The records of a region's alerts. Times are Unix seconds.
 
-A record opens when a finding has lasted, and ends when a judgement no longer has that finding. Nothing else ends it.
-The rules apply the same test to the series, so an alert outlives a process that is blind or dead.
+A record opens when a finding has lasted for the alert's `for`. It ends only when an evaluation no longer has that
+finding. The rules apply the same test to the series, so an alert keeps firing while the process is blind or dead.
 """
 
 import logging
@@ -23,13 +23,16 @@ from telemetry.metrics.registry import Sampled
 log = logging.getLogger(__name__)
 
 GAP_SECONDS = 10.0
-"""A longer time between two judgements is blindness. The fall-back rules take over a little later."""
+"""A process counts as blind after this long without an evaluation. The fall-back rules take over a little later."""
 RELAPSE_SECONDS = 120.0
-"""A job that fails again this soon keeps its number. Under a new one, the page could arrive before the last "resolved"."""
+"""A job that fails again within this time keeps its incident number.
+
+With a new number, the page could arrive before the previous "resolved".
+"""
 DEFER_SECONDS = 3.0
-"""How long a process leaves a due alert to an older process. Each would give a shared incident its own title."""
+"""How long a process waits for an older peer to open a due alert. Otherwise their incident titles could differ."""
 ENDED_MAX = 10_000
-"""Ended records of one alert that are remembered for their incident numbers."""
+"""Maximum ended records kept per alert. They are needed for their incident numbers."""
 _JOB = slice(len(JOB))
 
 
@@ -53,12 +56,12 @@ class _Book:
     found_at: dict[Subject, int] = field(default_factory=dict)
     """When this process last found each record true."""
     unproven: set[Subject] = field(default_factory=set)
-    """Subjects whose last finding could only keep a record."""
+    """Subjects whose last finding could keep a record open but not open one."""
     offered: dict[Subject, tuple[float, Record]] = field(default_factory=dict)
-    """The open records of another process for which this one had no finding, and when they were last offered."""
+    """A peer's open records for which this process had no finding, each with the time it was last received."""
     judged_at: float = -math.inf
     complete_at: int | None = None
-    """The time of the last judgement, if that may end alerts that an earlier process or the fall-back has opened."""
+    """The time of the last evaluation, if it may resolve alerts that an earlier process or the fall-back opened."""
 
     def judge(self, findings: Sequence[Finding], hold: float, defer: float, now: float, stamp: int) -> list[Finding]:
         """Return the findings that open a record now."""
@@ -94,7 +97,7 @@ class _Book:
         self.ended[record.subject] = record
 
     def learn(self, theirs: Record, now: float) -> None:
-        """Take in a record of another process. While this process is blind, the other one knows better."""
+        """Merge a peer's record. While this process is blind, the peer's record wins."""
         subject, is_blind = theirs.subject, now - self.judged_at > GAP_SECONDS
         mine, last = self.open.get(subject), self.ended.get(subject)
         self.offered.pop(subject, None)
@@ -122,7 +125,11 @@ class _Book:
         return now if last is not None and start < last.opened_at else start
 
     def begin(self, findings: list[Finding], placed: Mapping[Subject, Shared | None], now: float) -> None:
-        """Alertmanager drops the end of a silenced alert, and takes the same labels for a repeat. So incidents are numbered."""
+        """Open a record for each finding, and number the incidents.
+
+        Alertmanager drops the resolution of a silenced alert, so without a number it would treat the next incident as a
+        repeat.
+        """
         alert, relapse = self.alert, RELAPSE_SECONDS if "job" in self.alert.subject else 0.0
         latest = {each.subject[_JOB]: each for each in (*self.ended.values(), *self.open.values())}
         for each in findings:
@@ -142,7 +149,7 @@ class _Book:
             log.info("opened alert=%s subject=%r cause=%r", alert.name, "/".join(each.subject), cause)
 
     def is_taken_over(self, subject: Subject) -> bool:
-        """The fall-back may have reported such a finding already, without the labels of an incident."""
+        """Return whether the fall-back may have reported this finding already, without incident labels."""
         return self.alert.has_fallback and not self.pending[subject].is_start_seen
 
     def forget(self, now: float) -> None:
@@ -155,7 +162,7 @@ class _Book:
 
 
 class Ledger:
-    """Written by the judges and by the reader of other processes, from any thread. A scrape only reads it."""
+    """The alert records of a region. Judges and peer readers write them, and scrapes read them. Thread-safe."""
 
     def __init__(self, stored: Iterable[Record] = ()) -> None:
         self.thresholds = Thresholds()
@@ -169,9 +176,9 @@ class Ledger:
             (book.ended if record.ended_at else book.open)[record.subject] = record
 
     def judge(self, findings: Findings, now: float, *, is_complete: bool = True, early: Sequence[Trouble] = ()) -> None:
-        """Take in a judgement. Unless it *is_complete*, it ends no alert that only Prometheus remembers.
+        """Apply an evaluation. Unless it *is_complete*, it resolves no alert that only Prometheus remembers.
 
-        *early* has the jobs that have failed too lately for a finding. They count towards a shared incident.
+        *early* holds the jobs that failed too recently to have a finding. They count towards a shared incident.
         """
         with self._lock:
             # A clock that is set back must not make an open record look older than an earlier judgement.
@@ -196,8 +203,8 @@ class Ledger:
             *(Trouble(book.pending[each.subject].since, each.subject[_JOB], each.origin) for each in waiting),
         ]
         own = [each for each in (*book.open.values(), *book.ended.values()) if each.job and not each.shared]
-        # A job keeps its own notification, also after a relapse without a known cause:
-        # the last "resolved" may be late, and would be the last word.
+        # A job with a separate notification keeps it, even after a relapse without a known cause. Otherwise a late
+        # "resolved" could be the last message about the job.
         alone = {each.job for each in own if each.ended_at > now - RELAPSE_SECONDS} & {
             each.job for each in troubles if not each.origin
         }
@@ -220,18 +227,18 @@ class Ledger:
         }
 
     def restart_wait(self, alert: Alert) -> None:
-        """Count the next finding of *alert* from its own start."""
+        """Reset the `for` timers of *alert*."""
         with self._lock:
             self._books[alert.name].pending = {}
 
     def learn(self, theirs: Iterable[Record], now: float) -> None:
-        """Take in the `current` records of another process. Of two records about one subject, the older one holds."""
+        """Merge a peer's `current` records. If both processes have a record for a subject, the older record wins."""
         with self._lock:
             for record in (each for each in theirs if each.is_known):
                 self._books[record.alert].learn(record, now)
 
     def is_judged(self, alert: Alert) -> bool:
-        """Say whether the last judgement of *alert* was complete."""
+        """Return whether the last judgement of *alert* was complete."""
         return self._books[alert.name].complete_at is not None
 
     def open(self, alert: Alert) -> dict[Subject, Record]:
@@ -245,11 +252,11 @@ class Ledger:
             return [each for each in self._books[alert.name].ended.values() if each.ended_at > since]
 
     def notified(self, *alerts: Alert) -> set[Subject]:
-        """Return the subjects of which one of *alerts* notifies a person."""
+        """Return the subjects with an open record of any enabled alert in *alerts*."""
         return {subject for alert in alerts if self.thresholds.is_enabled(alert) for subject in self.open(alert)}
 
     def kept(self, alert: Alert) -> list[Finding]:
-        """Return findings that keep the open records of *alert*."""
+        """Return findings that keep the open records of *alert* open."""
         return [Finding(subject, may_open=False) for subject in self.open(alert)]
 
     def records(self) -> list[Record]:
@@ -258,7 +265,7 @@ class Ledger:
             return [each for book in self._books.values() for each in (*book.ended.values(), *book.open.values())]
 
     def current(self, now: float) -> list[Record]:
-        """Return the records without the open ones that this process cannot confirm."""
+        """Return all records, except open ones that this process cannot confirm."""
         seen = {name for name, book in self._books.items() if now - book.judged_at <= GAP_SECONDS}
         return [each for each in self.records() if each.ended_at or each.alert in seen]
 

@@ -1,4 +1,4 @@
-"""A finding is what a judge sees now. A record is the alert that a lasting finding opens."""
+"""A finding is a problem that a judge currently sees. A record is the alert that opens when a finding persists."""
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
@@ -11,7 +11,7 @@ from telemetry.judging.causes import Cause
 from telemetry.judging.definition import Alert
 
 NAMES_MAX = 9
-"""Names in one sentence. VictoriaMetrics and Mimir limit the length of a label."""
+"""Maximum names in one sentence. VictoriaMetrics and Mimir limit the length of a label."""
 CAUSE_LETTERS_MAX = 500
 AND_MORE = " and more"
 
@@ -21,7 +21,7 @@ Subject = tuple[str, ...]
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """Something that is wrong now. It keeps the record of its subject open, and opens one when it has lasted."""
+    """A current problem. It opens a record for its subject if it persists, and keeps that record open."""
 
     subject: Subject = ()
     cause: str = ""
@@ -30,7 +30,7 @@ class Finding:
     origin: Cause | None = None
     """The cause that it can share with other findings."""
     age_seconds: float = 0.0
-    """How long it had been true when it was first found."""
+    """How long the problem had existed when it was first detected."""
     wait_seconds: float = 0.0
     """How long it must last in addition to the alert's `for`."""
     may_open: bool = True
@@ -38,7 +38,7 @@ class Finding:
     zone: str = ""
     """The datacenter of an agent, for routes and silences."""
     jobs: Collection[Subject] = ()
-    """The jobs that had allocations on the clients that it is about."""
+    """The jobs that had allocations on the affected clients."""
 
 
 Findings = Mapping[Alert, Sequence[Finding] | None]
@@ -57,7 +57,7 @@ class Shared(msgspec.Struct, frozen=True):
     jobs: str = ""
 
     def names(self, job: Subject) -> bool:
-        """Say whether its first message names *job*. A list that was cut off counts as naming every job."""
+        """Return whether its first message names *job*. A list that was cut off counts as naming every job."""
         return self.jobs.endswith(AND_MORE) or "/".join(job) in self.jobs.split(", ")
 
 

@@ -1,7 +1,7 @@
-"""Judges the leader, the quorum and the servers by what servers and clients answer.
+"""Evaluates the leader, the quorum and the servers from the responses of servers and clients.
 
-Silence alone proves nothing, because this process may be cut off. An outage needs an agent that answers and has no
-leader, or servers that refuse connections. One agent that reports a leader disproves it.
+Timeouts alone prove nothing, because this process may be cut off. An outage needs an agent that responds and has no
+leader, or servers that refuse connections. One agent that reports a leader disproves an outage.
 """
 
 import math
@@ -18,22 +18,25 @@ from telemetry.judging.records import Finding, Findings, listed
 from telemetry.nomad.bodies import Autopilot, OwnView
 
 REFUSED_SECONDS = 2.0
-"""Without a leader, while a majority refuses connections. No election can succeed then, so three probes are enough."""
+"""Leaderless time before paging if a majority refuses connections. No election can succeed, so three probes suffice."""
 FAILOVER_SECONDS = 9.0
-"""Without a leader otherwise. The slowest measured failover took 4 s."""
+"""Leaderless time before paging in other cases. The slowest measured failover took 4 s."""
 SMALL_SECONDS = 25.0
-"""Without a leader in a region of one or two servers, which loses its quorum with each restart of 15 s."""
+"""Leaderless time before paging with one or two servers. Such a region loses quorum during every 15 s restart."""
 FORMING_SECONDS = 120.0
-"""Without a leader before this process has seen one: it may have started before the servers. The fall-back pages sooner."""
+"""Leaderless time before paging if this process has never seen a leader.
+
+The process may have started before the servers. The fall-back pages sooner.
+"""
 STARTING_SECONDS = 15.0
-"""Until every server has been read twice after a start. Before that, a missing finding ends no stored record."""
+"""Time to read every server twice after startup. Until then, a missing finding does not resolve a stored record."""
 LEFT_SECONDS = 20.0
 """A server that Raft drops this soon after its last answer has left on purpose. Autopilot drops a dead one after 37 s."""
 JOINING_SECONDS = 90.0
-"""Added to the wait once a server is back. If it is empty, the leader adds it within 60 s, and promotes it 20 s later."""
+"""Extra wait after a server returns. The leader adds a server without data within 60 s, and promotes it 20 s later."""
 
 _VIEW_SECONDS = 5.0
-"""Between two reads of a server's Raft state, by default. A second leader may be this old when it is first seen."""
+"""Default interval between reads of a server's Raft state. A second leader may be this old when first seen."""
 _SMALL = 2
 _WARNINGS = (alerts.AT_RISK, alerts.SHRUNK, alerts.SERVER_DOWN, alerts.SERVER_UNHEALTHY)
 _STATES = {"nonvoter": "has no vote", "failed": "is marked as failed in gossip", "unhealthy": "is unhealthy"}
@@ -52,11 +55,11 @@ class Answer(Enum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Evidence:
-    """What is known at one moment.
+    """The probe results at one moment.
 
-    *servers* has every listed server. *clients* is the best answer of a few clients' agents, which pass the question on to
-    the servers. *expected* is 0 where the settings do not say, and *voters* where no leader does. *leaders* has the
-    servers that say that they lead.
+    *servers* has every listed server. *clients* is the best answer from a few client agents, which forward the request
+    to the servers. *expected* is 0 if not configured, and *voters* is 0 if no leader reports it. *leaders* has the
+    servers that claim to be the leader.
     """
 
     servers: Mapping[str, Answer]
@@ -68,7 +71,7 @@ class Evidence:
 
 
 class KnownServer(msgspec.Struct, frozen=True):
-    """What is stored about a server, because a dead server cannot say it."""
+    """A server's saved identity, which cannot be read while the server is down."""
 
     member: str
     zone: str
@@ -89,7 +92,7 @@ class Tally:
 
     @property
     def size(self) -> int:
-        """The number of servers, with those that are expected and not listed."""
+        """The number of servers, including those that are expected but not listed."""
         return max(self.expected, len(self.answers))
 
     @property
@@ -98,12 +101,12 @@ class Tally:
         return self.having(Answer.REFUSED, Answer.SILENT)
 
     def has_quorum_without(self, servers: set[str]) -> bool:
-        """Say whether the other servers are a majority."""
+        """Return whether the other servers are a majority."""
         return self.size - len(servers) > self.expected // 2
 
     @property
     def is_leaderless(self) -> bool | None:
-        """None if the answers prove neither a leader nor its loss."""
+        """Whether the region has no leader, or None if the answers are inconclusive."""
         answers = {*self.answers.values(), self.clients}
         if Answer.LEADER in answers:
             return False
@@ -113,7 +116,7 @@ class Tally:
 
 
 class Servers:
-    """The judge of a region's servers. *tally* and *tolerated* are of its last judgement."""
+    """The judge of a region's servers. *tally* and *tolerated* come from the last evaluation."""
 
     def __init__(self, ledger: Ledger, known: Mapping[str, KnownServer] | None = None) -> None:
         self.known = dict(known or {})
@@ -134,7 +137,7 @@ class Servers:
         self._restarted_at = -math.inf
 
     def viewed(self, name: str, own: OwnView) -> None:
-        """Take in what a server says of itself. With a full disk it applies no entries, and autopilot calls it healthy."""
+        """Record a server's Raft state. With a full disk it stops applying entries, yet autopilot reports it healthy."""
         self.known[name] = KnownServer(own.member, own.datacenter)
         (self._empty.discard if own.term else self._empty.add)(name)
         if own.leads:
@@ -143,7 +146,7 @@ class Servers:
         self._behind_at[name] = own.applied_index if own.applied_index < self._committed else None
 
     def judge(self, evidence: Evidence, now: float) -> None:
-        """Take in the latest answers."""
+        """Evaluate the server alerts from the latest answers."""
         self._answered_at |= dict.fromkeys(Tally(evidence.servers).having(Answer.LEADER, Answer.NO_LEADER), now)
         self._voters = evidence.voters or self._voters
         self.known = {name: each for name, each in self.known.items() if name in evidence.servers}
@@ -170,7 +173,11 @@ class Servers:
         return {zone: names for zone, names in zones.items() if dark.issuperset(names)}
 
     def _leader(self) -> Findings:
-        """Both alerts wait from the loss of the leader and end with its return. Only one opens, so an outage is one page."""
+        """Return the findings for NomadQuorumLost and NomadNoLeader.
+
+        Both count from the loss of the leader and resolve when there is a leader again. Only one opens, so an outage
+        pages once.
+        """
         tally, ledger = self.tally, self._ledger
         if tally.is_leaderless is None:
             is_alive = tally.having(Answer.DENIED) and tally.has_quorum_without(tally.gone)
@@ -196,12 +203,12 @@ class Servers:
             return {alerts.TWO_LEADERS: [Finding((), cause, age_seconds=_VIEW_SECONDS)]}
         if not evidence.leaders or len(evidence.servers) < self.tally.expected:
             return {alerts.TWO_LEADERS: None}
-        # A silent server may still lead.
+        # An unresponsive server may still act as leader.
         is_hidden = self.tally.having(Answer.SILENT, Answer.DENIED, Answer.UNCLEAR)
         return {alerts.TWO_LEADERS: self._ledger.kept(alerts.TWO_LEADERS) if is_hidden else []}
 
     def _tolerated(self, evidence: Evidence) -> int:
-        """Return how many more servers may fail. A refusal counts before autopilot, which is up to 66 s late."""
+        """Return how many more servers may fail. A refused connection overrides autopilot, which lags by up to 66 s."""
         tally, pilot = self.tally, evidence.autopilot
         quorum = (evidence.voters or tally.expected) // 2 + 1
         failed = tally.having(Answer.NO_LEADER, Answer.REFUSED) | (self._stuck & tally.having(Answer.LEADER))
@@ -215,10 +222,12 @@ class Servers:
     def _warnings(self, evidence: Evidence, now: float) -> Findings:
         tally, pilot, voters = self.tally, evidence.autopilot, evidence.voters
         if self.tolerated is None:
-            # The page reports these servers. A warning that began under the page could be sent after its end.
+            # The page already covers these servers. A warning opened during the page could be sent after the page
+            # resolves.
             is_unknown = tally.is_leaderless is None and not tally.having(Answer.DENIED)
             return {alert: None if is_unknown else self._ledger.kept(alert) for alert in _WARNINGS}
-        # Autopilot counts a server that is silent here: either it hangs, or only this process is cut off from it.
+        # Autopilot reports a server as healthy that does not respond here. Either it hangs, or only this process is cut
+        # off from it.
         is_disputed = pilot is not None and (pilot.voters_healthy or 0) > tally.size - len(tally.gone)
         disputed = tally.having(Answer.SILENT) if is_disputed else set()
         cause = f"{self._troubles(pilot)}Failures tolerated: {self.tolerated}."

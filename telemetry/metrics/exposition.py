@@ -1,7 +1,6 @@
-"""Prometheus' text format 0.0.4, byte for byte as a Nomad prints it.
+"""Prometheus' text format 0.0.4, byte for byte as Nomad prints it.
 
-Prefixes (name, labels and the space behind them) are made once a series and kept by it, and so are its lines while its
-values stay. Pure.
+Each series caches its prefixes (name, labels and trailing space), and caches its lines until a value changes. Pure.
 
 Source: prometheus/common expfmt/text_create.go; the numbers are Go's strconv.FormatFloat(value, 'g', -1, 64).
 """
@@ -17,7 +16,7 @@ from telemetry.catalogue.metric import Metric
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8; escaping=underscores"
 
 Row = str
-"""All lines of one series, each with its end."""
+"""All lines of one series, each ending in a newline."""
 
 
 class Family(NamedTuple):
@@ -28,7 +27,7 @@ class Family(NamedTuple):
 
 
 def header(metric: Metric, name: str) -> str:
-    """Return the HELP and TYPE lines of *metric* as exported under *name*; Nomad's help is the name again."""
+    """Return the HELP and TYPE lines of *metric* under *name*. Nomad's help text just repeats the name."""
     text = name if name.startswith("nomad_") else metric.meaning
     text = text.replace("\\", "\\\\").replace("\n", "\\n")
     return f"# HELP {name} {text}\n# TYPE {name} {metric.kind.value}\n"
@@ -41,7 +40,7 @@ def prefix(name: str, labels: Iterable[tuple[str, str]]) -> str:
 
 @lru_cache(maxsize=4096)
 def _braces(labels: tuple[tuple[str, str], ...]) -> str:
-    """Remembered: a scrape prints the labels of each new job in seven families."""
+    """Format *labels*. Cached, because a scrape prints the labels of each new job in seven families."""
     pairs = ",".join([f'{label}="{_escaped(value)}"' for label, value in labels])
     return f"{{{pairs}}} " if pairs else " "
 
@@ -65,17 +64,17 @@ def row(prefixes: Iterable[str], values: Iterable[float]) -> Row:
 
 
 def pattern(prefixes: Iterable[str]) -> str:
-    """Return what `format_row` makes a line for each of *prefixes* from."""
+    """Return a template for `format_row`, with one line per prefix."""
     return "".join([f"{start.replace('%', '%%')}%s" for start in prefixes])
 
 
 def format_row(lines: str, values: Iterable[float]) -> Row:
-    """Return the *lines* that `pattern` gave with their values."""
+    """Return the template *lines* from `pattern`, filled with *values*."""
     known = COMMON.get
     texts: list[str] = []
     last, text = math.inf, "+Inf\n"
     for value in values:
-        # What was observed once or twice in 10 s has the same quantiles.
+        # Reuse the text: a series with one or two observations in 10 s has equal quantiles.
         if value != last:
             last, text = value, known(value) or format_value(value)
         texts.append(text)
@@ -83,18 +82,18 @@ def format_row(lines: str, values: Iterable[float]) -> Row:
 
 
 COMMON = {float(number): f"{number}\n" for number in range(1024)} | {math.nan: "NaN\n"}
-"""The commonest values, with the line's end: one look-up instead of a conversion.
+"""The most common values, preformatted with a newline to save a conversion.
 
-`math.nan` is found as the object that it is, which is what quantiles of nothing are.
+`math.nan` matches by identity, and empty quantiles use that same object.
 """
 
 
 def format_value(value: float) -> str:
-    """Return *value* as Go prints it, and the line's end: an exponent below 1e-4 and from 1e6 on."""
+    """Return *value* as Go prints it, plus a newline. Go uses an exponent below 1e-4 and from 1e6 up."""
     size = abs(value)
     if 1e-4 <= size < 1e6:
         return f"{value!r}\n" if value % 1 else f"{int(value)}\n"
-    if 1e6 <= size < 1e16:  # Python has no exponent here, Go has
+    if 1e6 <= size < 1e16:  # Go prints an exponent here, but Python does not
         whole_digits, _, fraction = repr(value).lstrip("-").partition(".")
         digits = (whole_digits + fraction).rstrip("0")
         mantissa = f"{digits[0]}.{digits[1:]}" if len(digits) > 1 else digits

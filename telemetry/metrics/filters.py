@@ -1,12 +1,11 @@
-"""Which series an operator wants: prefix_filter and filter_default of the telemetry block.
+"""Metric filtering by `prefix_filter` and `filter_default` in the telemetry block.
 
-The longest prefix that fits decides; where an allowing and a blocking rule are the same, the blocking one does; where
-none fits, filter_default does. A prefix is held against Nomad's dotted key (`nomad.nomad.job.`) and against the name
-as exported (`nomad_nomad_job_`), so that either spelling does what it says: turning one into the other would make the
-first one match `nomad.nomad.job_summary` too. Labels play no part.
+The longest matching prefix decides, and a blocking rule wins a tie. If no prefix matches, `filter_default` decides.
+Labels are ignored. A prefix is matched against both Nomad's dotted key (`nomad.nomad.job.`) and the exported name
+(`nomad_nomad_job_`). Converting dots to underscores would make the first also match `nomad.nomad.job_summary`.
 
-filter_default is about Nomad's series alone: `outrider_*` series, on which alerts rest, go only when a rule names them.
-The registry asks once for each metric, so filtering costs nothing where values are recorded.
+`filter_default` applies only to Nomad's series. Alerts depend on `outrider_*` series, so only an explicit rule drops
+them. The registry checks each metric once, so filtering adds no cost to recording.
 
 Source: go-metrics metrics.go (allowMetric, UpdateFilterAndLabels).
 """
@@ -32,7 +31,7 @@ class Filters:
     def from_rules(cls, prefix_filter: Iterable[str] = (), *, filter_default: bool = True) -> Self:
         """Return the filters for entries such as `+nomad.raft` and `-nomad.nomad.broker`.
 
-        Raises ValueError naming the entry that starts with neither sign or has nothing behind it.
+        Raises ValueError if an entry has no sign or an empty prefix.
         """
         rules = tuple(prefix_filter)
         for rule in rules:
@@ -56,7 +55,7 @@ class Filters:
         return longest not in self.blocked
 
     def _longest(self, name: str, dotted: str) -> str | None:
-        # A blocking rule wins over an allowing one of the same length in the other spelling, too.
+        # A blocking rule wins a tie in length, even against an allowing rule in the other spelling.
         return max(
             (p for p in self.allowed | self.blocked if name.startswith(p) or dotted.startswith(p)),
             key=lambda prefix: (len(prefix), prefix in self.blocked, prefix),

@@ -29,7 +29,7 @@ class View:
         self._samples: list[dict[str, Any]] = []
 
     def add(self, key: str, series: Series) -> None:
-        """Take one series; without a value in the interval it is left out."""
+        """Add one series, unless it has no value in the interval."""
         match series:
             case Gauge():
                 if series.updated >= self._since:

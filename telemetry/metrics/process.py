@@ -1,8 +1,7 @@
-"""The agent's own process: `process_*` as every Prometheus client library names them, and Nomad's `nomad_runtime_*`.
+"""Metrics of the agent's process: the standard `process_*` series, and Nomad's `nomad_runtime_*`.
 
-`process_*` are sampled at each scrape and always there. `nomad_runtime_*` are recorded by the collection loop, as a
-Nomad does, and say what `telemetry.catalogue.runtime` says they mean for a Python process. Reads /proc, so Linux; on
-another system only the series that need no /proc are there.
+`process_*` series are sampled at each scrape and are always present. The collection loop records `nomad_runtime_*`, as
+in Nomad; `telemetry.catalogue.runtime` defines their meaning for Python. Series that need /proc exist only on Linux.
 """
 
 import gc
@@ -24,13 +23,13 @@ _PROC = Path("/proc")
 _PAGE_BYTES = os.sysconf("SC_PAGE_SIZE")
 _TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
 _PAUSES_KEPT = 1_000
-"""Collections between two runs of the collection loop are a few dozen; more than this are not recorded one by one."""
+"""Maximum GC pauses recorded individually between two runs of the collection loop. A few dozen are typical."""
 
 _MADE_A_RECORDING = 4.0
-"""gc.get_stats() alone makes a list and three dictionaries.
+"""Minimum increase of the malloc count per recording: gc.get_stats() alone creates a list and three dictionaries.
 
-CPython counts no allocations, and what an idle process holds stays the same over one collection interval in nine
-(measured, up to 3 s); a rule takes a loop for dead whose gauges stand still.
+CPython does not count allocations. An idle process's block count is unchanged in one interval out of nine (measured,
+for up to 3 s), and a rule treats unchanged gauges as a dead collection loop.
 """
 
 
@@ -40,7 +39,7 @@ def memory_bytes(own: Path = _PROC / "self") -> list[int]:
 
 
 class Process:
-    """Reads the process it runs in; one an agent."""
+    """Reads the metrics of the current process. Each agent has one instance."""
 
     def __init__(self, clock: Clock, proc: Path = _PROC) -> None:
         self._clock = clock
@@ -53,7 +52,7 @@ class Process:
         self.longest_pause_seconds = 0.0
 
     def sample(self) -> Iterator[Sampled]:
-        """Say the `process_*` series; a sampler for `Registry.register_sampler`."""
+        """Yield the `process_*` series. This is a sampler for `Registry.register_sampler`."""
         if self._started is not None:
             yield Sampled(external.PROCESS_START_TIME_SECONDS, self._started)
         times = os.times()
@@ -105,8 +104,8 @@ class Process:
         recorder.set(runtime.SYS_BYTES, float(data))
 
     def _collected(self, phase: str, _info: dict[str, Any]) -> None:
-        # Runs in whatever thread triggered the collection, perhaps inside the registry: so it only notes the pause.
-        # CPython collects in one thread at a time, so the two phases of one collection follow each other.
+        # This runs in the thread that triggered the GC, perhaps inside the registry, so it only stores the pause.
+        # CPython collects in one thread at a time, so the phases of two collections never interleave.
         if phase == "start":
             self._pause_began = self._clock.monotonic()
             return
@@ -127,6 +126,6 @@ def _start_time(proc: Path) -> float | None:
         boot = next(row for row in (proc / "stat").read_text().splitlines() if row.startswith("btime "))
     except (OSError, StopIteration):
         return None
-    # The name, in parentheses, may hold spaces and parentheses of its own.
+    # The process name is in parentheses, and may itself contain spaces and parentheses.
     ticks = int(stat.rpartition(")")[2].split()[19])
     return int(boot.split()[1]) + ticks / _TICKS_PER_SECOND

@@ -1,7 +1,7 @@
-"""The write side of telemetry: what a part of the agent may do with a metric.
+"""The interface through which agent components record metrics.
 
-Labels are given as a tuple of values in the order of `Metric.labels`: cheap at the point of action, and wrong
-arity is a bug that the registry reports at once.
+Labels are a tuple of values in the order of `Metric.labels`, which is cheap for the caller. The registry raises
+immediately if the number of values is wrong.
 """
 
 from collections.abc import Iterator
@@ -27,7 +27,7 @@ class Recorder(Protocol):
 
 @contextmanager
 def timed(recorder: Recorder, metric: Metric, clock: Clock, expansion: str = "") -> Iterator[None]:
-    """Observe how many milliseconds the block takes, be it that it raises."""
+    """Observe how many milliseconds the block takes, even if it raises."""
     began = clock.monotonic()
     try:
         yield
@@ -36,15 +36,15 @@ def timed(recorder: Recorder, metric: Metric, clock: Clock, expansion: str = "")
 
 
 class NullRecorder:
-    """Forgets everything; for parts used outside an agent."""
+    """Discards all values. For components used outside an agent."""
 
     __slots__ = ()
 
     def add(self, metric: Metric, amount: float = 1.0, labels: tuple[str, ...] = (), expansion: str = "") -> None:
-        """Forget an increment."""
+        """Discard an increment."""
 
     def set(self, metric: Metric, value: float, labels: tuple[str, ...] = (), expansion: str = "") -> None:
-        """Forget a value."""
+        """Discard a value."""
 
     def observe(self, metric: Metric, value: float, labels: tuple[str, ...] = (), expansion: str = "") -> None:
-        """Forget an observation."""
+        """Discard an observation."""

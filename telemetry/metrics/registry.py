@@ -1,14 +1,13 @@
-"""The agent's registry: takes observations from any thread and hands out what a scrape shows.
+"""The agent's metric registry. It accepts observations from any thread and renders scrapes.
 
-Series with Nomad's names behave as Nomad's do: each is dropped 60 s after its last update, a counter is born at its
-first increment, a sample has the quantiles of the last 10 s and NaN when there was nothing, a gauge is a float32.
-`outrider_*` series are the other way round: declared or sampled, they are always there.
+Series with Nomad's names behave as in Nomad. Each expires 60 s after its last update. A counter first appears at its
+first increment. A sample has the quantiles of the last 10 s, or NaN without observations. A gauge is a float32.
+`outrider_*` series are declared or sampled, and are always present.
 
-Recording takes no lock, so that a scrape that loses the interpreter in the middle cannot hold up the Raft thread: a value
-is appended to a list, which no thread can tear, and summed when somebody asks. The lock is for new series, for a new
-window every 2 s, for lists grown long, and for reading. It is re-entrant because a signal handler or a finalizer may
-record something in the middle of it. An increment of a series that is expiring in the same microsecond may be lost, as
-in a real Nomad.
+Recording takes no lock, so a scrape that loses the GIL cannot block the Raft thread. Values are appended to a list,
+which is atomic, and summed on read. The lock covers creating a series, starting a window every 2 s, compacting long
+lists, and reading. It is re-entrant, because a signal handler or finalizer may record while it is held. As in Nomad, an
+increment may be lost if its series expires in the same microsecond.
 
 Source: go-metrics prometheus/prometheus.go (PrometheusSink).
 """
@@ -32,23 +31,23 @@ from telemetry.shared.clock import Clock
 from telemetry.shared.windows import NOMADS_FRAME, VALUES_MAX, Frame
 
 EXPIRY_SECONDS = 60.0
-"""go-metrics' default, which Nomad does not let anybody change."""
+"""The default of go-metrics, which is not configurable in Nomad."""
 
 SERIES_MAX = 100_000
-"""A real Nomad with 5,000 jobs exported that many, 10 MB a scrape; beyond, new series are refused and counted."""
+"""Nomad with 5,000 jobs exported this many series, 10 MB per scrape. Further series are refused and counted."""
 
 JOBS_SHARE = 0.95
 """Series of single jobs are refused once the registry is this full. Alerts about the cluster need the rest."""
 
 JOB_SAMPLES_MAX = 500
-"""Series of one sample that name their job. Further jobs are observed together under an empty name, so sums stay right."""
+"""Maximum per-job series of one sample. Further jobs share an empty `job` label, so that sums stay correct."""
 
 _JOB = "job"
 
 _LARGEST = 1.7976931348623157e308
 
 _READ_AT_ONCE = 32
-"""Series a scrape reads before it lets go of the lock: about 0.1 ms."""
+"""How many series a scrape reads before it releases the lock. That takes about 0.1 ms."""
 
 _ORDER, _UPDATED, _VALUE = attrgetter("order"), attrgetter("updated"), attrgetter("value")
 
@@ -59,7 +58,7 @@ _Key = str | tuple[str, str]
 
 
 class Sampled(NamedTuple):
-    """A value that a part of the agent says at the moment of a scrape."""
+    """A value that a component reports at scrape time."""
 
     metric: Metric
     value: float
@@ -83,7 +82,7 @@ class _Family(Generic[S]):
         self._ordered: list[S] = []
         self._unordered: list[S] = []
         self._oldest = math.inf
-        """No series was last updated before this."""
+        """A lower bound on the last update time of every series."""
         self._shown: tuple[list[Gauge], list[float], list[Row]] = ([], [], [])
 
     def put(self, labels: tuple[str, ...], series: S) -> None:
@@ -123,7 +122,7 @@ class _Family(Generic[S]):
 
 
 class _Blocked(dict[tuple[str, ...], S], Generic[S]):
-    """Stands for the series of a metric that a filter blocks: whatever is asked for, one series nobody prints."""
+    """Replaces the series of a filtered metric. Every lookup returns one dummy series, which is never exported."""
 
     def __init__(self, stand_in: S) -> None:
         super().__init__()
@@ -148,7 +147,7 @@ class Registry:
         frame: Frame = NOMADS_FRAME,
     ) -> None:
         self._monotonic = clock.monotonic
-        # Windows are counted from the Unix epoch, so that intervals begin at full tens of seconds as Nomad's do.
+        # Windows count from the Unix epoch, so intervals start on multiples of 10 s, as in Nomad.
         self._epoch = clock.wall() - clock.monotonic()
         self._frame = frame
         self._born_window = self._window(clock.monotonic())
@@ -166,7 +165,7 @@ class Registry:
         self._series_count = 0
         self._refused = 0
         self._unseen: dict[str, Series] = {}
-        """What stands for all refused series of a name: an agent of many jobs comes back with them at every collection."""
+        """One dummy series per name for refused series. An agent with many jobs retries them at every collection."""
         self._purged_at = -math.inf
 
     # Recording.
@@ -174,7 +173,8 @@ class Registry:
     def add(self, metric: Metric, amount: float = 1.0, labels: tuple[str, ...] = (), expansion: str = "") -> None:
         """Increase a counter by *amount*; the first call creates the series.
 
-        Raises ValueError for a negative or infinite amount, a metric that is no counter, or labels that are not its.
+        Raises ValueError if the amount is negative or infinite, the metric is not a counter, or the labels do not
+        match.
         """
         if not 0 <= amount <= _LARGEST:
             raise ValueError(f"metric {metric.name!r}: a counter cannot grow by {amount}")
@@ -195,9 +195,9 @@ class Registry:
                 series.fold(tally)
 
     def set(self, metric: Metric, value: float, labels: tuple[str, ...] = (), expansion: str = "") -> None:
-        """Set a gauge; one with Nomad's name is dropped 60 s after the last call.
+        """Set a gauge. A `nomad_*` gauge expires 60 s after the last call.
 
-        Raises ValueError for a metric that is no gauge, or labels that are not its.
+        Raises ValueError if the metric is not a gauge or the labels do not match.
         """
         try:
             series = self._gauges[(metric.name, expansion) if expansion else metric.name][labels]
@@ -210,7 +210,7 @@ class Registry:
     def observe(self, metric: Metric, value: float, labels: tuple[str, ...] = (), expansion: str = "") -> None:
         """Add one observation, in the unit of the metric, to a sample or a histogram.
 
-        Raises ValueError for a value that is not finite, a metric that is neither, or labels that are not its.
+        Raises ValueError if the value is not finite, the metric has another kind, or the labels do not match.
         """
         if not -_LARGEST <= value <= _LARGEST:
             raise ValueError(f"metric {metric.name!r}: {value} is no observation")
@@ -244,9 +244,9 @@ class Registry:
                 raise ValueError(f"metric {metric.name!r}: a {metric.kind.value} has no zero to declare")
 
     def register_sampler(self, sampler: Sampler, name: str = "") -> None:
-        """Ask *sampler* at every scrape for values of that moment; they never expire.
+        """Call *sampler* at every scrape for current values, which never expire.
 
-        One that raises is logged, counted in outrider_task_failures_total and left out of that scrape.
+        If it raises, the error is logged and counted in outrider_task_failures_total, and the scrape continues.
         """
         name = name or getattr(sampler, "__qualname__", "sampler")
         self.declare(outrider.TASK_FAILURES_TOTAL, (f"sampler {name}",))
@@ -260,7 +260,7 @@ class Registry:
         return self._series_count
 
     def purge(self) -> None:
-        """Drop the series that nobody updated for 60 s. A scrape does it as well, but there may be none."""
+        """Drop the series not updated for 60 s. Scrapes also do this, but the agent may never be scraped."""
         now = self._monotonic()
         self._purged_at = now
         with self._lock:
@@ -289,12 +289,12 @@ class Registry:
         return self.scrape()()
 
     def scrape(self) -> Callable[[], bytes]:
-        """Ask the samplers, which look at parts that belong to this thread; return what makes the body in any thread."""
+        """Run the samplers in this thread, which owns their state. Return a thread-safe function that renders the body."""
         sampled = self._run_samplers()
         return lambda: exposition.encode(self._families_with(sampled))
 
     def in_memory(self) -> dict[str, Any]:
-        """Return the JSON body of `/v1/metrics`: the last finished interval; the one under way if no other is kept."""
+        """Return the JSON body of `/v1/metrics` for the last finished interval, or else for the current one."""
         frame = self._frame
         first = self._window(self._monotonic()) // frame.interval_windows * frame.interval_windows
         if self._born_window < first and frame.intervals_kept > 1:
@@ -310,11 +310,11 @@ class Registry:
         return view.body()
 
     def stats(self) -> Iterator[Sampled]:
-        """Say how many series there are and how many observations were refused."""
+        """Yield the number of series and the number of refused observations."""
         yield Sampled(outrider.METRICS_SERIES, self._series_count)
         yield Sampled(outrider.METRICS_SERIES_REFUSED_TOTAL, self._refused)
 
-    # Inside.
+    # Internals.
 
     def _window(self, now: float) -> int:
         return self._frame.window(now + self._epoch)
@@ -371,7 +371,7 @@ class Registry:
         return series
 
     def _made_room(self, now: float, limit: float) -> bool:
-        # Nobody may be scraping, so what has expired may still be there; looking for it costs, so once a second.
+        # Without scrapes, expired series may remain. Purging is expensive, so do it at most once a second.
         if now - self._purged_at >= 1.0:
             self.purge()
         return self._series_count < limit
@@ -400,17 +400,17 @@ class Registry:
                     continue
                 headers[name] = header
                 by_name[name] = {}
-            # Said twice, a series would make the whole scrape invalid; so the last word counts.
+            # A duplicate series would invalidate the whole scrape, so the last value wins.
             by_name[name][self._sampled_prefix(metric, labels)] = value
         return {name: [exposition.row(values, values.values())] for name, values in by_name.items()}, headers
 
     def _run_samplers(self) -> list[Sampled]:
-        """Return what all samplers say now."""
+        """Return the current values of all samplers."""
         samples: list[Sampled] = []
         for name, sampler in self._samplers:
             try:
                 samples += sampler()
-            except Exception:  # the root of foreign code: one broken part must not blind the whole scrape
+            except Exception:  # one broken sampler must not fail the whole scrape
                 log.exception("sampler failed", extra={"sampler": name})
                 self.add(outrider.TASK_FAILURES_TOTAL, labels=(f"sampler {name}",))
         return samples

@@ -1,7 +1,7 @@
-"""The values behind one series: what a counter, a gauge and a sample hold, and how each becomes lines.
+"""The stored values of counters, gauges and samples, and their exposition lines.
 
-Times are indexes of windows, see `telemetry.shared.windows`, except `updated`, which is monotonic seconds. Values may
-be recorded from any thread; everything else is for one thread at a time, which the registry's lock sees to.
+Times are window indexes (see `telemetry.shared.windows`), except `updated`, which is monotonic seconds. Any thread may
+record values. All other operations need the registry's lock.
 """
 
 import math
@@ -34,20 +34,20 @@ class Gauge:
         self.value = 0.0
         self._name = name
         self._prefix = ""
-        """Made when it is first shown, which is not where it was first set."""
+        """Built at the first scrape, to keep that work out of the recording thread."""
         self._shown: tuple[float | None, Row] = (None, "")
 
     def row(self, _window: int) -> Row:
-        """Return the one line."""
+        """Return the gauge's line."""
         return self.row_of(self.value)
 
     def row_of(self, value: float) -> Row:
-        """Return the line for *value*, in any thread; a gauge with Nomad's name is rounded to float32, as a Nomad does."""
+        """Return the line for *value*. Thread-safe. A `nomad_*` gauge is rounded to float32, as in Nomad."""
         shown, row = self._shown
         if value != shown:
             if not self._prefix:
                 self._prefix = exposition.prefix(self._name, self.labels)
-            # The common ones are whole, and nothing to be rounded.
+            # The common values are small integers and need no rounding.
             text = COMMON.get(value) or format_value(float32(value) if self._name.startswith("nomad_") else value)
             row = self._prefix + text
             self._shown = value, row
@@ -60,11 +60,10 @@ def _order(labels: Labels) -> tuple[int | str, ...]:
 
 
 class _Windowed(ABC, Generic[T]):
-    """Totals since birth and the windows that anybody reads: Nomad's are those of the last 20 s.
+    """Lifetime totals and recent windows. With Nomad's settings, the windows cover the last 20 s.
 
-    Recording appends to `tally.values` without a lock; `settle` brings the totals up to date with what was appended.
-    A thread that was held up between looking at `tally` and appending finds its value settled all the same, as long as
-    it was for less than 10 s.
+    Recording appends to `tally.values` without a lock, and `settle` adds those values to the totals. If a thread stalls
+    for less than 10 s between reading `tally` and appending, its value is still counted.
     """
 
     __slots__ = (
@@ -78,7 +77,7 @@ class _Windowed(ABC, Generic[T]):
         self._row: Row = ""
         self._quiet = frame.quantile_windows
         self._rests_since = math.nan
-        """The last update, once it is so old that nothing can change what is printed but another one."""
+        """The time of the last update, set once the series is idle and only a new update can change its lines."""
         self.labels = labels
         self.order = _order(labels)
         self.updated = now
@@ -87,7 +86,7 @@ class _Windowed(ABC, Generic[T]):
         self.tally = make(-frame.kept_windows)
         self.tallies: deque[T] = deque((self.tally,), frame.kept_windows + 1)
         self._open = [self.tally]
-        """Those to which a thread that was held up may still append."""
+        """The tallies that a stalled thread may still append to."""
 
     def row(self, window: int) -> Row:
         """Return the lines as they are in *window*."""
@@ -95,17 +94,17 @@ class _Windowed(ABC, Generic[T]):
         if updated != self._rests_since:
             self.settle()
             self._row = self._read(window)
-            # Whoever records says when before it appends. What belongs to the newest tally is there by now, if that is old.
+            # Writers set `updated` before they append. Once the newest tally is old, all its values have arrived.
             if self.tally.index <= window - self._quiet and updated < self.tally.until:
                 self._rests_since = updated
         return self._row
 
     @abstractmethod
     def _read(self, window: int) -> Row:
-        """Return the lines from what is settled."""
+        """Return the lines for the settled values."""
 
     def settle(self) -> None:
-        """Add to the totals what was appended since the last time."""
+        """Add newly appended values to the totals."""
         for tally in self._open:
             many = len(tally.values)
             if many > tally.settled:
@@ -115,7 +114,7 @@ class _Windowed(ABC, Generic[T]):
             self._open = [tally for tally in self._open if tally.index >= self.tally.index - self._quiet]
 
     def _printed(self, *values: float) -> Row:
-        """Return a line for each value: those of the last time while nothing changed, as is so with most series."""
+        """Return a line for each value. Reuse the previous lines if nothing changed, which is true of most series."""
         if values != self._shown:
             self._shown = values
             self._row = exposition.format_row(self._pattern, values)
@@ -126,7 +125,7 @@ class _Windowed(ABC, Generic[T]):
         self.count += len(fresh)
 
     def turn(self, window: int, until: float) -> T:
-        """Begin the tally of *window*, which is over at *until*, unless another thread has, and return it."""
+        """Return the tally of *window*, which ends at *until*. Create it unless another thread already has."""
         if self.tally.index != window:
             self.settle()
             self.tally = type(self.tally)(window, until)
@@ -141,7 +140,7 @@ class _Windowed(ABC, Generic[T]):
 
 
 class Counter(_Windowed[Tally]):
-    """A sum since its birth."""
+    """A cumulative sum."""
 
     __slots__ = ()
 
@@ -153,7 +152,7 @@ class Counter(_Windowed[Tally]):
 
 
 class Sample(_Windowed[Sketch]):
-    """Sum and count since its birth, and quantiles of the last 10 s."""
+    """A cumulative sum and count, with the quantiles of the last 10 s."""
 
     __slots__ = ()
 
@@ -171,7 +170,7 @@ class Sample(_Windowed[Sketch]):
 
 
 class Histogram(_Windowed[Tally]):
-    """Observations since its birth, counted by the first of the rising *bounds* that is not below them."""
+    """Cumulative observation counts in buckets. *bounds* are the inclusive upper bounds, ascending."""
 
     __slots__ = ("_bounds", "_counts")
 
@@ -202,12 +201,12 @@ Series = Gauge | Counter | Sample | Histogram
 
 
 def named_labels(metric: Metric, values: tuple[str, ...], host: str | None) -> Labels:
-    """Return the labels of a series by name, in the order they are printed; *host* is a label of its own when given.
+    """Return a series' labels as sorted (name, value) pairs. *host*, if given, adds the label `host`.
 
-    Optional labels without a value are left out, as a Nomad does; at the end they need not be given. A metric that is `labelled_by_job` may be given more:
-    name and value in turn.
+    Empty optional labels are omitted, as in Nomad, and trailing ones need not be passed. A `labelled_by_job` metric
+    accepts extra labels as alternating names and values.
 
-    Raises ValueError when there are not as many values as the metric has labels.
+    Raises ValueError if the number of values does not match the metric's labels.
     """
     own = len(metric.labels)
     more = values[own:]
@@ -220,7 +219,7 @@ def named_labels(metric: Metric, values: tuple[str, ...], host: str | None) -> L
 
 @lru_cache(maxsize=64)
 def _named(names: tuple[str, ...], values: tuple[str, ...], host: str | None) -> Labels:
-    """Remembered for a moment: the series of a new job, or of a new allocation, have the same labels."""
+    """Pair names with values. Cached, because the series of a new job or allocation share their labels."""
     own = len(names)
     more = values[own:]
     pairs = [

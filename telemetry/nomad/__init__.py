@@ -1,1 +1,1 @@
-"""One picture of Nomad: the typed bodies of its API, their reader, and the diagnosis of causes."""
+"""The shared model of Nomad: typed API responses, their reader, and failure diagnosis."""

@@ -1,7 +1,7 @@
-"""Bodies of a Nomad's API to the few values that become series.
+"""Extracts the values for series from Nomad's API responses.
 
-Pure. Each function takes decoded JSON and raises BodyError, with the field, when it cannot be what it should be.
-Source: bodies recorded of Nomad 2.0.5; hashicorp/raft api.go (Stats), whose values are all strings; Nomad, HTTP API
+Pure. Each function takes decoded JSON. If that is invalid, it raises a BodyError that names the field. Source:
+responses recorded from Nomad 2.0.5; hashicorp/raft api.go (Stats), whose values are all strings; Nomad, HTTP API
 (plugins, volumes).
 """
 
@@ -16,7 +16,7 @@ from typing import Annotated, Any, NamedTuple, TypeVar
 import msgspec
 
 OTHER = "other"
-"""What a status that this version does not know counts as, so that no server can make series without bound."""
+"""The label value for any unknown status. It bounds the number of series."""
 
 JOB_STATUSES = ("pending", "running", "dead")
 DEPLOYMENT_STATUSES = (
@@ -27,13 +27,13 @@ NODE_STATUSES = ("initializing", "ready", "down", "disconnected")
 ELIGIBILITIES = ("eligible", "ineligible")
 
 TROUBLES_MAX = 50
-"""Plugins of which trouble is told, so that no cluster can make series without bound."""
+"""Maximum items reported from one list, such as unhealthy plugins. This bounds the number of series."""
 
 VERSION_LETTERS_MAX = 64
-"""Of what a server says it runs, which becomes a label."""
+"""Maximum length of a server's version label."""
 
 NAME_LETTERS_MAX = 253
-"""Of a client's name, which becomes a label: the longest host name."""
+"""Maximum length of a client's name label. It equals the longest valid host name."""
 
 _GONE = frozenset({"down", "disconnected"})
 _COUNTED = Annotated[int, msgspec.Meta(ge=0)]
@@ -45,18 +45,19 @@ T = TypeVar("T")
 
 
 class BodyError(ValueError):
-    """A body is not what that path of a Nomad answers with."""
+    """A response does not have the format that Nomad uses for that path."""
 
 
 class NotAServer(BodyError):
-    """The agent that answered is a client; it speaks of servers by hearsay."""
+    """The responding agent is a client, so it has no server state."""
 
 
 @dataclass(frozen=True, slots=True)
 class OwnView:
-    """What a server says of itself. `last_contact_seconds` is 0 on a leader, infinite where none was ever heard.
+    """A server's self-reported state.
 
-    `version` is empty where it does not say.
+    `last_contact_seconds` is 0 on a leader, and infinite if the server never had contact with one. `version` is empty
+    if unknown.
     """
 
     member: str
@@ -77,9 +78,9 @@ class OwnView:
 
 @dataclass(frozen=True, slots=True)
 class Autopilot:
-    """What the leader's autopilot thinks; *leader* is the member name of the leader, empty for none.
+    """Autopilot's health report. *leader* is the leader's member name, or empty without a leader.
 
-    *voters_healthy* is None for the seconds after an election in which the body names no server.
+    *voters_healthy* is None for a few seconds after an election, while the response lists no servers.
     """
 
     leader: str
@@ -91,7 +92,7 @@ class Autopilot:
 
 
 class Client(NamedTuple):
-    """A client, as the labels of a series name it."""
+    """The labels that identify a client."""
 
     name: str
     node_id: str
@@ -109,15 +110,16 @@ class ListedClient(NamedTuple):
     takes_work: bool
     detected: tuple[str, ...] = ()
     undetected: tuple[tuple[str, str], ...] = ()
-    """The names of its drivers; for undetected ones also the message, unless they are disabled."""
+    """Name and message of each undetected driver that is not disabled. `detected` holds only names."""
 
 
 @dataclass(frozen=True, slots=True)
 class NodeCounts:
-    """Clients by (status, eligibility), every combination included, and how many are drained.
+    """Client counts for every (status, eligibility) pair, and the number of draining clients.
 
-    *in_service* leaves out clients that ended while ineligible, or were replaced by one of the same name. *down* has name and
-    ID of those in service that are down or disconnected. *ready* has the IDs of the ready ones, in order.
+    *in_service* excludes clients that went down while ineligible or were replaced by a client of the same name. *down*
+    has the name and ID of in-service clients that are down or disconnected. *ready* has the sorted IDs of ready
+    clients.
     """
 
     kinds: Mapping[tuple[str, str], int]
@@ -131,12 +133,12 @@ class NodeCounts:
     """Name and ID of a client, its driver, and the driver's message."""
     clients: tuple[ListedClient, ...] = ()
     is_current: bool = False
-    """Whether the list is the leader's."""
+    """Whether the list came from the leader."""
 
 
 @dataclass(frozen=True, slots=True)
 class Troubles:
-    """How many of something are wrong, by the labels of their series; nothing of what is well."""
+    """Counts of unhealthy items, keyed by the labels of their series. Healthy items have no entry."""
 
     counts: Mapping[tuple[str, ...], int]
 
@@ -147,7 +149,7 @@ def leader_address(body: Any) -> str:
 
 
 def own_view(body: Any) -> OwnView:
-    """Return what /v1/agent/self says of a server. Raises NotAServer when it is a client's."""
+    """Parse a server's /v1/agent/self response. Raises NotAServer if the agent is a client."""
     if (typed(body, _AnySelf).stats.get("nomad") or {}).get("server") != "true":
         raise NotAServer("this agent is not a server; name the address of a server's HTTP API")
     found = typed(body, _Self)
@@ -272,9 +274,9 @@ def plugins_missing(items: Iterable[Any]) -> Troubles:
 
 
 def volumes_unschedulable(items: Iterable[Any]) -> Troubles:
-    """Return how many volumes cannot be scheduled, by (plugin, namespace, volume): those of one plugin fail together.
+    """Return the number of unschedulable volumes per plugin, because a plugin's volumes fail together.
 
-    Namespace and volume are those of the first one.
+    The key is (plugin, namespace, volume), and names the plugin's first such volume.
     """
     first: dict[str, tuple[str, str]] = {}
     counts: Counter[str] = Counter()
@@ -322,7 +324,7 @@ def typed(body: Any, kind: type[T]) -> T:
 
 class _AnySelf(msgspec.Struct, frozen=True):
     stats: dict[str, dict[str, Any] | None]
-    """A group is null where there is nothing to say: `vault` on a Nomad 1.7 to 1.9 without Vault."""
+    """An empty section is null, such as `vault` on Nomad 1.7 to 1.9 without Vault."""
 
 
 class _NomadStats(msgspec.Struct, frozen=True):
@@ -366,7 +368,7 @@ class Member(msgspec.Struct, frozen=True):
         return (self.Tags or {}).get(name, default)
 
     def serves(self, region: str) -> bool:
-        """Say whether it is a Nomad server of *region*."""
+        """Return whether it is a Nomad server of *region*."""
         return (self.tag("role"), self.tag("region")) == ("nomad", region)
 
     @property
@@ -376,7 +378,7 @@ class Member(msgspec.Struct, frozen=True):
 
     @property
     def vote(self) -> str:
-        """Whose vote it has or shares. In Nomad Enterprise, a redundancy zone has one vote, and a read replica has none."""
+        """The key of the server's vote. In Nomad Enterprise a redundancy zone shares one, and a read replica has none."""
         return "" if self.tag("nonvoter") else self.tag("ap_zone") or self.Name
 
     @property
@@ -462,7 +464,7 @@ class _Drain(msgspec.Struct, frozen=True):
 
 
 class Node(msgspec.Struct, frozen=True):
-    """A client as the list has it."""
+    """A client in the node list."""
 
     Status: str
     SchedulingEligibility: str = "eligible"
@@ -484,7 +486,7 @@ class Node(msgspec.Struct, frozen=True):
 
     @property
     def listed(self) -> ListedClient:
-        """What the judge of clients needs."""
+        """The fields that client alerts need."""
         zone = self.Datacenter[:NAME_LETTERS_MAX]
         drivers = {intern(name[:NAME_LETTERS_MAX]): each for name, each in (self.Drivers or {}).items() if each}
         undetected = tuple(
@@ -499,12 +501,12 @@ class Node(msgspec.Struct, frozen=True):
 
     @property
     def client(self) -> Client:
-        """Its labels."""
+        """The labels that identify the client."""
         return Client(self.Name[:NAME_LETTERS_MAX], self.ID[:NAME_LETTERS_MAX])
 
 
 class _JudgedNode(Node, frozen=True):
-    """Without this field, a drained client would count as lost."""
+    """A node with `SchedulingEligibility` required. Without that field, a drained client would count as lost."""
 
     SchedulingEligibility: str
 
@@ -541,5 +543,5 @@ class _Count(msgspec.Struct, frozen=True):
 
 
 for _kind in (_AnySelf, _Self, Health, Gossip, Node, _JudgedNode, NodeDetails, _WithStatus, _Plugin, _Volume, _Count):
-    # msgspec studies a type at its first use, and the process crashes when two threads do so at once.
+    # msgspec compiles a type on first use, and the process crashes if two threads do so at once.
     msgspec.json.Decoder(_kind)

@@ -1,7 +1,7 @@
-"""The one diagnosis: reads from an allocation's status and task events what went wrong, and when. Pure.
+"""Determines what went wrong and when, from an allocation's status and task events. Pure.
 
-Pages, metrics, the history, `outrider why` and `outrider deploy` all take their causes from here.
-Source: the events of Nomad 1.11.3 during each of these faults; nomad/structs/structs.go (TaskEvent).
+Pages, metrics, the history, `outrider why` and `outrider deploy` all take their causes from here. Source: the events of
+Nomad 1.11.3 during each of these faults; nomad/structs/structs.go (TaskEvent).
 """
 
 import re
@@ -29,7 +29,7 @@ _OUT_OF_MEMORY = "out of memory"
 _FROM_VAULT = re.compile(r"Vault: failed|(?:Missing|Template failed): .*\bvault\.(?:read|list|write|pki)\(")
 
 NO_SECRET = "no secret from Vault"  # noqa: S105
-"""Why a task failed whose login to Vault, or whose template with a secret, failed."""
+"""The failure reason for a failed Vault login, or for a template that cannot read its secret."""
 BY_TEMPLATE = "restarted by a template"
 WAITS_FOR_SECRET = "waits for a secret from Vault"  # noqa: S105
 
@@ -64,9 +64,9 @@ class Fault:
 
     kind: Kind
     text: str
-    """For a caller with a token. It may quote Nomad's messages, which can hold secrets."""
+    """The full explanation, only for callers with a token. It may quote Nomad's messages, which can hold secrets."""
     reason: str = ""
-    """For pages and labels, which need no token: one of a few fixed phrases."""
+    """One of a few fixed phrases. Safe for pages and labels, which can be read without a token."""
     at: float = 0.0
     allocation: Allocation | None = None
     task: str = ""
@@ -76,7 +76,7 @@ class Fault:
 
 
 class Failure(NamedTuple):
-    """A task that failed: when, in nanoseconds, which, and why in words of which there are few."""
+    """A task failure: its time in nanoseconds, the task, and one of a few fixed reasons."""
 
     at: int
     task: str
@@ -118,7 +118,7 @@ def diagnose(allocation: Allocation) -> list[Fault]:
 
 
 def faults_of(allocation: Allocation) -> list[Fault]:
-    """Return the same without the restarts that a person or a template asked for."""
+    """Return the faults from `diagnose`, except restarts that an operator or a template requested."""
     return [fault for fault in diagnose(allocation) if fault.kind is not Kind.RESTART]
 
 
@@ -168,12 +168,12 @@ def unplaced(group: str, failure: PlacementFailure, job: Job | None = None) -> F
 
 
 def is_about_vault(message: str) -> bool:
-    """Say whether the message of a task event reports a failed login to Vault, or a secret that did not come."""
+    """Return whether a task event's message reports a failed Vault login or a missing secret."""
     return _FROM_VAULT.search(message) is not None
 
 
 def _of_task(allocation: Allocation, task: str, state: TaskState) -> list[Fault]:
-    # A deployment's verdict can stand between a task's exit and its restart.
+    # An "Alloc Unhealthy" event can come between a task's exit and its restart.
     events = [event for event in state.Events or () if event.Type != "Alloc Unhealthy"]
     found: list[Fault] = []
     started = earlier = 0  # *earlier* counts the faults before the present attempt.
@@ -195,7 +195,7 @@ def _of_task(allocation: Allocation, task: str, state: TaskState) -> list[Fault]
 
 
 def _is_counted(event: TaskEvent) -> bool:
-    """Say whether Nomad counts a failure. A restart that a person or a template asked for has no reason."""
+    """Return whether Nomad counts a failure. A restart that a person or a template asked for has no reason."""
     if event.Type in _RESTARTS and (event.RestartReason or (event.Details or {}).get("restart_reason")):
         return True
     return event.FailsTask or (event.Type == "Killing" and is_about_vault(event.DisplayMessage))

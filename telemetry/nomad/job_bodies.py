@@ -1,8 +1,8 @@
-"""Jobs, allocations and deployments as a Nomad's lists and event stream have them.
+"""Types for the jobs, allocations and deployments in Nomad's lists and event stream.
 
-Pure. Decoded straight from the text, as 20,000 allocations are 50 MB of JSON of which little is used here. Lists write
-null where events leave a field out.
-Source: Nomad 1.3.14 and 1.11.3, whose streams were recorded; nomad/structs/structs.go (TaskEvent).
+Pure. They are decoded directly from bytes, because 20,000 allocations are 50 MB of JSON and few fields are used. Lists
+write null where events omit a field. Source: recorded streams of Nomad 1.3.14 and 1.11.3; nomad/structs/structs.go
+(TaskEvent).
 """
 
 import re
@@ -57,18 +57,18 @@ class Transition(msgspec.Struct, frozen=True):
 
 
 class AllocationHealth(msgspec.Struct, frozen=True):
-    """What a deployment thinks of an allocation."""
+    """An allocation's deployment health."""
 
     Healthy: bool | None = None
     Timestamp: datetime | None = None
 
 
 class Reschedules(msgspec.Struct, frozen=True):
-    """The failed allocations that one replaces; only its presence matters."""
+    """An allocation's reschedule history; only its presence matters."""
 
 
 class Allocation(msgspec.Struct, frozen=True):
-    """An allocation, as both the list and the event have it."""
+    """An allocation from a list or an event."""
 
     ID: str
     Namespace: str
@@ -93,7 +93,7 @@ class Allocation(msgspec.Struct, frozen=True):
     DesiredDescription: str = ""
     NodeName: str = ""
     JobVersion: int | None = None
-    """Only lists have it."""
+    """Present in lists, but not in events."""
 
     @property
     def was_lost(self) -> bool:
@@ -102,12 +102,12 @@ class Allocation(msgspec.Struct, frozen=True):
 
     @property
     def is_wanted(self) -> bool:
-        """Whether Nomad wants it to run and it may."""
+        """Whether Nomad wants the allocation to run and it has not ended."""
         return self.DesiredStatus == "run" and self.ClientStatus in {"pending", "running", "unknown"}
 
     @property
     def started_at(self) -> float:
-        """When the last of its tasks started that runs, in Unix seconds; 0 when none does."""
+        """The latest start time among the running tasks, in Unix seconds, or 0 if no task is running."""
         states = (self.TaskStates or {}).values()
         return max((seconds_of(state.StartedAt) for state in states if state.State == "running"), default=0.0)
 
@@ -132,18 +132,18 @@ class Allocation(msgspec.Struct, frozen=True):
 
 
 STEADY_SECONDS = 10.0
-"""How long a task has to run before it counts as having run; the `min_healthy_time` of a job that says nothing."""
+"""How long a task must run to count as having served: Nomad's default `min_healthy_time`."""
 
 
 class Limits(msgspec.Struct, frozen=True):
-    """Between which counts an autoscaler may choose."""
+    """A group's autoscaling limits."""
 
     Max: int = 0
     Enabled: bool = False
 
 
 class TaskLifecycle(msgspec.Struct, frozen=True):
-    """When a task runs that is not a main task."""
+    """The `lifecycle` block of a task. Main tasks have none."""
 
     Hook: str = ""
     Sidecar: bool = False
@@ -172,12 +172,12 @@ class Service(msgspec.Struct, frozen=True):
 
     @property
     def provider(self) -> str:
-        """Who runs its checks: "nomad" or "consul"."""
+        """The provider that runs the checks: "nomad" or "consul"."""
         return self.Provider or "consul"
 
     @property
     def decides_health(self) -> bool:
-        """Whether a deployment that looks at checks waits for all of these."""
+        """Whether a check-based deployment waits for all of this service's checks."""
         return all(check.OnUpdate != "ignore" for check in self.Checks or ())
 
 
@@ -235,7 +235,7 @@ class TaskGroup(msgspec.Struct, frozen=True):
 
     @property
     def registrations(self) -> int:
-        """How many entries an allocation has in Nomad's catalog at least, while its main tasks run."""
+        """The minimum number of Nomad catalog entries per allocation while its main tasks run."""
         of_tasks = (each for task in self.Tasks or () if task.Lifecycle is None for each in task.Services or ())
         return len({each.Name for each in (*(self.Services or ()), *of_tasks) if each.provider == "nomad"})
 
@@ -256,12 +256,12 @@ class TaskGroup(msgspec.Struct, frozen=True):
 
     @property
     def is_at_maximum(self) -> bool:
-        """Whether an autoscaler may not make it larger."""
+        """Whether the group has reached its autoscaling maximum."""
         return self.Scaling is not None and self.Scaling.Enabled and 0 < self.Scaling.Max <= self.Count
 
 
 class Schedule(msgspec.Struct, frozen=True):
-    """When a job is to be started."""
+    """The `periodic` block of a job."""
 
     Enabled: bool = False
     Spec: str = ""
@@ -308,7 +308,7 @@ class JobVersions(msgspec.Struct, frozen=True):
 
 
 class Namespace(msgspec.Struct, frozen=True):
-    """A namespace as the list has it."""
+    """An entry of the namespace list."""
 
     Name: str
 
@@ -330,7 +330,7 @@ class Registration(msgspec.Struct, frozen=True):
 
 
 class GroupSummary(msgspec.Struct, frozen=True):
-    """How many allocations of a group have no place, and how many ever ended."""
+    """A group's allocation counts. The counts of ended allocations are cumulative."""
 
     Queued: int = 0
     Complete: int = 0
@@ -356,7 +356,7 @@ class Summaries(msgspec.Struct, frozen=True):
 
 
 class JobStub(msgspec.Struct, frozen=True):
-    """A job as the list has it."""
+    """An entry of the job list."""
 
     ID: str
     Namespace: str = "default"
@@ -372,7 +372,7 @@ class JobStub(msgspec.Struct, frozen=True):
 
 
 class DeploymentGroup(msgspec.Struct, frozen=True):
-    """How far a deployment is with a group."""
+    """A deployment's progress for one group."""
 
     DesiredTotal: int = 0
     DesiredCanaries: int = 0
@@ -382,7 +382,7 @@ class DeploymentGroup(msgspec.Struct, frozen=True):
 
     @property
     def deadline(self) -> float:
-        """When it has to make progress, in Unix seconds; 0 before an allocation is placed."""
+        """The progress deadline in Unix seconds, or 0 before an allocation is placed."""
         return seconds_of(self.RequireProgressBy)
 
 
@@ -447,7 +447,7 @@ class Plan(msgspec.Struct, frozen=True):
 
 
 class Evaluation(msgspec.Struct, frozen=True):
-    """What a scheduler came to."""
+    """The result of a scheduler evaluation."""
 
     Namespace: str
     JobID: str
@@ -461,7 +461,7 @@ class Evaluation(msgspec.Struct, frozen=True):
 
 
 class Payload(msgspec.Struct, frozen=True, rename="pascal"):
-    """The one thing that an event is about."""
+    """The subject of an event. At most one field is set."""
 
     job: Job | None = None
     allocation: Allocation | None = None
@@ -503,13 +503,13 @@ class _Line(msgspec.Struct, frozen=True):
 
 
 def parent_of(job: str) -> str:
-    """Guess from its ID which job started *job*. The exporter itself goes by `ParentID`."""
+    """Guess the parent of *job* from its ID. The exporter itself uses `ParentID`."""
     found = _CHILD.match(job)
     return found[1] if found else job
 
 
 def seconds_of(moment: datetime | None) -> float:
-    """Return Unix seconds; 0 for none, which Go also writes as the year 1."""
+    """Return *moment* in Unix seconds, or 0 for None and for Go's zero time (year 1)."""
     return 0.0 if moment is None or moment.year == 1 else moment.timestamp()
 
 
@@ -524,25 +524,25 @@ _LISTS: dict[type, msgspec.json.Decoder[Any]] = {
 }
 _VERSIONS = msgspec.json.Decoder(JobVersions)
 _CHECKS = msgspec.json.Decoder(dict[str, CheckResult] | None)
-msgspec.json.Decoder(Plan)  # Studied before any thread uses it: see the end of bodies.py.
+msgspec.json.Decoder(Plan)  # Compiled before any thread uses it: see the end of bodies.py.
 _LINE = msgspec.json.Decoder(_Line)
 _PAYLOAD = msgspec.json.Decoder(Payload)
 
 
 def decode_job(body: bytes) -> Job:
-    """Return the job that /v1/job/ID answers with; raise BodyError when it is none."""
+    """Decode the response of /v1/job/ID. Raises BodyError."""
     return _decoded(_JOB, body)  # type: ignore[no-any-return]
 
 
 def decode_versions(body: bytes) -> list[Job]:
-    """Return the jobs that /v1/job/ID/versions answers with; raise BodyError when it is something else."""
+    """Decode the response of /v1/job/ID/versions. Raises BodyError."""
     return _decoded(_VERSIONS, body).Versions or []
 
 
 def decode_checks(body: bytes) -> dict[str, bool | None]:
-    """Return for each service of an allocation whether all its checks pass; raise BodyError for another body.
+    """Return, for each service of an allocation, whether all its checks pass. Raises BodyError.
 
-    None says that no check fails, and one has not run yet.
+    None means that no check is failing but at least one is pending.
     """
     states: dict[str, set[str]] = {}
     for result in (_decoded(_CHECKS, body) or {}).values():
@@ -554,12 +554,12 @@ def decode_checks(body: bytes) -> dict[str, bool | None]:
 
 
 def decode_list(kind: type[T], body: bytes) -> list[T]:
-    """Return the items of a list, each as a *kind*; raise BodyError when it is none."""
+    """Decode a list of *kind* items. Raises BodyError."""
     return _decoded(_LISTS[kind], body) or []
 
 
 def decode_events(line: bytes) -> list[Event]:
-    """Return the events of a line of the stream; raise BodyError when it is none."""
+    """Decode the events in one line of the stream. Raises BodyError."""
     return [each.opened() for each in _decoded(_LINE, line).Events or ()]
 
 

@@ -1,7 +1,7 @@
-"""The one reader of a region: asks the first agent that answers, and returns typed bodies.
+"""Reads typed responses from the first agent of a region that responds.
 
-It asks only the agents that it was given, never one that Nomad names: the token goes with every request. Reads are stale,
-because a Nomad without a leader holds any other read for five seconds and then fails it.
+Every request carries the token, so it goes only to the given agents, never to an address from Nomad. Reads are stale,
+because without a leader Nomad blocks any other read for five seconds and then fails it.
 """
 
 import threading
@@ -22,13 +22,13 @@ LOG_BYTES = 2_048
 """How much of the end of stderr is read."""
 _HEALTH = "/v1/operator/autopilot/health"
 _STUDYING = threading.Lock()
-"""msgspec studies a type at its first use, and the process crashes when two threads do so at once."""
+"""msgspec compiles a type on first use, and the process crashes if two threads do so at once."""
 
 T = TypeVar("T")
 
 
 class Unread(NamedTuple):
-    """A read that failed, and the right that it needs."""
+    """A failed read, and the ACL permission that it needs."""
 
     what: str
     path: str
@@ -47,7 +47,7 @@ class Reader:
         self._agents = (api, *others)
 
     def within(self, seconds: float) -> "Reader":
-        """Return a reader of the present agent alone, for a request that depends on the leader or on a client."""
+        """Return a reader with this timeout and no failover, for requests that depend on the leader or a client."""
         return Reader(replace(self.api, timeout_seconds=seconds))
 
     def ask(
@@ -75,7 +75,7 @@ class Reader:
         return self.ask(lambda session: read(session, path, kind, params))
 
     def find(self, path: str, kind: type[T], params: Params | None = None) -> T | None:
-        """Return the same, or None if Nomad has no such thing."""
+        """Return the body as `get` does, or None on a 404."""
         try:
             return self.get(path, kind | None, params)  # type: ignore[arg-type]
         except ApiError as error:
@@ -84,7 +84,7 @@ class Reader:
             return None
 
     def optional(self, what: str, right: str, path: str, kind: type[T], params: Params | None = None) -> T | None:
-        """Return the same, or None with an entry in `unread`."""
+        """Return the body as `get` does. On failure, add an entry to `unread` and return None."""
         try:
             return self.get(path, kind, params)
         except ApiFailure as error:
@@ -98,7 +98,7 @@ class Reader:
             try:
                 return read(session, "/v1/status/leader", str)
             except ApiError as error:
-                # That is the answer of a client that reaches no server.
+                # A client that reaches no server responds with 500.
                 if error.status != HTTPStatus.INTERNAL_SERVER_ERROR:
                     raise
                 self.unread.append(Unread("cannot read the leader", "/v1/status/leader", "", error))
@@ -107,7 +107,7 @@ class Reader:
         return self.ask(question, seconds, ApiFailure)
 
     def region(self) -> str:
-        """Return the region that is asked, or "". Anybody may list the regions; with several, only the agent knows."""
+        """Return the region's name, or "". Listing regions needs no token; if there are several, ask the agent."""
         regions = [self.api.region] if self.api.region else []
         with suppress(ApiFailure):
             regions = regions or self.find("/v1/regions", list[str]) or []

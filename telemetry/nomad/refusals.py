@@ -1,4 +1,4 @@
-"""What to do about a bad answer of a Nomad: one sentence with the place, what was said, and the remedy; pure."""
+"""Explains a failed Nomad request in one sentence: the address, the error and the fix. Pure."""
 
 import re
 from http import HTTPStatus
@@ -25,7 +25,7 @@ _OF_UNREACHABLE = (
     ("EOF", "if the agent uses TLS, start the address with https://"),
     ("reset by peer", "if the agent uses TLS, start the address with https://"),
 )
-"""What stands in the reason, and the remedy; the first that is there counts."""
+"""Pairs of an error substring and its fix. The first match wins."""
 _OF_STATUS = {
     HTTPStatus.UNAUTHORIZED: "a proxy in front of Nomad asks for a login; set NOMAD_HTTP_AUTH=USER:PASSWORD, or give the agent's own address",
     HTTPStatus.NOT_FOUND: (
@@ -38,7 +38,7 @@ _NOMAD_SPEAKS_TLS = "HTTP request to an HTTPS server"
 
 
 def explained(place: str, error: ApiFailure, api: ApiSettings | None = None, needed: str = READING_TOKEN) -> str:
-    """Return what *error*, of a request with *api* to the URL *place*, means and what to do. The command needs the token *needed*."""
+    """Explain *error* from a request to the URL *place*, with a fix. *needed* describes the required token."""
     if isinstance(error, ApiMalformed):
         return (
             f"{place} returned a response that is not from Nomad's API. The response may be a proxy's web page. Give"
@@ -85,7 +85,7 @@ def _remedy(error: ApiError) -> str:
 
 
 def _shown(text: str) -> str:
-    """Return the beginning of *text* on one line, and of a page of HTML only what it is."""
+    """Return the start of *text* on one line, or just "an HTML page" for HTML."""
     if re.match(r"\s*<(?:!doctype|html)", text, re.IGNORECASE):
         return "an HTML page"
     line = " ".join(text.split())

@@ -15,7 +15,7 @@ class Source(Enum):
     LEADER = "leader", "/v1/status/leader", "none"
     """Every server's own view of the leader; open to everybody."""
     SELF = "self", "/v1/agent/self", 'agent { policy = "read" }'
-    """What each server says of itself."""
+    """Each server's self-reported state."""
     AUTOPILOT = "autopilot", "/v1/operator/autopilot/health", 'operator { policy = "read" }'
     NODES = "nodes", "/v1/nodes", 'node { policy = "read" }'
     JOBS = "jobs", "/v1/jobs", _NAMESPACES
@@ -61,4 +61,4 @@ def index_only(path: str) -> dict[str, str | int]:
 OF_EACH_SERVER = (Source.LEADER, Source.SELF)
 LISTS = (Source.NODES, Source.JOBS, Source.DEPLOYMENTS, Source.EVALUATIONS, Source.PLUGINS, Source.VOLUMES)
 OF_THE_CLUSTER = (Source.AUTOPILOT, *LISTS, Source.WORKLOAD)
-"""Read from one server, whichever answers."""
+"""Cluster-wide sources, read from any server that responds."""

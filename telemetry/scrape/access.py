@@ -1,14 +1,14 @@
-"""How Prometheus speaks to an API: http or https, with which certificates, and as whom.
+"""How Prometheus connects to an API: scheme, certificates and token.
 
-Pure values; secrets are files, named as Prometheus sees them, and are never read here.
-Source: Prometheus, configuration of scrape_config and of `tls_config`; `http_headers` is there from 2.55.
+Pure values. Secrets are file paths as Prometheus sees them, and are never read here. Source: Prometheus, configuration
+of `scrape_config` and `tls_config`; `http_headers` needs 2.55 or later.
 """
 
 from dataclasses import dataclass
 from typing import Any
 
 ROLE, REGION = "{role}", "{region}"
-"""Stand in `server_name` for what differs: a Nomad's certificates are for server.global.nomad and client.global.nomad."""
+"""Placeholders in `server_name`. Nomad's certificates have names like server.global.nomad and client.global.nomad."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -25,7 +25,7 @@ class Access:
     server_name: str = ""
     token_file: str = ""
     token_header: str = ""
-    """The header for the token; empty for `Authorization: Bearer`, which a Nomad takes as well as its own."""
+    """The header for the token. Empty means `Authorization: Bearer`, which Nomad also accepts."""
 
     def __post_init__(self) -> None:
         if bool(self.cert_file) != bool(self.key_file):
@@ -37,32 +37,32 @@ class Access:
 
     @property
     def has_tls_settings(self) -> bool:
-        """Tell whether anything is set that only https uses."""
+        """Whether any TLS option is set."""
         return bool(self.ca_file or self.cert_file or self.server_name)
 
     @property
     def files(self) -> dict[str, str]:
-        """The paths that are set, by their fields."""
+        """The file paths that are set, by field name."""
         return {
             name: path for name in ("token_file", "ca_file", "cert_file", "key_file") if (path := getattr(self, name))
         }
 
     @property
     def scheme(self) -> str:
-        """The word before :// in an address."""
+        """The URL scheme."""
         return "https" if self.is_https else "http"
 
     @property
     def differs_by_region(self) -> bool:
-        """Tell whether each region needs settings of its own."""
+        """Whether each region needs different settings."""
         return REGION in self.server_name
 
     def server_name_of(self, role: str, region: str) -> str:
-        """Return the name that the certificate of an agent must have; empty where its address is looked for in it."""
+        """Return the name expected in an agent's certificate, or "" to verify against the agent's address."""
         return self.server_name.replace(ROLE, role).replace(REGION, region)
 
     def client(self, role: str = "", region: str = "") -> dict[str, Any]:
-        """Return the settings of a HTTP client in Prometheus' words, without the scheme."""
+        """Return Prometheus' HTTP client settings, without the scheme."""
         texts = {
             "ca_file": self.ca_file,
             "cert_file": self.cert_file,

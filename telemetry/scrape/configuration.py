@@ -1,9 +1,10 @@
-"""From a cluster's description to the scrape part of prometheus.yml, and to file_sd target files.
+"""Builds the scrape part of prometheus.yml, and the file_sd target files, from a cluster description.
 
-Targets carry `cluster`, `region`, `role` and a speaking `instance`. Nomad's own labels give way to them
-(`honor_labels: false`), so that Nomad's `job` arrives as `exported_job` and never hides the scrape job.
-Source: a real Nomad puts the id of each Raft peer into metric names beside a labelled form of the same series;
-these names grow with every server that ever joined, and are dropped at scrape.
+Targets carry `cluster`, `region`, `role` and a readable `instance`. These override Nomad's labels (`honor_labels:
+false`), so Nomad's `job` becomes `exported_job` and never hides the scrape job.
+
+Nomad exports each Raft peer series twice: with a label, and with the peer ID in the name. The second form adds names
+for every server that ever joined, so it is dropped at scrape time.
 """
 
 import re
@@ -34,7 +35,7 @@ _NOT_IN_A_FILE_NAME = re.compile(r"[^A-Za-z0-9_.-]")
 
 
 def scrape_configs(description: ClusterDescription) -> list[dict[str, Any]]:
-    """Return the list that stands under `scrape_configs` in prometheus.yml, in an order that never varies."""
+    """Return the `scrape_configs` of prometheus.yml, in a stable order."""
     configs = [_agents(job, description) for job in jobs(description)]
     configs += _discoveries(description)
     configs.append(_neighbours(JOB_PROMETHEUS, list(description.prometheus_servers), description))
@@ -43,14 +44,14 @@ def scrape_configs(description: ClusterDescription) -> list[dict[str, Any]]:
 
 
 def fragment_scrape_configs(description: ClusterDescription) -> list[dict[str, Any]]:
-    """Return the same for a Prometheus of an operator's own, whose global times are not those that the rules are made for."""
+    """Return `scrape_configs` with explicit intervals, for an existing Prometheus whose globals may not suit the rules."""
     times = _scrape_times(description)
     return [{"job_name": config["job_name"], **times, **config} for config in scrape_configs(description)]
 
 
 @dataclass(frozen=True, slots=True)
 class Job:
-    """One scrape job: the targets of one role, in all regions or, where their settings differ, in one."""
+    """One scrape job: the targets of one role in all regions, or in one region if their settings differ."""
 
     name: str
     role: AgentRole
@@ -63,7 +64,7 @@ class Job:
 
     @property
     def discovered_file(self) -> str:
-        """The file of those that `outrider discovery write` finds besides."""
+        """The file of the additional targets that `outrider discovery write` finds."""
         return f"targets/discovered/{self.name}.json"
 
 
@@ -86,7 +87,7 @@ def prometheus_config(description: ClusterDescription, rule_files: list[str]) ->
     """Return the whole of prometheus.yml; *rule_files* are patterns relative to that file."""
     alerting: dict[str, Any] = {}
     if description.replica_label:
-        # Alerts that differ in it would be two to Alertmanager, and notified twice.
+        # Alertmanager would not deduplicate alerts that differ in the replica label.
         alerting["alert_relabel_configs"] = [{"action": "labeldrop", "regex": description.replica_label}]
     alerting["alertmanagers"] = [
         {
@@ -110,7 +111,7 @@ def prometheus_config(description: ClusterDescription, rule_files: list[str]) ->
 
 
 def _scrape_times(description: ClusterDescription) -> dict[str, str]:
-    # The timeout is not longer than the interval, or Prometheus refuses the file; a hung agent costs one interval.
+    # Prometheus rejects a timeout longer than the interval. A hung agent costs at most one interval.
     timeout = description.scrape_timeout_seconds or min(description.scrape_interval_seconds, 10.0)
     return {
         "scrape_interval": format_duration(description.scrape_interval_seconds),
@@ -119,7 +120,7 @@ def _scrape_times(description: ClusterDescription) -> dict[str, str]:
 
 
 def target_files(description: ClusterDescription) -> dict[str, list[dict[str, Any]]]:
-    """Return the files of listed targets that `Discovery.FILE` reads: name relative to prometheus.yml, to its content."""
+    """Return the content of each target file for `Discovery.FILE`, keyed by its path relative to prometheus.yml."""
     if description.discovery is not Discovery.FILE:
         return {}
     return {job.listed_file: groups for job in jobs(description) if (groups := list(_static_configs(description, job)))}
@@ -128,9 +129,9 @@ def target_files(description: ClusterDescription) -> dict[str, list[dict[str, An
 def target_group(
     cluster: str, region: str, role: AgentRole, target: Target, *, is_both: bool = False
 ) -> dict[str, Any]:
-    """Return one target with its labels, as static, file and HTTP discovery all have it.
+    """Return one target with its labels, in the format of static, file and HTTP discovery.
 
-    *is_both* says that the agent is server and client at once.
+    *is_both* means that the agent is both a server and a client.
     """
     label = SERVER_AND_CLIENT if is_both else role.value
     labels = {"cluster": cluster, "region": region, "role": label, "instance": target.name}
@@ -156,7 +157,7 @@ def _agents(job: Job, description: ClusterDescription) -> dict[str, Any]:
         config["metric_relabel_configs"] = [{"source_labels": ["__name__"], "regex": PEER_NAMES, "action": "drop"}]
     relabelling: list[dict[str, Any]] = []
     if job.name != _JOBS[job.role]:
-        # Two jobs of one name are refused, and rules and dashboards know the one.
+        # Job names must be unique, but rules and dashboards expect one `job` label per role.
         relabelling.append({"target_label": "job", "replacement": _JOBS[job.role]})
     lookup = job.regions[0].lookup
     listed = list(_static_configs(description, job))
@@ -201,7 +202,7 @@ def _discoveries(description: ClusterDescription) -> Iterator[dict[str, Any]]:
 
 
 def _sample_limit(job: Job, description: ClusterDescription) -> int:
-    """Return the limit for a target of *job*; one that is server and client at once gives the series of both."""
+    """Return the sample limit for *job*. An agent that is both server and client needs the sum of both limits."""
     has_both = job.role is AgentRole.SERVER and any(region.servers_and_clients for region in job.regions)
     roles = {job.role, AgentRole.CLIENT} if has_both else {job.role}
     return sum(description.sample_limits.get(role, 0) for role in roles)
@@ -209,7 +210,7 @@ def _sample_limit(job: Job, description: ClusterDescription) -> int:
 
 _KEEP_BOTH = {"source_labels": ["role"], "regex": f"({SERVER_AND_CLIENT})", "target_label": "__tmp_role"}
 _RESTORE_BOTH = {"source_labels": ["__tmp_role"], "regex": "(.+)", "target_label": "role"}
-"""Around the labels that every target of a job gets: an agent that is server and client at once keeps its role."""
+"""These rules wrap a job's constant labels, so that an agent that is both server and client keeps its role."""
 
 
 def _constants(labels: dict[str, str]) -> list[dict[str, Any]]:
@@ -217,7 +218,7 @@ def _constants(labels: dict[str, str]) -> list[dict[str, Any]]:
 
 
 def _listed_first(targets: tuple[Target, ...]) -> list[dict[str, Any]]:
-    """Return rules that drop what is found of a listed name or address: scraped twice, a server would count twice."""
+    """Return rules that drop discovered duplicates of listed targets. A server scraped twice would count twice."""
     return [
         {
             "source_labels": [LISTED, label],
@@ -243,7 +244,7 @@ def _neighbours(job: str, addresses: list[str], description: ClusterDescription)
         return config | ({"relabel_configs": relabelling} if relabelling else {})
     groups = []
     for (scheme, path), targets in _by_scheme_and_path(addresses).items():
-        # Scheme and path are labels of a target too, so that one job can have some of each.
+        # Scheme and path are set as target labels, so that they can vary within one job.
         own = labels | ({} if scheme == "http" else {"__scheme__": scheme})
         own |= {"__metrics_path__": f"{path}/metrics"} if path else {}
         groups.append({"targets": targets} | ({"labels": own} if own else {}))
@@ -251,7 +252,7 @@ def _neighbours(job: str, addresses: list[str], description: ClusterDescription)
 
 
 def _by_scheme_and_path(addresses: Sequence[str]) -> dict[tuple[str, str], list[str]]:
-    """Return host:port of each watcher by the scheme and path that it stands behind."""
+    """Return the host:port of each address, grouped by scheme and path prefix."""
     found: dict[tuple[str, str], list[str]] = {}
     for place in map(watcher, addresses):
         found.setdefault((place.scheme, place.path), []).append(place.address)

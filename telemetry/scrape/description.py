@@ -1,6 +1,6 @@
-"""What is to be watched: clusters' regions with their servers and clients, as configured by the operator.
+"""The monitored clusters as the operator configured them: regions, servers and clients.
 
-Pure values; where they come from (a file, a live cluster) is the business of others.
+Pure values. Other modules load them from a file or a live cluster.
 """
 
 from collections.abc import Mapping
@@ -17,9 +17,9 @@ class Discovery(Enum):
     """How Prometheus learns the targets; the value is the word used in outrider.yaml."""
 
     STATIC = "static"
-    """Targets stand in prometheus.yml."""
+    """Targets are listed in prometheus.yml."""
     FILE = "file"
-    """Targets stand in files of their own, which Prometheus re-reads when they change."""
+    """Targets are listed in separate files, which Prometheus re-reads when they change."""
     HTTP = "http"
     """Prometheus fetches the targets, such as from `outrider discovery serve`."""
     DNS = "dns"
@@ -34,19 +34,19 @@ class AgentRole(Enum):
     SERVER = "server"
     CLIENT = "client"
     EXPORTER = "exporter"
-    """No agent, but `outrider exporter` beside them."""
+    """`outrider exporter`, which is not a Nomad agent."""
 
 
 SERVER_AND_CLIENT = "server-client"
-"""The label `role` of one agent that is a server and a client: it is one target, in the job of the servers."""
+"""The `role` of an agent that is both server and client. It is scraped once, in the servers' job."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Target:
-    """One agent as Prometheus reaches it.
+    """One agent as a scrape target.
 
-    *name* becomes the label `instance`, so that alerts speak of "server-1" and not of an address.
-    *address* is host:port of the agent's HTTP API.
+    *name* becomes the label `instance`, so that alerts show "server-1" instead of an address. *address* is the
+    host:port of the agent's HTTP API.
     """
 
     name: str
@@ -65,10 +65,10 @@ class Target:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Region:
-    """One Nomad region: the servers that form one Raft quorum, and the clients that belong to them.
+    """One Nomad region: the servers that form one Raft quorum, and their clients.
 
-    The targets here are those that the operator lists; *lookup* says where Prometheus finds more. An agent that is
-    server and client at once stands in both lists with one address; the name among the servers counts.
+    These are the targets that the operator lists; *lookup* lets Prometheus discover more. An agent that is both server
+    and client appears in both lists with the same address, and its server name is used.
     """
 
     name: str
@@ -78,7 +78,7 @@ class Region:
     exporters: tuple[Target, ...] = ()
     lookup: Lookup | None = None
     cluster: str = ""
-    """Empty for the one cluster that the description names."""
+    """Empty means the description's default cluster."""
 
     def __post_init__(self) -> None:
         if self.expected_servers < 1:
@@ -95,7 +95,7 @@ class Region:
 
     @property
     def quorum(self) -> int:
-        """The majority of the expected servers: as many must live for the region to have a leader."""
+        """The majority of the expected servers. The region needs this many to have a leader."""
         return self.expected_servers // 2 + 1
 
     @property
@@ -130,10 +130,10 @@ class Region:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ClusterDescription:
-    """Clusters that one Prometheus watches, and how often; *cluster* is the name of the regions that have none.
+    """The clusters that one Prometheus monitors, and its intervals. *cluster* is the default cluster name for regions.
 
-    *other_prometheus* and *other_alertmanagers* are the further addresses where there is more than one of them. Each
-    is as `telemetry.shared.address.watcher` reads it: host:port, or a URL.
+    *other_prometheus* and *other_alertmanagers* list additional replicas. Each address is host:port or a URL; see
+    `telemetry.shared.address.watcher`.
     """
 
     cluster: str
@@ -143,20 +143,20 @@ class ClusterDescription:
     other_prometheus: tuple[str, ...] = ()
     other_alertmanagers: tuple[str, ...] = ()
     external_labels: Mapping[str, str] = field(default_factory=dict)
-    """Labels of this Prometheus on all that leaves it, such as which of a pair it is."""
+    """Prometheus' `external_labels`, such as the replica name in an HA pair."""
     replica_label: str = ""
-    """The one of them that tells a pair apart; alerts are sent without it, so that the pair's are the same."""
+    """The external label that distinguishes HA replicas. It is dropped from alerts, so that they deduplicate."""
     scrape_interval_seconds: float = 5.0
     evaluation_interval_seconds: float = 5.0
     scrape_timeout_seconds: float | None = None
-    """None for the interval, 10 s at most."""
+    """None means the scrape interval, capped at 10 s."""
     discovery: Discovery = Discovery.STATIC
     lookup: Lookup | None = None
-    """Where the watchers are found, Prometheus and Alertmanager, when it has services for them."""
+    """Service discovery for Prometheus and Alertmanager, if the lookup has services for them."""
     access: Access = field(default_factory=Access)
     """How Prometheus reaches the agents."""
     sample_limits: Mapping[AgentRole, int] = field(default_factory=dict)
-    """The most samples that a scrape of one target may give; no limit for a role that is not there."""
+    """The `sample_limit` for each role. Roles that are not listed have no limit."""
 
     def __post_init__(self) -> None:
         if not self.cluster:
@@ -188,10 +188,10 @@ class ClusterDescription:
 
     @property
     def prometheus_servers(self) -> tuple[str, ...]:
-        """Every Prometheus of the pair, or the only one: each scrapes all of them."""
+        """The addresses of all Prometheus replicas. Each replica scrapes all of them."""
         return (self.prometheus, *self.other_prometheus)
 
     @property
     def alertmanagers(self) -> tuple[str, ...]:
-        """Every Alertmanager, as Prometheus reaches it: all are told of each alert."""
+        """The addresses of all Alertmanagers. Prometheus sends every alert to each of them."""
         return (self.alertmanager, *self.other_alertmanagers)

@@ -1,8 +1,8 @@
-"""Follows the members and nodes of live clusters, and keeps the last good list of each when nobody answers.
+"""Tracks the servers and clients of live clusters, and keeps the last good lists while no server responds.
 
-One thread calls `Discovery.round`; any thread may read, as what is known is replaced whole. Servers are asked in turn,
-the listed ones first, and answer without a leader (`stale`).
-Source: Nomad, HTTP API /v1/agent/members (policy agent:read), /v1/nodes and /v1/node/:id (policy node:read).
+One thread calls `Discovery.round`. Any thread may read, because the state is replaced atomically. Servers are tried in
+turn, listed servers first, with stale reads that need no leader. Source: Nomad, HTTP API /v1/agent/members (policy
+agent:read), /v1/nodes and /v1/node/:id (policy node:read).
 """
 
 import logging
@@ -24,7 +24,7 @@ from telemetry.shared.clock import Clock
 
 ROUND_SECONDS = 15.0
 TIMEOUT_SECONDS = 3.0
-"""For one answer: a server that hangs must not cost more than its share of a round."""
+"""Timeout for one request, so that a hung server cannot use up a round."""
 FOLLOWED = (AgentRole.SERVER, AgentRole.CLIENT)
 
 _log = logging.getLogger(__name__)
@@ -41,7 +41,7 @@ class Place:
 
 @dataclass(frozen=True, slots=True)
 class PlaceState:
-    """What is known of one place; *answered_at* is monotonic, None before the first answer."""
+    """The discovery state of one `Place`. *answered_at* is monotonic, and None before the first response."""
 
     known: Known = field(default_factory=Known)
     answered_at: float | None = None
@@ -50,10 +50,10 @@ class PlaceState:
 
 
 class Discovery:
-    """Knows the agents of every region of *description*, or *only* of that one.
+    """Discovers the agents of every region in *description*, or just of the region *only*.
 
-    *connect* opens a session, given a region and the address of an agent of it. Without *asks_found* only the listed
-    servers are asked: a token in clear text goes to nobody whom gossip alone vouches for.
+    *connect* opens a session from a region and an agent's address. If *asks_found* is False, only listed servers are
+    queried, so that a plaintext token is never sent to an address known only from gossip.
     """
 
     def __init__(
@@ -80,11 +80,11 @@ class Discovery:
         }
         self._states = {place: PlaceState((earlier or {}).get(place, Known())) for place in self._regions}
         self._addresses: dict[Place, dict[str, tuple[int, str]]] = {}
-        """HTTP address of each node by its id, with the index that the node had when it was asked for."""
+        """Caches each node's modify index and HTTP address, by node ID."""
         self._counted_twice: frozenset[str] = frozenset()
 
     def round(self) -> bool:
-        """Ask every region once, and tell whether all answered in full; never raises for what a cluster does."""
+        """Query every region once, and return whether all reads succeeded. Cluster errors are never raised."""
         states = dict(self._states)
         for region in self._followed:
             cluster = region.cluster or self._description.cluster
@@ -95,17 +95,17 @@ class Discovery:
         return all(not state.problem for state in states.values())
 
     def is_known(self, place: Place) -> bool:
-        """Tell whether the cluster ever answered, in this run or an earlier one."""
+        """Return whether the cluster ever answered, in this run or an earlier one."""
         state = self._states[place]
         return state.answered_at is not None or bool(state.known.targets)
 
     @property
     def states(self) -> Mapping[Place, PlaceState]:
-        """What is known of each place."""
+        """The state of each place."""
         return self._states
 
     def places(self, **wanted: str) -> list[Place]:
-        """Return the places that *wanted* (cluster, region, role) leaves."""
+        """Return the places that match the filter *wanted* (cluster, region, role)."""
         return [
             place
             for place in self._states
@@ -122,7 +122,7 @@ class Discovery:
         ]
 
     def groups(self, place: Place) -> list[dict[str, Any]]:
-        """Return every target: those of outrider.yaml first, then what was found."""
+        """Return every target: first those in outrider.yaml, then the discovered ones."""
         region = self._regions[place]
         listed = [
             target_group(place.cluster, place.region, place.role, target, is_both=target in region.servers_and_clients)
@@ -131,14 +131,14 @@ class Discovery:
         return listed + self.found(place)
 
     def found_of(self, job: Job) -> list[dict[str, Any]] | None:
-        """Return what was found for a scrape job; None as long as one of its regions never answered."""
+        """Return the discovered targets of a scrape job, or None until all its regions have responded."""
         places = [Place(region.cluster or self._description.cluster, region.name, job.role) for region in job.regions]
         if not all(self.is_known(place) for place in places):
             return None
         return [group for place in places for group in self.found(place)]
 
     def metrics(self, **wanted: str) -> bytes:
-        """Return the series of the places that *wanted* leaves, in Prometheus' text format."""
+        """Return the series of the places that match *wanted*, in Prometheus' text format."""
         now = self._clock.monotonic()
         rows: dict[Metric, Callable[[Place, PlaceState], float]] = {
             catalogue.TARGETS: lambda place, _: len(self.groups(place)),
@@ -184,7 +184,7 @@ class Discovery:
         self._counted_twice = twice
 
     def _ask_region(self, region: Region, servers: Place, clients: Place, states: dict[Place, PlaceState]) -> None:
-        """Update *states* from the first server that answers; a further one is asked for what it would not say."""
+        """Update *states* from the first server that responds. Retry any failed read on the next server."""
         missing = {servers: self._servers, clients: self._clients}
         problems = dict.fromkeys(missing, "no server is known; list one in outrider.yaml")
         for address in self._servers_to_ask(region, states[servers].known):
@@ -236,7 +236,7 @@ class Discovery:
 
 
 def _address_of(api: NomadApi, place: Place, stub: Node, before: Mapping[str, tuple[int, str]]) -> tuple[int, str]:
-    """Return the HTTP address of a node, asked for anew only when the node changed; the list has no port."""
+    """Return a node's index and HTTP address. The list has no port, so read the node whenever it has changed."""
     node_id, index = stub.ID, stub.ModifyIndex
     known = before.get(node_id)
     if known is not None and known[0] == index:
@@ -244,12 +244,12 @@ def _address_of(api: NomadApi, place: Place, stub: Node, before: Mapping[str, tu
     try:
         return index, http_address(api.get(f"/v1/node/{node_id}", {"region": place.region}, stale=True).value)
     except ApiError:
-        # Collected between the two questions, or not yet known to a server that is behind: asked again next time.
+        # The node was just garbage-collected, or this server lags behind. Retry in the next round.
         return -1, known[1] if known else ""
 
 
 def _knows_leader(api: NomadApi, region: str) -> bool:
-    """Tell whether the server knows a leader; stale, or a server without one keeps the question for five seconds."""
+    """Return whether the server knows a leader. Without a leader, a non-stale read would block for five seconds."""
     try:
         return bool(api.get("/v1/status/leader", {"region": region}, stale=True).value)
     except ApiError:
@@ -261,7 +261,7 @@ def _texts(place: Place) -> dict[str, str]:
 
 
 def _log_change(place: Place, before: str, now: str) -> None:
-    """Log a change once, where it happens."""
+    """Log when discovery for *place* starts failing or recovers."""
     where = " ".join(f"{name}={text}" for name, text in _texts(place).items())
     if now and not before:
         _log.warning("event=cluster_silent %s kept=last_list reason=%r", where, now)

@@ -1,4 +1,4 @@
-"""Durations as Prometheus writes them ("5s", "1m", "4h"), and back; inside they are float seconds."""
+"""Converts between Prometheus durations ("5s", "1m", "4h") and float seconds."""
 
 import re
 

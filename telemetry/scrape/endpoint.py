@@ -1,11 +1,11 @@
 """The HTTP endpoint of `outrider discovery serve`, and the writer of `outrider discovery write`.
 
     GET /targets?cluster=C&region=R&role=server   the list in Prometheus' JSON; any of the three may be left out
-    GET /metrics                                  what the process says of itself
+    GET /metrics                                  the metrics of this process
     GET /healthz                                  ok
 
-The list is whole, with status 200, also while the cluster is silent. Before the first answer ever it is 503: Prometheus
-keeps what it had, so a restart in the middle of an outage takes no target away.
+While the cluster is unreachable, /targets returns the last full list with status 200. Before the cluster's first
+response it returns 503. Prometheus then keeps its targets, so a restart during an outage removes none.
 Source: Prometheus, "Writing HTTP service discovery", and file_sd_config: files are to be replaced by a rename.
 """
 
@@ -31,7 +31,7 @@ _QUERY = ("cluster", "region", "role")
 
 
 class DiscoveryServer(BoundedServer):
-    """The HTTP server for what *discovery* knows, with at most `CONNECTIONS_MAX` connections at a time."""
+    """Serves the targets of *discovery* over HTTP, with at most `CONNECTIONS_MAX` connections at a time."""
 
     def __init__(self, address: tuple[str, int], discovery: Discovery) -> None:
         self.discovery = discovery
@@ -65,7 +65,7 @@ def targets_answer(discoveries: Iterable[Discovery], query: Mapping[str, str]) -
     """Return status, body and type of the answer to a request for the targets that *query* names."""
     places = [(discovery, place) for discovery in discoveries for place in discovery.places(**_wanted(query))]
     if not places:
-        # Not an empty list: for a misspelt name, Prometheus would remove every target.
+        # Do not return an empty list: after a typo in a name, Prometheus would remove every target.
         return HTTPStatus.NOT_FOUND, b"outrider.yaml has no such cluster, region or role\n", PLAIN
     if not all(discovery.is_known(place) for discovery, place in places):
         return HTTPStatus.SERVICE_UNAVAILABLE, b"the cluster has not answered yet\n", PLAIN
@@ -78,9 +78,9 @@ def _wanted(query: Mapping[str, str]) -> dict[str, str]:
 
 
 def read_found(description: ClusterDescription, folder: Path) -> dict[Place, Known]:
-    """Return what an earlier run wrote below *folder*. Missing and damaged files count as empty.
+    """Return the targets that an earlier run wrote below *folder*. Missing and damaged files count as empty.
 
-    A damaged file is written anew after the first answer, and until then Prometheus keeps what it read before.
+    A damaged file is rewritten after the first response. Until then, Prometheus keeps its previous targets.
     """
     found: dict[Place, list[Target]] = {}
     for job in jobs(description):
@@ -98,9 +98,9 @@ def read_found(description: ClusterDescription, folder: Path) -> dict[Place, Kno
 
 
 def write_found(description: ClusterDescription, discovery: Discovery, folder: Path) -> list[Path]:
-    """Write what was found below *folder*, and return the files that changed; raises NotWritten.
+    """Write the discovered targets below *folder*, and return the changed files. Raises NotWritten.
 
-    A file is replaced whole, so that nobody reads a half of it, and left alone while a region of its never answered.
+    Each file is replaced atomically, and only after all its regions have responded.
     """
     return write_files(
         File(folder / job.discovered_file, _json(groups), Way.REPLACE)

@@ -1,8 +1,8 @@
-"""How many samples and labels a scrape of a healthy agent can give, from the catalogue and the size of the cluster.
+"""Computes sample and label limits for a healthy agent from the catalogue and the cluster size.
 
-A limit makes the whole scrape fail when one sample or label is too many: `up` becomes 0, and a healthy server looks
-dead to every rule. What a Nomad exports grows with its jobs and tasks, which nobody but the operator can bound; so no
-limit is set unless the operator says these numbers, and what is computed has a wide margin.
+Exceeding a limit fails the whole scrape: `up` becomes 0, and a healthy server looks dead to every rule. Nomad's series
+grow with its jobs and tasks, which only the operator can bound. So limits are set only if the operator provides those
+numbers, and they have a wide margin.
 """
 
 from dataclasses import dataclass
@@ -13,24 +13,24 @@ from telemetry.catalogue.metric import Kind, Metric, Role
 from telemetry.scrape.description import AgentRole
 
 MARGIN = 3
-"""Between the samples predicted and the limit: a limit stops an accident, such as an id in a label, not growth."""
+"""Ratio of the limit to the prediction. A limit should stop accidents, such as an ID in a label, but not growth."""
 
 _ROLES = {AgentRole.SERVER: Role.SERVER, AgentRole.CLIENT: Role.CLIENT}
 _SERVERS, _PLACES, _NODE_STATES, _CORES, _DEVICES = 9, 8, 2, 256, 32
-"""More than a cluster that is run with care has."""
+"""Upper bounds that a well-run cluster stays below."""
 _PROCESS = 60
-"""Go's and the process' own series, of which the catalogue lists those that a rule uses."""
+"""Allowance for Go and process series. The catalogue lists those that rules use."""
 
 _CALLS_OF_A_CLIENT = 8
-"""With access control a Nomad counts calls by caller; a client at rest was recorded with two kinds of them."""
+"""With ACLs, Nomad counts RPCs per caller. An idle client was recorded making two kinds of RPC."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Size:
-    """The most that the operator expects; *tasks_per_client* counts those of one client. Raises ValueError below 1.
+    """The largest cluster size that the operator expects. Raises ValueError for a number below 1.
 
-    *clients* counts on the leader, which has a series for each that refused a plan, with a `plan_rejection_tracker` two, and
-    with access control one for each kind of call.
+    *clients* affects the leader, which exports one series per client that rejected a plan, or two with
+    `plan_rejection_tracker`. With ACLs, it also exports one per client and kind of RPC.
     """
 
     jobs: int
@@ -45,7 +45,7 @@ class Size:
 
 
 def predicted_samples(role: AgentRole, size: Size) -> int:
-    """Return how many samples a scrape of one agent of *role* gives at most, all states of the cluster together."""
+    """Return the maximum samples in one scrape of an agent with *role*, assuming all series exist at once."""
     most = ClusterSize(
         servers=_SERVERS,
         clients=size.clients,
@@ -63,15 +63,15 @@ def predicted_samples(role: AgentRole, size: Size) -> int:
 
 
 def _labels(metric: Metric) -> int:
-    """Return how many labels a sample of *metric* has at most in Prometheus, its name and the host among them."""
+    """Return the maximum number of labels on a sample of *metric*, including `__name__` and `host`."""
     of_its_kind = metric.kind in {Kind.SAMPLE, Kind.HISTOGRAM}
     return 2 + len(metric.labels) + of_its_kind + metric.labelled_by_caller + len(TARGET_LABELS)
 
 
 LABEL_LIMIT = MARGIN * max(_labels(metric) for metric in CATALOGUE if metric.exporter & Role.AGENT)
-"""For every agent: labels do not grow with the cluster. What is left over is for the metadata of jobs.
+"""The label limit for every agent; label counts do not grow with the cluster. The margin is for job metadata.
 
-Lengths have no limit, as nothing in the catalogue says how long a job's name may be.
+Label lengths are not limited, because the catalogue does not bound the length of a job's name.
 """
 
 

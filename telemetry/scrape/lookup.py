@@ -1,9 +1,9 @@
-"""Where Prometheus finds targets by itself: an HTTP endpoint, DNS, Consul, or Nomad's own services.
+"""Prometheus service discovery through an HTTP endpoint, DNS, Consul, or Nomad services.
 
-Each lookup gives the service discovery of one role in one region, and the relabelling that makes of its `__meta_*`
-what the rules know: `instance` and `datacenter`. The constant labels are the caller's.
-Source: Prometheus, configuration of http_sd, dns_sd, consul_sd and nomad_sd, as of 2.42; what a Nomad registers in
-Consul: services `nomad` (tags http, rpc, serf) and `nomad-client` (tag http).
+Each lookup returns the discovery configuration for one role in one region, and the relabelling from `__meta_*` to
+`instance` and `datacenter`. The caller adds the constant labels. Source: Prometheus 2.42, configuration of http_sd,
+dns_sd, consul_sd and nomad_sd. Nomad registers the Consul services `nomad` (tags http, rpc, serf) and `nomad-client`
+(tag http).
 """
 
 from collections.abc import Mapping
@@ -17,13 +17,13 @@ from telemetry.scrape.duration import format_duration
 from telemetry.shared.address import is_host_port, remedy
 
 LISTED = "__tmp_listed"
-"""Marks what outrider.yaml lists: it stays, and what is found of the same name or address gives way to it."""
+"""Marks the targets listed in outrider.yaml. Discovered targets with the same name or address are dropped."""
 
 Rules = list[dict[str, Any]]
 
 
 class RecordType(Enum):
-    """The DNS records that are asked for."""
+    """The DNS record type to query."""
 
     SRV = "SRV"
     A = "A"
@@ -32,7 +32,7 @@ class RecordType(Enum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HttpLookup:
-    """An endpoint that lists targets in Prometheus' JSON; raises ValueError when *url* is none."""
+    """An HTTP service discovery endpoint. Raises ValueError if *url* is invalid."""
 
     url: str
     access: Access = field(default_factory=Access)
@@ -46,25 +46,25 @@ class HttpLookup:
         _check_url(self.url)
 
     def finds(self, role: str) -> bool:
-        """Tell whether targets of *role* are found this way."""
+        """Return whether targets of *role* are found this way."""
         return role in {"server", "client"}
 
     def discovery(self, role: str, cluster: str, region: str) -> dict[str, Any]:
-        """Return what stands in the scrape configuration; role, cluster and region are asked for in the query."""
+        """Return the `http_sd_configs`, with role, cluster and region as query parameters."""
         query = urlencode({"cluster": cluster, "region": region, "role": role})
         urls = (f"{url}{'&' if '?' in url else '?'}{query}" for url in (self.url, *self.other_urls))
         refresh = format_duration(self.refresh_seconds)
         return {"http_sd_configs": [{"url": url, "refresh_interval": refresh, **self.access.client()} for url in urls]}
 
     def relabelling(self, role: str) -> Rules:
-        """Return nothing: the endpoint says `instance` and `datacenter` itself."""
+        """Return no rules: the endpoint sets `instance` and `datacenter` itself."""
         del role
         return []
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DnsLookup:
-    """Names in DNS, by role; *port* is for A and AAAA records, as SRV records have their own."""
+    """DNS names by role. *port* applies to A and AAAA records; SRV records include a port."""
 
     names: Mapping[str, tuple[str, ...]]
     record_type: RecordType = RecordType.SRV
@@ -76,11 +76,11 @@ class DnsLookup:
             raise ValueError(f"the port {self.port} is not between 1 and 65535")
 
     def finds(self, role: str) -> bool:
-        """Tell whether there are names for *role*."""
+        """Return whether there are names for *role*."""
         return bool(self.names.get(role))
 
     def discovery(self, role: str, cluster: str, region: str) -> dict[str, Any]:
-        """Return what stands in the scrape configuration."""
+        """Return the `dns_sd_configs`."""
         del cluster, region
         config: dict[str, Any] = {"names": list(self.names[role]), "type": self.record_type.value}
         if self.record_type is not RecordType.SRV:
@@ -89,7 +89,7 @@ class DnsLookup:
         return {"dns_sd_configs": [config]}
 
     def relabelling(self, role: str) -> Rules:
-        """Name each target by its host, where the record has one; else it is called by its address."""
+        """Set `instance` to the SRV record's host. With other record types, it stays the address."""
         del role
         if self.record_type is not RecordType.SRV:
             return []
@@ -98,7 +98,7 @@ class DnsLookup:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ConsulLookup:
-    """Services in Consul's catalogue, by role; *datacenter* is Consul's, empty for that of the agent asked."""
+    """Consul services by role. *datacenter* is a Consul datacenter; empty means that of the Consul agent."""
 
     server: str = "127.0.0.1:8500"
     services: Mapping[str, str]
@@ -112,11 +112,11 @@ class ConsulLookup:
             raise ValueError(f"{self.server!r} is not host:port; {remedy(self.server, '127.0.0.1:8500')}")
 
     def finds(self, role: str) -> bool:
-        """Tell whether there is a service for *role*."""
+        """Return whether there is a service for *role*."""
         return bool(self.services.get(role))
 
     def discovery(self, role: str, cluster: str, region: str) -> dict[str, Any]:
-        """Return what stands in the scrape configuration: of all health states, as a dead agent must stay a target."""
+        """Return the `consul_sd_configs`. They do not filter by health, because a dead agent must stay a target."""
         del cluster, region
         config: dict[str, Any] = {"server": self.server}
         if self.access.is_https:
@@ -143,9 +143,9 @@ class ConsulLookup:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NomadLookup:
-    """Services that jobs register with Nomad, by role; raises ValueError when *url* is none.
+    """Nomad services by role. Raises ValueError if *url* is invalid.
 
-    Agents do not register themselves: without a job that does it for them nothing is found.
+    Agents do not register themselves, so a job must register them.
     """
 
     url: str = "http://127.0.0.1:4646"
@@ -158,11 +158,11 @@ class NomadLookup:
         _check_url(self.url)
 
     def finds(self, role: str) -> bool:
-        """Tell whether there is a service for *role*."""
+        """Return whether there is a service for *role*."""
         return bool(self.services.get(role))
 
     def discovery(self, role: str, cluster: str, region: str) -> dict[str, Any]:
-        """Return what stands in the scrape configuration; stale answers are allowed, so that no leader is needed."""
+        """Return the `nomad_sd_configs`. Stale reads are allowed, so no leader is needed."""
         del role, cluster
         config: dict[str, Any] = {
             "server": self.url,
@@ -173,7 +173,7 @@ class NomadLookup:
         return {"nomad_sd_configs": [config | self.access.client()]}
 
     def relabelling(self, role: str) -> Rules:
-        """Keep the one service, as all are listed; a target is called by its address, as names are not said."""
+        """Keep only the role's service, as Nomad lists them all. `instance` stays the address: no names are given."""
         service = escape_regex(self.services[role])
         return [
             {"source_labels": [LISTED, "__meta_nomad_service"], "regex": f"yes;.*|;{service}", "action": "keep"},
@@ -185,12 +185,12 @@ Lookup = HttpLookup | DnsLookup | ConsulLookup | NomadLookup
 
 
 def escape_regex(text: str) -> str:
-    """Return the regular expression, in RE2's words, that *text* alone matches."""
+    """Return an RE2 expression that matches *text* literally."""
     return "".join(f"\\{letter}" if letter in "\\.+*?()|[]{}^$" else letter for letter in text)
 
 
 def _copied(source: str, target: str, regex: str = "(.+)") -> dict[str, Any]:
-    """Return the rule that copies *source* where it is there, so that what is listed keeps its own."""
+    """Return a rule that copies the label *source* if present, so that listed targets keep their labels."""
     return {"source_labels": [source], "regex": regex, "target_label": target}
 
 

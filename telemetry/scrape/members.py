@@ -1,21 +1,21 @@
-"""From what a cluster says of its members and nodes to targets; pure.
+"""Converts a cluster's gossip members and nodes to scrape targets. Pure.
 
-Who is a target:
+Which agents are targets:
 
-    server  alive, leaving, failed    a server that died must keep `up == 0`, or no rule sees that it is missing
-            left                      not: it said goodbye, or autopilot or an operator said it for the dead
-            not in the list           still, until three answers in a row lack it
+    server  alive, leaving, failed    yes: a dead server must keep `up == 0`, or no rule sees that it is missing
+            left                      no: it left gracefully, or autopilot or an operator removed it
+            not in the list           yes, until it is missing from three consecutive responses
     client  initializing, ready, down, disconnected
-                                      for the same reason; one that went for good is purged by an operator, or by
-                                      Nomad's garbage collection a day later
-            not in the list           still, until three answers in a row lack it
-            down after a drain that was completed
-                                      not: it was taken out of service, as an autoscaler does
-    down, its name or address taken by a newer one
-                                      not: the machine was installed anew
+                                      yes, as for servers, until an operator purges it or Nomad
+                                      garbage-collects it a day later
+            not in the list           yes, until it is missing from three consecutive responses
+            down after a completed drain
+                                      no: it was taken out of service, for example by an autoscaler
+            down, and a newer client has its name or address
+                                      no: the machine was reinstalled
 
-An answer without a known leader may add and never remove: a server that has just started sees only itself, and an
-empty state. What outrider.yaml lists is a target whatever the cluster says, and is left out here.
+A response from a server without a leader does not count as an absence, because a server that has just started sees
+only itself and an empty state. Agents listed in outrider.yaml are always targets, and are not handled here.
 Source: Serf's member states; Nomad, node status and `node_gc_threshold`.
 """
 
@@ -28,7 +28,7 @@ from telemetry.scrape.description import AgentRole, Region, Target
 from telemetry.shared.address import join_host_port
 
 ABSENT_ANSWERS = 3
-"""Answers in a row that must lack a target until it is one no more."""
+"""A target is removed after it is missing from this many consecutive responses."""
 DEFAULT_PORT = 4646
 _GONE = "left"
 _ALIVE = "alive"
@@ -37,7 +37,7 @@ _IS_BACK = "ready"
 
 @dataclass(frozen=True, slots=True)
 class Node:
-    """A client as /v1/nodes has it; *address* is host:port of its HTTP API."""
+    """A client from /v1/nodes. *address* is the host:port of its HTTP API."""
 
     id: str
     name: str
@@ -46,7 +46,7 @@ class Node:
     status: str
     create_index: int
     has_left: bool = False
-    """Whether it was drained and then ended, and is still ineligible."""
+    """Whether the client was drained, went down, and is still ineligible."""
 
 
 def servers_in(
@@ -54,7 +54,7 @@ def servers_in(
 ) -> tuple[list[Target], frozenset[str]]:
     """Return the servers of *region* in a body of /v1/agent/members, and the names of those that left.
 
-    A member says no HTTP port: it is the one that most of the listed servers have.
+    Gossip has no HTTP port, so the most common port of the listed servers is used.
     """
     port = usual_port(region)
     left = set()
@@ -66,13 +66,14 @@ def servers_in(
         if status == _GONE:
             left.add(name)
         elif address not in by_address or (status == _ALIVE and not by_address[address][0]):
-            # Several of one machine differ in a port that members do not say; those have to be listed.
+            # Servers on one host differ only in the HTTP port, which gossip omits. They must be listed in
+            # outrider.yaml.
             by_address[address] = status == _ALIVE, Target(name=name, address=address, datacenter=member.tag("dc"))
     return [target for _, target in by_address.values()], frozenset(left)
 
 
 def node_in(stub: bodies.Node | Mapping[str, Any], address: str) -> Node:
-    """Return one entry of a body of /v1/nodes; *address* is its HTTP address, which the list does not say whole."""
+    """Convert one entry of /v1/nodes. *address* is its HTTP address, because the list has no port."""
     node = bodies.typed(stub, bodies.Node)
     is_drained = node.LastDrain is not None and node.LastDrain.Status == "complete"
     has_left = is_drained and (node.Status, node.SchedulingEligibility) == ("down", "ineligible")
@@ -81,17 +82,17 @@ def node_in(stub: bodies.Node | Mapping[str, Any], address: str) -> Node:
 
 
 def left_among(nodes: Iterable[Node]) -> frozenset[str]:
-    """Return the names of the clients that were drained and ended."""
+    """Return the names of the clients that were drained and then went down."""
     return frozenset(node.name for node in nodes if node.has_left)
 
 
 def clients_in(nodes: Iterable[Node]) -> list[Target]:
-    """Return a target for each client, none of its name or address a second time.
+    """Return a target for each client, with unique names and addresses.
 
-    Two series of the same labels would spoil each other: of several by one name the dead give way to the living, and
-    where several live, each is called by its id too.
+    Series with identical labels would collide. If clients share a name, ready clients replace the others. If several
+    are ready, their IDs are appended to the name.
     """
-    # One that never said where it is cannot be scraped, and is no reason to lose the others.
+    # A client without an address cannot be scraped. Skip it and keep the others.
     there = (node for node in nodes if not node.has_left and not node.address.startswith(":"))
     by_address = {node.address: node for node in sorted(there, key=_liveness_rank)}
     by_name: dict[str, list[Node]] = {}
@@ -114,15 +115,15 @@ def usual_port(region: Region) -> int:
 
 @dataclass(frozen=True, slots=True)
 class Known:
-    """The targets of one role in one region, and in how many answers in a row each was missing."""
+    """The targets of one role in one region, each with its count of consecutive absences."""
 
     targets: Mapping[str, Target] = field(default_factory=dict)
-    """By name."""
+    """The targets by name."""
     absences: Mapping[str, int] = field(default_factory=dict)
 
     @classmethod
     def of(cls, targets: Iterable[Target]) -> "Known":
-        """Return what an earlier run knew."""
+        """Return the state for *targets* from an earlier run."""
         return cls({target.name: target for target in targets})
 
     def after(
@@ -133,7 +134,7 @@ class Known:
         knows_leader: bool,
         absent_answers: int = ABSENT_ANSWERS,
     ) -> "Known":
-        """Return what is known after an answer that named *found*; those who *left* are gone at once."""
+        """Return the state after a response that listed *found*. Targets in *left* are removed immediately."""
         now = {target.name: target for target in found}
         addresses = {target.address for target in now.values()}
         absences: dict[str, int] = {}
@@ -156,5 +157,5 @@ def beside_listed(targets: Iterable[Target], region: Region, role: AgentRole) ->
 
 
 def _liveness_rank(node: Node) -> tuple[bool, int, str]:
-    """Order nodes by how surely they are the one that is there now, the surest last."""
+    """Return a sort key that puts the node most likely to be current last."""
     return node.status == _IS_BACK, node.create_index, node.id

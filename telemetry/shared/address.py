@@ -1,6 +1,6 @@
-"""Addresses as people write them: which are host:port, what was meant by one that is not, and where a watcher is.
+"""Parses and validates addresses, and suggests corrections.
 
-A watcher, Prometheus or Alertmanager, is host:port, or a URL where it stands behind https or a path.
+A watcher is a Prometheus or an Alertmanager. Its address is host:port, or a URL if it uses https or a path prefix.
 """
 
 import ipaddress
@@ -11,11 +11,11 @@ from urllib.parse import urlsplit
 _HOST_PORT = re.compile(r"(\[[^\[\]\s/]+\]|[^\[\]\s/:@?#]+):(\d{1,5})\Z", re.ASCII)
 _PORTS = {"http": 80, "https": 443}
 _LEAST_USUAL_PORT = 1_000
-"""A last group of an IPv6 address without brackets that is as large is a port; `fd00::5` ends in none."""
+"""In an IPv6 address without brackets, a last group at least this large counts as a port. `fd00::5` has no port."""
 
 
 def is_host_port(text: str) -> bool:
-    """Tell whether *text* is host:port, an IPv6 address in brackets."""
+    """Return whether *text* is host:port. An IPv6 host must be in brackets."""
     found = _HOST_PORT.match(text)
     if found is None or not 0 < int(found[2]) < 65_536:
         return False
@@ -23,7 +23,7 @@ def is_host_port(text: str) -> bool:
 
 
 def join_host_port(host: str, port: int) -> str:
-    """Return host:port, an IPv6 address in brackets."""
+    """Return host:port, with brackets around an IPv6 host."""
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
 
 
@@ -36,10 +36,7 @@ def split_address(address: str) -> tuple[str, int]:
 
 
 def remedy(text: str, example: str) -> str:
-    """Return what to write instead of *text*, which is not host:port; *example* has the usual port.
-
-    What it suggests is host:port itself.
-    """
+    """Suggest a valid host:port for the invalid *text*. *example* supplies the default port."""
     port = example.rpartition(":")[2]
     if "://" in text:
         meant = _of_url(text, int(port))
@@ -55,7 +52,7 @@ def remedy(text: str, example: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Watcher:
-    """Where a Prometheus or Alertmanager is: *address* is host:port, *path* what its pages stand behind, or empty."""
+    """The location of a Prometheus or Alertmanager. *address* is host:port, and *path* an optional path prefix."""
 
     address: str
     scheme: str = "http"
@@ -63,17 +60,17 @@ class Watcher:
 
     @property
     def url(self) -> str:
-        """The URL that its API begins with."""
+        """The base URL."""
         return f"{self.scheme}://{self.address}{self.path}"
 
     @property
     def shown(self) -> str:
-        """The shortest form that `watcher` reads: host:port alone where that is all there is to say."""
+        """The shortest form that `watcher` accepts: just host:port for plain HTTP without a path."""
         return self.address if self == Watcher(self.address) else self.url
 
 
 def watcher(text: str) -> Watcher:
-    """Return where *text*, host:port or a URL, leads. Raises ValueError for anything else, a password among it."""
+    """Parse host:port or a URL. Raises ValueError for anything else, including a URL with a password."""
     if is_host_port(text):
         return Watcher(text)
     parts = urlsplit(text)
@@ -86,7 +83,7 @@ def watcher(text: str) -> Watcher:
 
 
 def _of_url(text: str, port: int) -> str:
-    """Return host:port of a URL, with *port* where it names none; something else where it has no host."""
+    """Return the host:port of a URL, with *port* as the default. The result is invalid if the URL has no host."""
     try:
         parts = urlsplit(text)
         host, port = parts.hostname or "", parts.port or port

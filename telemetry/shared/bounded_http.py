@@ -20,12 +20,12 @@ from telemetry.shared.clock import Clock, SystemClock
 from telemetry.shared.timed_reader import TimedReader
 
 REQUEST_SECONDS = 10.0
-"""Within which a request has to be there, whole."""
+"""Time limit for receiving a complete request."""
 
 PLAIN = "text/plain; charset=utf-8"
 
 ROOM_SECONDS = 0.5
-"""How long to wait for a connection to end that is closed to make room."""
+"""How long to wait for an evicted connection to free its slot."""
 
 _TLS_HANDSHAKE = b"\x16"
 
@@ -76,13 +76,13 @@ class BoundedServer(ThreadingHTTPServer):
             self.header_came(request)
             self._slots.release()
 
-    def handle_error(self, request: Any, client_address: Any) -> None:  # noqa: ARG002, the base class calls it so
-        """Log an error, except a broken connection: its client knows."""
+    def handle_error(self, request: Any, client_address: Any) -> None:  # noqa: ARG002, the base class defines the signature
+        """Log an error, unless it is a broken connection, which the client already notices."""
         if not isinstance(sys.exception(), OSError):
             log.error("a request failed peer=%s", client_address[0], exc_info=sys.exception())
 
     def header_came(self, connection: socket.socket) -> None:
-        """Note that *connection* is awaited no more."""
+        """Record that *connection* is no longer waiting for its headers."""
         with self._changing:
             self._awaited.pop(connection, None)
 
@@ -93,14 +93,14 @@ class BoundedServer(ThreadingHTTPServer):
             if connection is None:
                 return False
             del self._awaited[connection]
-            # Its own thread, which waits for it, closes it. The other side may have gone a moment ago.
+            # The connection's thread wakes up and closes the socket. The peer may have just disconnected.
             with suppress(OSError):
                 connection.shutdown(socket.SHUT_RDWR)
             return True
 
 
 class BoundedHandler(BaseHTTPRequestHandler):
-    """A handler of one request, whose bytes come within the server's `request_seconds`, and whose answer is taken in `timeout`."""
+    """Handles one request. The server's `request_seconds` limits reading it, and `timeout` limits sending the response."""
 
     timeout = REQUEST_SECONDS
     clock: Clock = SystemClock()
@@ -111,7 +111,7 @@ class BoundedHandler(BaseHTTPRequestHandler):
         if (context := self.tls_context()) is not None:
             self.request.settimeout(self.timeout)
             if self.request.recv(1, socket.MSG_PEEK) == _TLS_HANDSHAKE:
-                # A copy, because the server may close the accepted socket to make room.
+                # Wrap a duplicate, because the server may close the accepted socket to make room.
                 self.request = context.wrap_socket(self.request.dup(), server_side=True)
         super().setup()
         seconds = cast("BoundedServer", self.server).request_seconds
@@ -131,7 +131,7 @@ class BoundedHandler(BaseHTTPRequestHandler):
             self.request.close()
 
     def parse_request(self) -> bool:
-        """Read the header; return False if it was invalid, which is already answered."""
+        """Read the headers. Return False if they are invalid; the error response has then been sent."""
         is_one = super().parse_request()
         cast("BoundedServer", self.server).header_came(self._accepted)
         return is_one

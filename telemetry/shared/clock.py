@@ -8,13 +8,13 @@ from typing import Protocol
 
 
 class Clock(Protocol):
-    """What parts need of time."""
+    """The clock interface."""
 
     def monotonic(self) -> float:
         """Return seconds that never go back; only differences have a meaning."""
 
     def wall(self) -> float:
-        """Return seconds since the Unix epoch, as the host believes."""
+        """Return the host's time in Unix seconds."""
 
 
 class SystemClock:
@@ -22,7 +22,7 @@ class SystemClock:
 
     __slots__ = ()
 
-    # The functions themselves: they are asked a dozen times for each write.
+    # Bind the functions directly, because each write calls them a dozen times.
     monotonic = staticmethod(time.monotonic)
     wall = staticmethod(time.time)
 

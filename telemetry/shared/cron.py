@@ -82,7 +82,7 @@ _WEEKDAY = _Field(
     "day of the week",
     _SUNDAY,
     _SATURDAY,
-    # Nomad takes 7, and every weekday with a leading zero, for Sunday.
+    # Nomad treats 7, and every weekday with a leading zero, as Sunday.
     _names("sunday monday tuesday wednesday thursday friday saturday", _SUNDAY)
     | dict.fromkeys(["7", *(f"0{number}" for number in range(8))], _SUNDAY),
 )
@@ -161,7 +161,7 @@ class Cron:
         self._zone = _zone(zone)
 
     def next(self, after: float) -> float:
-        """Return the first moment behind *after* at which it is due, in Unix seconds; infinite when there is none.
+        """Return the next launch time later than *after*, in Unix seconds, or infinity if there is none.
 
         A time that daylight saving omits is skipped, and a time that it repeats is due twice.
         """
@@ -178,7 +178,7 @@ class Cron:
                     yield from (day for day in self._days.of(year, month) if day >= first)
 
     def _first(self, day: date, after: float, fold: int) -> float:
-        """Return the first moment of *day* behind *after*. *fold* chooses between the two passes of a repeated time."""
+        """Return the first launch on *day* later than *after*. *fold* selects which occurrence of a repeated time."""
         for hour in self._hours:
             end = datetime(day.year, day.month, day.day, hour, 59, 59, tzinfo=self._zone, fold=fold)
             is_over = max(end.timestamp(), end.replace(fold=0).timestamp()) <= after

@@ -1,4 +1,4 @@
-"""What a check found wrong: a value that says what was seen, where, why it matters and what to do."""
+"""The result of a failed check: the problem, its location, its impact and the fix."""
 
 from dataclasses import asdict, dataclass
 from enum import Enum
@@ -10,15 +10,15 @@ class Weight(Enum):
     ERROR = "error"
     """Something does not work: rules that can never fire, panels that stay empty, a quorum that is gone."""
     WARNING = "warning"
-    """It works and will not always, or not as it should."""
+    """Something works for now but is at risk, or works badly."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Finding:
-    """One thing that was found.
+    """One problem that a check found.
 
-    *check* names what looked, *place* an agent and a field or a file and a line, *metric* the series it is about or "".
-    Raises ValueError when a text that a person needs is empty.
+    *check* names the check. *place* is an agent and a field, or a file and a line. *metric* is the affected series, or
+    "". Raises ValueError if a required text is empty.
     """
 
     check: str
@@ -35,5 +35,5 @@ class Finding:
                 raise ValueError(f"a finding of {self.check!r} without {name}")
 
     def as_json(self) -> dict[str, str]:
-        """Return it as JSON has it."""
+        """Return the finding as a JSON-compatible dictionary."""
         return {**asdict(self), "weight": self.weight.value}

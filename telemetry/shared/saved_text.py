@@ -31,5 +31,5 @@ def _encoding(data: bytes) -> str:
     for marks, name in _MARKS:
         if data.startswith(marks):
             return name
-    # Without a mark, UTF-16 shows in the zero byte of its first character.
+    # Without a byte order mark, detect UTF-16 by the zero byte in the first character.
     return {0: "utf-16-be", 1: "utf-16-le"}.get(data[:2].find(0), "utf-8-sig")

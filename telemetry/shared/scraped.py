@@ -1,8 +1,7 @@
-"""What a scrape brought: text 0.0.4 read into samples, as they were printed.
+"""Parses Prometheus' text format 0.0.4 into samples.
 
-The names are those of the text: prometheus_client's parser, which the tests hold against this one, calls Nomad's
-counters by names that they do not have.
-Source: Prometheus, exposition formats, text-based format.
+Names are kept exactly as printed. The parser of prometheus_client, which the tests compare with this one, renames
+Nomad's counters. Source: Prometheus, exposition formats, text-based format.
 """
 
 import re
@@ -17,7 +16,7 @@ _MEANT = {"n": "\n"}
 
 
 class NotAnExposition(ValueError):
-    """A text that is no exposition; the message names the line."""
+    """The text is not in the exposition format. The message names the line."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,7 +50,7 @@ class Scrape:
 
 
 def read_exposition(text: str) -> Scrape:
-    """Return what *text* says; raise NotAnExposition at the first line that is none of the format's."""
+    """Parse *text*. Raises NotAnExposition at the first invalid line."""
     samples: list[Sample] = []
     kinds: dict[str, str] = {}
     for number, line in enumerate(text.split("\n"), start=1):

@@ -3,7 +3,7 @@
 import ipaddress
 
 UNIX = "unix://"
-"""How an address begins that is a path; dogstatsd agents offer one. Source: datadog-go UnixAddressPrefix."""
+"""The prefix of a Unix socket address, which dogstatsd agents offer. Source: datadog-go UnixAddressPrefix."""
 
 
 def split_address(address: str) -> tuple[str, int]:

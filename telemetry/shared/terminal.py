@@ -1,4 +1,4 @@
-"""Prints text that others chose, such as the name of a job, so that a terminal shows it and does not obey it.
+"""Prints untrusted text, such as a job name, with terminal control characters escaped.
 
 Commands print with `say` and `say_lines`. Only JSON and the bytes of logs, files and tasks are printed raw.
 """

@@ -1,7 +1,7 @@
-"""The bytes of a socket within a time for all of them.
+"""Reads from a socket with one deadline for all reads.
 
-The time limit of a socket begins anew with every byte, so that whoever trickles one each few seconds would hold the other
-side for as long as it likes.
+A socket's timeout restarts with every byte, so a peer that sends a byte every few seconds could block the reader
+forever.
 """
 
 import io
@@ -12,9 +12,9 @@ from telemetry.shared.clock import Clock
 
 
 class TimedReader(io.RawIOBase):
-    """What comes over *sock* until *seconds* from now, None for ever; reads raise TimeoutError, saying *late*, after it.
+    """Reads from *sock*, and raises TimeoutError with the message *late* after *seconds*. None means no deadline.
 
-    Between two reads the time limit of the socket is its own: what is sent has its own time.
+    The socket's timeout is restored after each read, so the deadline does not affect writes.
     """
 
     def __init__(self, sock: socket.socket, seconds: float | None, clock: Clock, late: str) -> None:
@@ -25,7 +25,7 @@ class TimedReader(io.RawIOBase):
         self._late = late
 
     def wait_as_usual(self) -> None:
-        """Give what is still to come the time limit of the socket, anew with every byte."""
+        """Remove the deadline. Later reads use the socket's timeout, which restarts with every byte."""
         self._deadline = None
 
     def readable(self) -> bool:
@@ -33,7 +33,7 @@ class TimedReader(io.RawIOBase):
         return True
 
     def readinto(self, buffer: Any) -> int | None:
-        """Read what has come into *buffer* and return how many bytes; 0 at the end. Raises TimeoutError."""
+        """Read into *buffer* and return the number of bytes, or 0 at EOF. Raises TimeoutError."""
         if self._deadline is None:
             return self._raw.readinto(buffer)
         left = self._deadline - self._clock.monotonic()
@@ -47,6 +47,6 @@ class TimedReader(io.RawIOBase):
             self._sock.settimeout(usual)
 
     def close(self) -> None:
-        """Close this end; the socket goes when nothing else holds it."""
+        """Close this reader. The socket is released once nothing else uses it."""
         self._raw.close()
         super().close()

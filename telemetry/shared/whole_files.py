@@ -1,11 +1,11 @@
-"""Writes files for an operator: each one whole, and a set of them completely or not at all.
+"""Writes a set of files atomically: either all of them change, or none.
 
 Every file is first written as a draft in its folder, so a full disk stops the set before anything has changed. Then the
 drafts are renamed into place.
 
-A rename alone would leave the old content in each container that mounts the single file, because a mount follows the
-inode. So the old inode is kept under a second name, gets the new content while the draft has its place, and is renamed
-back. Its path leads to a whole file at every moment, and it keeps its owner, mode, ACL and hard links.
+A bind mount of a single file follows the inode, so after a plain rename a container would still see the old content.
+The old inode is therefore kept under a second name, rewritten while the draft is in place, and renamed back. The path
+always points to a complete file, which keeps its owner, mode, ACL and hard links.
 """
 
 import errno
@@ -30,11 +30,11 @@ class Way(Enum):
     """What happens to a file that exists."""
 
     REWRITE = auto()
-    """It keeps its inode. For configuration, which a program reads when it starts or reloads."""
+    """The file keeps its inode. Use this for configuration that a program reads when it starts or reloads."""
     REPLACE = auto()
-    """It gets a new inode. For files that a program may be reading at any moment."""
+    """The file gets a new inode. Use this for files that a program may be reading at any moment."""
     CREATE = auto()
-    """It is an error, and so is a missing folder."""
+    """An existing file is an error, and so is a missing folder."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,7 +45,7 @@ class File:
     content: str | bytes | Callable[[BinaryIO], object]
     way: Way = Way.REWRITE
     mode: int = 0o666
-    """For a new file; the umask applies."""
+    """The mode of a new file, before the umask."""
     secrets_of: Path | None = None
     """The file whose secrets this one holds. Group and others may read it only if they may read that file."""
 
@@ -61,7 +61,7 @@ class NotWritten(OSError):
 def write_files(files: Iterable[File]) -> list[Path]:
     """Write all *files* or none, and return the paths of those that changed. Raises NotWritten.
 
-    A file that has its content already is not touched. Symbolic links are followed.
+    Files with unchanged content are not touched. Symbolic links are followed.
     """
     with ExitStack() as cleanup, ExitStack() as undo:
         writes = [_Write(file, undo, cleanup) for file in files]
@@ -73,7 +73,7 @@ def write_files(files: Iterable[File]) -> list[Path]:
         _each(writes, _Write.publish)
         for folder in {write.path.parent for write in writes}:
             _sync(folder)
-        # All files grow before any loses a byte, because growing is the step that fails on a full disk.
+        # Extend all files before overwriting any, because extending is the step that fails on a full disk.
         _each(writes, _Write.grow)
         _each(writes, _Write.overwrite)
         _each(writes, _Write.restore_inode)
@@ -90,7 +90,7 @@ def _each(writes: Iterable["_Write"], step: Callable[["_Write"], None]) -> None:
 
 
 class _Write:
-    """The steps for one file. Each adds to *undo* what reverts it, and to *cleanup* the removal of its scratch files."""
+    """The steps to write one file. Each registers its rollback in *undo* and its temporary files in *cleanup*."""
 
     def __init__(self, file: File, undo: ExitStack, cleanup: ExitStack) -> None:
         self.file = file
@@ -100,11 +100,11 @@ class _Write:
         self._content = file.content.encode() if isinstance(file.content, str) else file.content
         self._draft: Path | None = None
         self._inode: Path | None = None
-        """A name of the old inode, if that gets the new content."""
+        """A path to the old inode, if that inode is to be rewritten."""
         self._old = self._new = b""
 
     def draft(self) -> None:
-        """Write the content beside the file, unless the file has it already."""
+        """Write the content to a draft next to the file, unless the content is unchanged."""
         old = None
         if self.file.way is not Way.CREATE:
             self._make(self.path.parent)
@@ -142,7 +142,7 @@ class _Write:
     def publish(self) -> None:
         """Put the draft in the file's place. Where that is impossible, only the old inode is written."""
         if self._inode is not None:
-            # A rename would also replace a file that is write-protected.
+            # Check for write access, because a rename would replace even a write-protected file.
             self._inode.open("r+b").close()
         if self._draft is None:
             return
@@ -165,7 +165,7 @@ class _Write:
             self._draft.replace(self.path)
 
     def grow(self) -> None:
-        """Append to the old inode the part of the new content that lies beyond its end."""
+        """Extend the old inode with the new content that goes past its current length."""
         if (inode := self._inode) is not None:
             self._on_failure(lambda: os.truncate(inode, len(self._old)))
             with inode.open("r+b") as opened:
@@ -190,13 +190,13 @@ class _Write:
             self._content(opened)
 
     def _set_access(self, draft: int, old: os.stat_result | None) -> None:
-        """Give the empty *draft* the owner and mode of the *old* file, or else those of the source of its secrets."""
+        """Give the empty *draft* the *old* file's owner and mode. For a new file, derive them from `secrets_of`."""
         source = self.file.secrets_of
         model = old or (source.stat() if source else None)
         if model is None:
             return
-        # Only root may give a file away, but any member of a group may choose that group. No call is made without
-        # need: the exporter's systemd unit forbids it.
+        # Only root may change the owner, but any member of a group may set that group. Avoid needless chown calls,
+        # because the exporter's systemd unit forbids them.
         own = os.fstat(draft)
         is_same = (own.st_uid, own.st_gid) == (model.st_uid, model.st_gid)
         for owner in () if is_same else ((-1, model.st_gid), (model.st_uid, -1)):
@@ -214,7 +214,7 @@ class _Write:
         for each in reversed((folder, *folder.parents)):
             if not each.exists():
                 each.mkdir(exist_ok=True)
-                # After the cleanup of the drafts in it.
+                # On failure, remove the folder after its drafts have been removed.
                 self._cleanup.push(_if_failed(each.rmdir))
 
     def _scratch(self) -> Path:
@@ -228,7 +228,7 @@ class _Write:
 
 
 def _narrow(file: Path | int, place: Path, mode: int, source: Path) -> None:
-    """Give *file*, which is or will be at *place*, *mode*; close it to group and others if they cannot read *source*."""
+    """Set *mode* on *file*, but deny group and others if they cannot read *source*. *place* is the file's final path."""
     ours, theirs, real = os.stat(file), source.stat(), Path(os.path.realpath(source))  # noqa: PTH116, also a descriptor
     group, others = bool(theirs.st_mode & stat.S_IRGRP), bool(theirs.st_mode & stat.S_IROTH)
     # A folder that is closed to others protects the source, but not a copy outside it.
@@ -238,7 +238,7 @@ def _narrow(file: Path | int, place: Path, mode: int, source: Path) -> None:
             others = False
             group = group and bool(found.st_mode & stat.S_IXGRP) and found.st_gid == theirs.st_gid
     if ours.st_gid != theirs.st_gid or _has_acl(file) or _has_acl(source):
-        # The group bits then stand for different users in the two files.
+        # The group bits then apply to different users for the two files.
         group = others = group and others
     wanted = mode & (stat.S_IRWXU | stat.S_IRWXG * group | stat.S_IRWXO * others)
     if wanted != stat.S_IMODE(ours.st_mode):
@@ -259,7 +259,7 @@ def _umask() -> int:
 
 
 def _link(existing: Path, name: Path) -> bool:
-    """Give *existing* a second *name*; return False where it cannot have one."""
+    """Hard-link *existing* as *name*. Return False if a hard link is impossible."""
     try:
         name.hardlink_to(existing)
     except OSError as error:
@@ -284,7 +284,7 @@ def _sync(folder: Path) -> None:
 
 
 def _quietly(step: Callable[[], object]) -> None:
-    """Run a *step* of cleaning up. Its failure must not hide the error that caused it."""
+    """Run a cleanup *step*, ignoring OSError so that it cannot hide the original error."""
     with suppress(OSError):
         step()
 

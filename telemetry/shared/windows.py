@@ -1,11 +1,11 @@
-"""Observations of the last seconds: a tally for the JSON view and a sketch for the quantiles.
+"""Recent observations: a tally for the JSON view and a sketch for the quantiles.
 
-A window covers 2 s; quantiles are read over the current one and the four before it, so over the last 8 to 10 s. The
-JSON view reads the five windows of one interval of 10 s. Where an operator sets another interval, windows are a whole
-part of it: see `Frame`. Pure: which window it is comes in as an index.
+A window covers 2 s. Quantiles use the current window and the previous four, so the last 8 to 10 s. The JSON view reads
+the five windows of one 10 s interval. Other intervals are also divided into whole windows: see `Frame`. Pure: the
+caller passes the window index.
 
-Recording appends to a list, the cheapest thing there is; what the values mean is worked out when the list is full or
-somebody asks. So quantiles of fewer than 128 values in 2 s are exact, and those of more are within 1 %.
+Recording only appends to a list, which is cheap. Values are aggregated when the list is full or is read. Quantiles are
+exact below 128 values in 2 s, and within 1 % above that.
 
 Source: client_golang summary.go (MaxAge 10 s in 5 age buckets), go-metrics inmem.go (AggregateSample). The sketch is
 DDSketch's mapping (Masson, Rim, Lee, VLDB 2019): buckets whose bounds grow by a constant factor.
@@ -22,14 +22,14 @@ INTERVAL_WINDOWS = 5
 """Windows in the 10 s over which quantiles are read, and in one interval of the JSON view."""
 
 VALUES_MAX = 128
-"""Values of one window that are kept as they are: 1 kB, and 64 a second is more than a quiet cluster has."""
+"""Maximum raw values kept per window. That is 1 kB, and a quiet cluster records fewer than 64 a second."""
 
 RELATIVE_ERROR = 0.01
 _GAMMA = (1 + RELATIVE_ERROR) / (1 - RELATIVE_ERROR)
 _SCALE = 1 / math.log(_GAMMA)
 _MIDDLE = 2 / (1 + _GAMMA)
 _NOT_POSITIVE = -(1 << 30)
-"""The bucket of zero and below, under that of the smallest float."""
+"""The bucket for zero and negative values. It sorts below the bucket of the smallest positive float."""
 
 QUANTILES = (0.5, 0.9, 0.99)
 _NOTHING = (math.nan, math.nan, math.nan)
@@ -39,10 +39,10 @@ _QUANTILES_SECONDS = INTERVAL_WINDOWS * WINDOW_SECONDS
 
 @dataclass(frozen=True, slots=True)
 class Frame:
-    """How time is cut into windows, and which of them are read; the defaults are Nomad's.
+    """How time is divided into windows. The defaults are Nomad's.
 
-    `quantile_windows` are read for quantiles, `interval_windows` make one interval of the JSON view, and
-    `intervals_kept` is how many of those it remembers, the one under way included.
+    Quantiles cover `quantile_windows` windows, and one interval of the JSON view covers `interval_windows`.
+    `intervals_kept` is the number of retained intervals, including the current one.
     """
 
     interval_seconds: float = INTERVAL_WINDOWS * WINDOW_SECONDS
@@ -56,22 +56,22 @@ class Frame:
 
     @classmethod
     def of(cls, interval_seconds: float, retention_seconds: float) -> Self:
-        """Return the frame for intervals of that length that are kept that long; both are more than 0.
+        """Return the frame for this interval and retention, which must both be positive.
 
-        Windows are as long as they can be up to 2 s so that an interval is a whole number of them, and quantiles are of
-        as many whole ones as fit into 10 s.
+        Windows get the longest length up to 2 s that divides the interval evenly. Quantiles cover as many whole windows
+        as fit into 10 s.
         """
         windows = math.ceil(interval_seconds / WINDOW_SECONDS)
         kept = max(1, int(retention_seconds / interval_seconds))
         return cls(interval_seconds, windows, max(1, int(_QUANTILES_SECONDS * windows / interval_seconds)), kept)
 
     def window(self, seconds: float) -> int:
-        """Return the window that *seconds* since the epoch lie in."""
-        # Multiplied first: whole seconds stay whole numbers, and no interval begins one window late.
+        """Return the index of the window that contains the Unix time *seconds*."""
+        # Multiply first, so that rounding errors cannot start an interval one window late.
         return int(seconds * self.interval_windows / self.interval_seconds)
 
     def begins(self, window: int) -> float:
-        """Return at how many seconds since the epoch *window* begins."""
+        """Return the start of *window* in Unix seconds."""
         return window * self.interval_seconds / self.interval_windows
 
     @property
@@ -84,10 +84,10 @@ NOMADS_FRAME = Frame()
 
 
 class Tally:
-    """Count, sum, sum of squares and extremes of the values of one window, and the values not yet folded into them.
+    """One window's count, sum, sum of squares, minimum and maximum, plus the values not yet aggregated.
 
-    *until* is the monotonic seconds at which the window is over. Any thread may append to `values` at any time: an
-    append cannot be torn. Everything else is for one thread at a time.
+    *until* is the window's end in monotonic seconds. Any thread may append to `values`, because appends are atomic.
+    Nothing else is thread-safe.
     """
 
     __slots__ = ("count", "high", "index", "low", "settled", "squares", "total", "until", "values")
@@ -105,9 +105,9 @@ class Tally:
         self.high = -math.inf
 
     def fold(self) -> None:
-        """Work the values that are settled into the figures and forget them.
+        """Aggregate the settled values and remove them from the list.
 
-        Not those that another thread has appended since: forgotten now, they would never reach the totals.
+        Values appended after the last `settle` stay, or they would never reach the series' totals.
         """
         values = self.values[: self.settled]
         if values:
@@ -116,7 +116,7 @@ class Tally:
             self.work_in(values)
 
     def work_in(self, values: list[float]) -> None:
-        """Change the figures by *values*, of which there is at least one."""
+        """Add *values*, which must not be empty, to the aggregates."""
         self.count += len(values)
         self.total += sum(values)
         self.squares += sum([value * value for value in values])
@@ -125,7 +125,7 @@ class Tally:
 
     @property
     def stddev(self) -> float:
-        """The standard deviation of the folded values as a sample, 0 for less than two."""
+        """The sample standard deviation of the aggregated values, or 0 for fewer than two."""
         if self.count < 2:
             return 0.0
         spread = self.count * self.squares - self.total * self.total
@@ -142,7 +142,7 @@ class Sketch(Tally):
         self.buckets: dict[int, int] = {}
 
     def work_in(self, values: list[float]) -> None:
-        """Change the figures and the buckets by *values*, of which there is at least one."""
+        """Add *values*, which must not be empty, to the aggregates and the buckets."""
         super().work_in(values)
         _count_into(self.buckets, values)
 
@@ -195,7 +195,7 @@ def quantiles(windows: Sequence[Sketch], now_index: int, many: int = INTERVAL_WI
 
 @cache
 def _places(count: int) -> tuple[int, int, int]:
-    """Return where in so many sorted values the quantiles stand; there are few counts, as long lists are folded."""
+    """Return the quantiles' indexes in *count* sorted values. The cache stays small, because long lists are folded."""
     median, ninety, ninety_nine = (math.ceil(quantile * count) - 1 for quantile in QUANTILES)
     return median, ninety, ninety_nine
 

@@ -1,1 +1,1 @@
-"""Where values are pushed to: statsd and dogstatsd over UDP, statsite over TCP; off unless the telemetry block names one."""
+"""Push sinks: statsd and dogstatsd over UDP, and statsite over TCP. The telemetry block turns them on."""

@@ -1,4 +1,4 @@
-"""How bytes reach a receiver: UDP, a Unix socket of datagrams, or TCP. Each call may block for a second or two."""
+"""Sink transports: UDP, Unix datagram sockets and TCP. Each call may block for a second or two."""
 
 import contextlib
 import socket
@@ -8,24 +8,24 @@ from typing import Protocol
 from telemetry.shared.sink_address import UNIX, split_address
 
 TIMEOUT_SECONDS = 2.0
-"""How long a connection may take to be made or to accept bytes; a sink is a thread of its own and bears it."""
+"""Timeout for connecting and sending. Each sink has a dedicated thread, so blocking is acceptable."""
 
 
 class Channel(Protocol):
-    """A connected way to one receiver; every method raises OSError when the receiver cannot be reached."""
+    """A connection to one receiver. Methods raise OSError if the receiver is unreachable."""
 
     def send(self, packet: bytes) -> None:
         """Send one packet."""
 
     def close(self) -> None:
-        """Give the connection up."""
+        """Close the connection."""
 
 
 class Connect(Protocol):
     """Makes a channel."""
 
     def __call__(self) -> Channel:
-        """Resolve the address anew and connect. Raises OSError."""
+        """Resolve the address again and connect. Raises OSError."""
 
 
 class _Sock:
@@ -69,7 +69,7 @@ def resolve(address: str) -> tuple[socket.AddressFamily, tuple[str, int]]:
 
 @contextlib.contextmanager
 def _names_as_os_errors() -> Iterator[None]:
-    """Make of a name that no resolver can be asked for, such as `a..b`, one that none knows."""
+    """Raise OSError for a malformed host name such as `a..b`, as for an unknown host."""
     try:
         yield
     except UnicodeError as error:

@@ -28,16 +28,16 @@ def senders(config: TelemetryConfig) -> tuple[Sender, ...]:
 
 
 def lost(running: Sequence[Sender]) -> Iterator[Sampled]:
-    """Say how many values each kind of sink lost, 0 for one that is not *running*: series of ours are always there."""
+    """Yield each sink's count of dropped values. Unused sinks report 0, because our series are always present."""
     dropped = {sink.name: sink.dropped for sink in running}
     for name in (STATSITE, STATSD, DOGSTATSD):
         yield Sampled(outrider.SINK_DROPPED_TOTAL, float(dropped.get(name, 0)), (name,))
 
 
 def check_datadog(config: TelemetryConfig) -> None:
-    """Resolve the address of dogstatsd, as a Nomad does when it starts; those of the others are tried for ever.
+    """Resolve the dogstatsd address, as Nomad does at startup. The other sinks' addresses are retried forever.
 
-    Raises ValueError naming the address and what to do.
+    Raises ValueError with the address and the fix.
     """
     address = config.datadog_address
     if not address or address.startswith(UNIX):

@@ -1,8 +1,8 @@
-"""What a line to statsd, statsite or dogstatsd says, and how lines become packets. Pure.
+"""Formats statsd, statsite and dogstatsd lines, and packs them into packets. Pure.
 
-Names, values and units are those that a Nomad pushes: its dotted key, the labels' values behind it in the order in which
-Nomad attaches them (dogstatsd: as tags), every value as a float32 with six digits; samples as timers, `ms`, whatever
-their unit. Series of ours are pushed as `outrider.` and the rest of their name.
+Names, values and units match Nomad's. A name is the dotted key followed by the label values in Nomad's order; dogstatsd
+gets labels as tags. Values are float32 with six decimals. Samples are sent as timers (`ms`), whatever their unit. Our
+series have the prefix `outrider.`.
 
 Source: go-metrics statsd.go, statsite.go and datadog/dogstatsd.go; datadog-go statsd.go (format); go-metrics metrics.go
 for the host.
@@ -16,13 +16,13 @@ from telemetry.catalogue.metric import Kind, Metric
 from telemetry.metrics.exposition import float32
 
 PACKET_BYTES_MAX = 1_400
-"""So that a packet fits the commonest MTU. Source: go-metrics statsdMaxLen; datadog-go has 1,432."""
+"""A packet of this size fits the most common MTU. Source: go-metrics statsdMaxLen; datadog-go has 1,432."""
 
 _LARGEST = 3.4028234663852886e38
 _TYPES = {Kind.COUNTER: "c", Kind.GAUGE: "g", Kind.SAMPLE: "ms"}
 
-# go-metrics replaces a colon and a space. The others would end a value, a tag or a line, and metadata of jobs may hold
-# them: whoever may submit a job could otherwise write lines of their own.
+# go-metrics replaces colons and spaces. The other characters would end a value, a tag or a line. Job metadata may
+# contain them, so anyone who can submit a job could otherwise inject lines.
 _CLEAN_NAME = str.maketrans({":": "_", " ": "_", "|": "_", "\n": "_", "\r": "_"})
 _CLEAN_TAG = _CLEAN_NAME | str.maketrans({",": "_"})
 
@@ -31,7 +31,7 @@ _ATTACHED = (
     "node_id", "datacenter", "node_class", "node_pool", "node_status", "node_scheduling_eligibility",
     "cpu", "disk", "device",
 )  # fmt: skip
-"""Labels in the order in which Nomad attaches them, as statsd's names depend on it; others come behind, by name.
+"""Nomad's label order, which statsd names depend on. Other labels follow, sorted by name.
 
 Source: task_runner.go (initLabels), client.go (baseLabels, labels), leader.go (iterateJobSummaryMetrics).
 """
@@ -42,20 +42,20 @@ _RANK = {label: rank for rank, label in enumerate(_ATTACHED)} | {
 
 
 class Line(NamedTuple):
-    """What stands before and behind a value; `whole` where the value is cut to an integer."""
+    """The text before and after a value. With `whole`, the value is truncated to an integer."""
 
     start: str
     end: str
     whole: bool = False
 
     def text(self, value: float) -> str:
-        """Return the line for *value*, one that `can_be_said`."""
+        """Return the line for *value*, which must pass `can_be_said`."""
         rounded = float32(value)
         return f"{self.start}{int(rounded)}{self.end}" if self.whole else f"{self.start}{rounded:.6f}{self.end}"
 
 
 def can_be_said(value: float) -> bool:
-    """Return whether *value* has digits as a float32: receivers refuse the line of an infinity or of NaN."""
+    """Return whether *value* is a finite float32. Receivers reject infinity and NaN."""
     return -_LARGEST <= value <= _LARGEST
 
 
@@ -64,7 +64,7 @@ Labels = tuple[tuple[str, str], ...]
 
 @dataclass(frozen=True, slots=True)
 class Series:
-    """One series as the registry knows it; *host_in_name* stands in a gauge's name, or is "" for none."""
+    """One series of the registry. *host_in_name* is the host to insert into a gauge's name, or ""."""
 
     metric: Metric
     expansion: str
@@ -93,9 +93,9 @@ def statsd_line(series: Series) -> Line:
 
 
 def dogstatsd_line(series: Series, tags: Iterable[str] = ()) -> Line:
-    """Return the line of a series for dogstatsd: labels are tags behind *tags*, and counters are whole numbers.
+    """Return a series' dogstatsd line. Labels become tags after *tags*, and counters are integers.
 
-    The host is no part of a name here; dogstatsd itself or the label `host` says it.
+    The name does not include the host; dogstatsd itself or the label `host` provides it.
     """
     name = series.key.translate(_CLEAN_NAME)
     clean_tags = [tag.replace("\n", "") for tag in tags]
@@ -108,9 +108,9 @@ def dogstatsd_line(series: Series, tags: Iterable[str] = ()) -> Line:
 
 
 def packets(lines: Iterable[str], bytes_max: int = PACKET_BYTES_MAX) -> Iterator[tuple[bytes, int]]:
-    """Yield packets of whole lines, each with the number of its lines, in order.
+    """Yield packets of whole lines in order, each with its line count.
 
-    A packet holds at most *bytes_max* bytes; a line that is longer by itself is a packet of its own, as on a Nomad.
+    A packet holds at most *bytes_max* bytes. As in Nomad, a longer line is sent alone in one packet.
     """
     held: list[bytes] = []
     size = 0

@@ -1,9 +1,9 @@
-"""A registry that also hands every value to sinks, as it is recorded.
+"""A registry that also pushes every recorded value to sinks.
 
-A class of its own, so that an agent without sinks pays nothing for them. Filters apply to sinks, too. What is sampled at
-a scrape (most of `outrider_*`) is sampled at each collection as well, as a Nomad sets all gauges that it pushes. Never
-pushed are histograms, whose buckets statsd has no type for and which say again what a sample of Nomad's does, and
-`process_*`, which a Nomad has from the Prometheus library alone.
+It is a separate class, so that an agent without sinks has no overhead. Filters apply to sinks too. Series sampled at
+scrape time (most of `outrider_*`) are also pushed at each collection, like Nomad's gauges. Histograms are not pushed:
+statsd has no type for buckets, and they duplicate Nomad's samples. Nor is `process_*`, which Nomad exports only through
+the Prometheus library.
 """
 
 from collections.abc import Sequence
@@ -20,11 +20,11 @@ from telemetry.sinks.sender import Sink
 _PROCESS = "process_"
 
 _LINES_SPARE = 1000
-"""Lines that may be kept beyond two for each series: those of series that ended are not told apart."""
+"""The line cache is cleared at two entries per series plus this many. It does not track which series expired."""
 
 
 class PushingRegistry(Registry):
-    """Keeps all values and pushes each to *sinks*; *host_in_name* stands in gauges' names where they are pushed."""
+    """Stores all values and pushes each to *sinks*. *host_in_name* is inserted into the names of pushed gauges."""
 
     def __init__(
         self,
@@ -58,13 +58,13 @@ class PushingRegistry(Registry):
         self._push(metric, value, labels, expansion)
 
     def purge(self) -> None:
-        """Drop what has ended here as well; the lines of series that live are made anew in a moment."""
+        """Drop expired series, and clear the line cache if it is too large. Live series soon refill it."""
         super().purge()
         if len(self._pushed) > _LINES_SPARE + 2 * self.series_count:
             self._pushed.clear()
 
     def push_sampled(self) -> None:
-        """Ask every sampler and push what it says, of a counter by how much it grew; to be called at each collection."""
+        """Push every sampler's values, with counters as increments. Call this at each collection."""
         for metric, value, labels in [*self.stats(), *self._run_samplers()]:
             if metric.name.startswith(_PROCESS):
                 continue
@@ -84,7 +84,7 @@ class PushingRegistry(Registry):
     def _lines(self, metric: Metric, labels: tuple[str, ...], expansion: str) -> tuple[tuple[Sink, Line], ...]:
         pushed: tuple[tuple[Sink, Line], ...] = ()
         if metric.kind is not Kind.HISTOGRAM and self._filters.allows(metric, expansion):
-            # In the name or as a label: a Nomad never says the host twice.
+            # Nomad puts the host in the name or in a label, never in both.
             host = None if self._host_in_name else self._host
             series = Series(metric, expansion, named_labels(metric, labels, host), self._host_in_name)
             pushed = tuple((sink, sink.line(series)) for sink in self._sinks)

@@ -1,10 +1,10 @@
-"""A sink: takes values from any thread without waiting, and a thread of its own writes them to the receiver.
+"""A sink that accepts values from any thread without blocking, and sends them from a background thread.
 
-Values wait in a bounded queue until the next turn, 0.1 s at most. When the queue is full, or while the receiver cannot
-be reached, values are lost and counted; after a failure the next attempt is 5 s later, with the name resolved anew.
-Each change between reachable and not is one line in the log.
+Values wait in a bounded queue for the next flush, at most 0.1 s. If the queue is full or the receiver is unreachable,
+values are dropped and counted. After a failure, the sink waits 5 s, resolves the name again and retries. Each change in
+reachability is logged once.
 
-Source: go-metrics statsd.go and statsite.go (flushMetrics, pushMetric), which lose values silently.
+Source: go-metrics statsd.go and statsite.go (flushMetrics, pushMetric), which drop values silently.
 """
 
 import logging
@@ -20,32 +20,37 @@ FLUSH_SECONDS = 0.1
 """Source: go-metrics flushInterval."""
 
 RETRY_TURNS = 50
-"""5 s of turns. Source: go-metrics, the wait after an error."""
+"""Flushes to skip after an error, 5 s in total. Source: the same wait in go-metrics."""
 
 QUEUE_MAX = 65_536
-"""A leader of 5,000 jobs sets 35,000 gauges at one collection. go-metrics keeps 4,096, but its sender runs beside those
-who record; here it needs the interpreter that they hold."""
+"""A leader with 5,000 jobs sets 35,000 gauges in one collection.
+
+go-metrics queues only 4,096, but its sender runs in parallel. Ours must wait for the recording threads to release the
+GIL.
+"""
 
 PROOF_TURNS = 2
-"""Turns that must go well before a receiver is called reachable again: a datagram to nobody, and bytes to a connection that
-was ended, are taken by the kernel, which says so only at the next."""
+"""Successful flushes needed before a receiver counts as reachable again.
+
+The kernel accepts a write to a closed port or connection, and reports the error only on the next write.
+"""
 
 CLOSE_SECONDS = 1.0
-"""How long what is left may take to be sent when the agent stops."""
+"""Time limit for the final flush when the agent stops."""
 
 
 class Sink(Protocol):
     """Takes the values of series as they are recorded."""
 
     def line(self, series: Series) -> Line:
-        """Return what stands around each value of *series*."""
+        """Return the line format for *series*."""
 
     def push(self, line: Line, value: float) -> None:
-        """Take one value; never waits."""
+        """Accept one value without blocking."""
 
 
 class Sender:
-    """One receiver. `push` may be called by any thread; `turn` belongs to the thread that `start` makes."""
+    """Sends to one receiver. `push` is thread-safe; only the thread from `start` may call `turn`."""
 
     def __init__(
         self, name: str, connect: Connect, line: Callable[[Series], Line], logger: logging.Logger | None = None
@@ -60,17 +65,17 @@ class Sender:
         self._reachable = True
         self._turns_well = 0
         self._dropped = 0
-        # Re-entrant, as a finalizer may record something in the middle of it.
+        # Re-entrant, because a finalizer may record a value while the lock is held.
         self._counting = threading.RLock()
         self._stopping = threading.Event()
         self._thread: threading.Thread | None = None
 
     def line(self, series: Series) -> Line:
-        """Return what stands around each value of *series*."""
+        """Return the line format for *series*."""
         return self._line(series)
 
     def push(self, line: Line, value: float) -> None:
-        """Take one value; without waiting: a value that finds the queue full is lost and counted."""
+        """Queue one value without blocking. If the queue is full, drop and count the value."""
         if len(self._queue) < QUEUE_MAX:
             self._queue.append((line, value))
         else:
@@ -82,7 +87,7 @@ class Sender:
         self._thread.start()
 
     def close(self) -> None:
-        """Send what is left, for a second at most, and stop."""
+        """Flush the queue for at most a second, and stop."""
         self._stopping.set()
         if self._thread is not None:
             self._thread.join(CLOSE_SECONDS)
@@ -93,7 +98,7 @@ class Sender:
         return self._dropped
 
     def turn(self) -> None:
-        """Send what waits, or lose it while the receiver cannot be reached."""
+        """Send the queued values, or drop them while the receiver is unreachable."""
         waiting = [self._queue.popleft() for _ in range(len(self._queue))]
         if self._pause:
             self._pause -= 1
@@ -127,7 +132,7 @@ class Sender:
     def _turn_whatever_comes(self) -> None:
         try:
             self.turn()
-        except Exception:  # the root of the thread: a sink that died would look like one that has nothing to say
+        except Exception:  # keep the thread alive: a dead sink would look like an idle one
             self._logger.exception("sink failed, retrying in 5 s", extra={"sink": self.name})
             self._pause = RETRY_TURNS
 

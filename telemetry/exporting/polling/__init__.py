@@ -1,1 +1,1 @@
-"""The threads of the exporter. Each reads one subject, judges, or stores."""
+"""The exporter's threads. Each polls one source, evaluates alerts, or saves state."""

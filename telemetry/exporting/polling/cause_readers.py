@@ -1,4 +1,4 @@
-"""Reads the evidence for the cause of a fresh failure. Nothing is read while all is well, and no variable's value ever."""
+"""Gathers evidence for the cause of a recent failure. It reads only after a failure, and never reads variable values."""
 
 import logging
 from collections.abc import Callable
@@ -24,14 +24,14 @@ log = logging.getLogger(__name__)
 
 ROUND_SECONDS = 5.0
 FRESH_SECONDS = 120.0
-"""The age of a failure up to which its cause is looked for."""
+"""Causes are investigated only for failures up to this age."""
 READS_MAX = 50
-"""Of each kind in a round: clients, disks, lists of variables, and jobs."""
+"""Maximum reads per round for each kind: clients, disks, variable lists and jobs."""
 FULL_BYTES = 8 * 1024 * 1024
-"""A disk with less room is full."""
+"""A disk with less free space counts as full."""
 _VISIT_SECONDS = 0.25
 _HURRIED_SECONDS = 1.0
-"""The timeout of a question for which a page waits."""
+"""Timeout for requests that delay a page."""
 _THREADS = 25
 
 T = TypeVar("T")
@@ -75,7 +75,7 @@ class _Asking:
         self._failed: set[object] = set()
 
     def close(self) -> None:
-        """Nothing stays open."""
+        """Do nothing: this reader keeps no connection open."""
 
     def _find(self, path: str, kind: type[T], **params: str) -> T | None:
         if (server := answering_server(self._settings, self._reading)) is None:
@@ -93,7 +93,7 @@ class LossReader(_Asking):
     """Finds the jobs of each lost client, and asks whether its agent still runs."""
 
     def step(self) -> float:
-        """Look at the new ones."""
+        """Investigate newly lost clients."""
         board = self._reading.board
         lost = board.signs.lost
         visits = {
@@ -112,7 +112,10 @@ class LossReader(_Asking):
         return _VISIT_SECONDS
 
     def _silent(self) -> set[str]:
-        """Return the ready clients that no server reaches. Nomad marks clients that were lost together up to 20 s apart."""
+        """Return the ready clients that no server reaches.
+
+        Clients that fail together may be marked down up to 20 s apart.
+        """
         if (server := answering_server(self._settings, self._reading)) is None:
             return set()
 
@@ -137,7 +140,7 @@ class FailureReader(_Asking):
         self._jobs: dict[tuple[JobKey, float], _Templated | None] = {}
 
     def step(self) -> float:
-        """Look once."""
+        """Investigate the recent failures."""
         board = self._reading.board
         breaks = board.workload.breaks(self._reading.clock.wall() - FRESH_SECONDS) if board.workload else []
         board.signs.variables = self._variables({job: at for at, job, _ in reversed(breaks)})
@@ -150,7 +153,7 @@ class FailureReader(_Asking):
         return disk is not None and disk.Size > 0 and disk.Available < FULL_BYTES
 
     def _variables(self, broken: dict[JobKey, float]) -> dict[JobKey, Cause]:
-        """A finding stays, because the repair changes the variable again."""
+        """Return the variable that broke each job. Keep earlier findings, because the fix changes the variable again."""
         before = self._reading.board.signs.variables
         found = {job: each for job, each in before.items() if job in broken and could_break(each.since, broken[job])}
         unexplained = {job: at for job, at in broken.items() if job not in found}
@@ -165,7 +168,7 @@ class FailureReader(_Asking):
             self._jobs[job, at] = self._find(f"/v1/job/{quote(job[1], safe='')}", _Templated, namespace=job[0])
         for (job, at), spec in self._jobs.items():
             for changed_at, path in suspects[job, at]:
-                # A version that came after the change is as likely a cause.
+                # A job version submitted after the variable changed is an equally likely cause.
                 if spec and spec.SubmitTime / NANOSECONDS < changed_at and spec.reads(path):
                     found[job] = Cause(CauseKind.VARIABLE, f"{path} in namespace {job[0]}", changed_at)
         return found

@@ -1,6 +1,7 @@
-"""Readers of what says whether an allocation gets requests: Nomad's checks, Nomad's catalog and Consul's checks.
+"""Reads Nomad's checks, Nomad's service catalog and Consul's checks, which show whether an allocation gets traffic.
 
-Nomad has no list of its checks and no event. Its servers ask the allocation's client, so the rate of reads is bounded.
+Nomad has no list endpoint and no events for checks. Servers forward each read to the allocation's client, so reads are
+rate-limited.
 """
 
 import logging
@@ -29,22 +30,25 @@ log = logging.getLogger(__name__)
 TICK_SECONDS = 1.0
 CONSUL_SECONDS = 5.0
 ROUND_SECONDS_MIN, ROUND_SECONDS_MAX = 5.0, 10.0
-"""Between two reads of a healthy group. The 60 s of a page leave 10 s, after outage, scrape, evaluation and group_wait."""
+"""Interval between reads of a healthy group.
+
+The 60 s paging budget leaves 10 s after the outage threshold, scrape, evaluation and `group_wait`.
+"""
 OVERDUE_SECONDS = 15.0
 QUIET_READS = 15
-"""In a second. Above this rate, the round gets longer before the rate rises."""
+"""Reads per second. If more are needed, the interval grows to its maximum before the rate rises."""
 SERVER_READS_MAX = 250
-"""In a second, for each server that answers. A client gets at most one read in 4 s for each allocation."""
+"""Reads per second per responding server. A client gets at most one read per allocation every 4 s."""
 LANES = 8
 LANE_SECONDS = 0.25
-"""If the reads of a second take longer, the other threads join the first. Threads cost more CPU for the same reads."""
+"""If one second's reads take longer than this, more threads join in. Extra threads cost more CPU per read."""
 CATALOG_SECONDS = 30.0
 CATALOG_READS = 5
-"""Each job is read that often, with at most so many reads in a second."""
+"""Each job is read every `CATALOG_SECONDS`, at no more than `CATALOG_READS` reads per second."""
 READS_IN_A_TURN = 10
-"""Of one group, before the next has its turn."""
+"""Maximum reads of one group before moving to the next."""
 CLIENT_PAUSE_SECONDS = 15.0
-"""How long a client that did not answer is left alone: each try holds up other reads."""
+"""How long to skip a client that did not respond, because each attempt delays other reads."""
 
 
 class NomadChecksReader:
@@ -63,7 +67,7 @@ class NomadChecksReader:
         self._lock = threading.Lock()
         self._rota: Rota[GroupKey] = Rota()
         self._budget = 0.0
-        """The reads that this second has left. An overdraft is taken from the next second."""
+        """Reads left in this second. Any excess is deducted from the next second."""
         self._silent: dict[str, float] = {}
         self._failing: set[str] = set()
 
@@ -75,7 +79,7 @@ class NomadChecksReader:
                 each.close()
 
     def step(self) -> float:
-        """Make the reads of one second."""
+        """Run one second's worth of reads."""
         board, clock = self._reading.board, self._reading.clock
         workload, servers, began = board.workload, board.candidates(), clock.monotonic()
         if workload is None or not servers or not board.sight.is_confirmed(clock.wall()):
@@ -115,7 +119,7 @@ class NomadChecksReader:
             reads = self._read_group(workload, key, apis.get(server))
 
     def _read_group(self, workload: Workload, key: GroupKey, api: QuickReads | None) -> int:
-        """Read what is due of a group; return the number of requests."""
+        """Read the group's due checks, and return the number of requests."""
         clock, reads = self._reading.clock, 0
         for _ in range(READS_IN_A_TURN):
             due = workload.next_check(key, clock.wall())
@@ -161,7 +165,7 @@ class CatalogReader:
         self._apis.close()
 
     def step(self) -> float:
-        """Make the reads of ten seconds."""
+        """Run ten seconds' worth of reads."""
         board, clock = self._reading.board, self._reading.clock
         workload, api = board.workload, next(map(self._apis.get, board.candidates()), None)
         if workload is None or api is None or board.sight.blindness(clock.wall()):
@@ -206,7 +210,7 @@ class ConsulChecksReader:
         self._checks.close()
 
     def step(self) -> float:
-        """Read them once."""
+        """Read the checks once."""
         board, clock = self._reading.board, self._reading.clock
         if board.workload is None:
             return TICK_SECONDS
@@ -220,7 +224,7 @@ class ConsulChecksReader:
         if board.sight.is_consul_lost:
             log.info("Consul's checks are read again")
         board.sight.is_consul_lost = False
-        # A check fails when Nomad stops its allocation, so results count only beside a current view of the allocations.
+        # A check fails when Nomad stops its allocation, so use results only while the allocation data is current.
         if not self._reading.is_over and board.sight.is_confirmed(clock.wall()):
             board.workload.checked_in_consul(results, clock.wall())
         return CONSUL_SECONDS

@@ -1,6 +1,6 @@
 """Reads the keyring, the drains, and the figures of `telemetry/judging/figures.py`.
 
-Source: Nomad 1.11.3, on which each condition was made.
+Source: each condition was reproduced on Nomad 1.11.3.
 """
 
 from collections.abc import Callable, Iterator
@@ -22,12 +22,12 @@ from telemetry.nomad.reader import read
 from telemetry.nomad.source import Source
 
 KEPT_SECONDS = 60.0
-"""How long a result stands while it cannot be read again, so that one failed read ends no alert."""
+"""How long a result stays valid when reads fail, so that one failed read does not resolve an alert."""
 DRAINS_MAX = 10
 """Each drain costs a read. The oldest drains are the ones that can be stuck."""
 NAMES_MAX = 5
 LETTERS_MAX = 100
-"""Of one allocation's name."""
+"""Maximum length of an allocation's name."""
 
 _Ask = Callable[[], Iterator[Sampled]]
 
@@ -84,7 +84,7 @@ class ConditionsReader:
 
 
 def _keyring(server: str, api: NomadApi) -> Iterator[Sampled]:
-    """A server derives its public keys from the decrypted root keys, and answers a stale read by itself."""
+    """Check the keyring. A server answers a stale read locally, and needs decrypted root keys to derive public keys."""
     try:
         api.get(Source.KEYRING.path, stale=True)
     except ApiError as error:

@@ -29,7 +29,7 @@ _RIGHTS = 'give the token in token_file the policy "read" for node_prefix "" and
 
 
 class Check(msgspec.Struct, frozen=True, gc=False):
-    """One check in Consul. That of a node has no service."""
+    """One Consul check. A node check has no service."""
 
     Node: str
     CheckID: str
@@ -43,9 +43,9 @@ _SERVICES = msgspec.json.Decoder(dict[str, msgspec.Raw])
 
 
 def results_of(checks: Collection[Check]) -> Results:
-    """Return for each instance that Nomad registered whether no check of it, its proxy or its node is critical.
+    """Return the health of each Nomad service instance. A critical check on it, its proxy or its node fails it.
 
-    Maintenance mode is a critical check too. An operator chose it, so it does not count.
+    Maintenance mode is also a critical check. It is ignored, because an operator chose it.
     """
     real = [check for check in checks if not check.CheckID.startswith(_MAINTENANCE)]
     failed_nodes = {check.Node for check in real if not check.ServiceID and check.Status == "critical"}
@@ -61,7 +61,7 @@ def results_of(checks: Collection[Check]) -> Results:
 
 
 def _updated(results: Results, before: frozenset[Check], checks: frozenset[Check]) -> Results:
-    """Return `results_of(checks)`, given the *results* of those *before*. Between two reads, few of them change."""
+    """Compute `results_of(checks)` incrementally from the previous read, because few checks change between reads."""
     changed = before ^ checks
     if any(not check.ServiceID for check in changed):
         return results_of(checks)
@@ -96,14 +96,14 @@ class ConsulChecks:
         """
         api = self._connected()
         last, self._last = self._last, None
-        # Every list of checks has the same index, and few checks are in warning.
+        # All check lists share one index, so the short list of warnings is a cheap test for changes.
         if last is not None and last[0] == _index(self._get(api, "/v1/health/state/warning", _CHECKS)):
             self._last = last
             return last[1]
         answer = self._get(api, "/v1/health/state/any", _CHECKS)
         checks = frozenset(answer.value or ())
-        # Consul before 1.11, or asked without a token, hides results without a header. It always has a check for each
-        # of its own nodes, and the service "consul".
+        # Before 1.11, or without a token, Consul filters results without setting the header. An unfiltered response
+        # always has a check for each Consul node, and the service "consul".
         if not checks:
             raise ApiError(403, f"Consul shows no check, not even of its own nodes; {_RIGHTS}")
         if not any(check.ServiceID for check in checks) and not self._get(api, "/v1/catalog/services", _SERVICES).value:

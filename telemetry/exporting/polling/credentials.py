@@ -22,7 +22,7 @@ class _Token(msgspec.Struct, frozen=True):
 
 
 def of_certificate(path: str, now: float) -> Validity | None:
-    """Return None if the file cannot be read. A connection that needs it reports that."""
+    """Return the certificate's validity, or None if the file is unreadable. Connections report that error."""
     with suppress(CertificateError, IndexError):
         found = saved_in(Path(path))[0]
         return Validity(found.expires_at - now, found.lifetime)
@@ -30,7 +30,10 @@ def of_certificate(path: str, now: float) -> Validity | None:
 
 
 def of_token(nomad: Reader, now: float) -> Validity | None:
-    """Return None for a token without an end, and for a workload identity, which Nomad renews. Raises ApiFailure."""
+    """Return the token's validity. Raises ApiFailure.
+
+    Return None if the token never expires or is a workload identity, which Nomad renews.
+    """
     is_plain = nomad.api.token and "." not in nomad.api.token
     token = (nomad.find("/v1/acl/token/self", _Token) if is_plain else None) or _Token()
     end = seconds_of(token.ExpirationTime)
@@ -38,7 +41,7 @@ def of_token(nomad: Reader, now: float) -> Validity | None:
 
 
 class CredentialsReader:
-    """Reads both once a minute."""
+    """Reads the expiry of the certificate and the token once a minute."""
 
     task = "conditions"
 
@@ -47,13 +50,13 @@ class CredentialsReader:
         self._reading = reading
 
     def close(self) -> None:
-        """Nothing stays open."""
+        """Do nothing: this reader keeps no connection open."""
 
     def step(self) -> float:
-        """Read them once."""
+        """Read both expiry times once."""
         path, now = self._settings.api.client_cert, self._reading.clock.wall()
         self._show("certificate", of_certificate(path, now) if path else None)
-        # The last value stays, so an expired token does not end its alert. The other readers report the refusal.
+        # Keep the last value, so the alert keeps firing after the token expires. Other readers report the error.
         with suppress(ApiFailure):
             self._show("token", of_token(self._settings.reader(), now))
         return CERTIFICATE_SECONDS

@@ -1,4 +1,4 @@
-"""Nomad's stream of events, read by a thread of its own: a server ends a stream whose reader is slow."""
+"""Reads Nomad's event stream in a dedicated thread, because a server disconnects slow readers."""
 
 import contextlib
 import queue
@@ -10,11 +10,11 @@ from telemetry.nomad.source import Source
 
 TOPICS = "topic=Job&topic=Allocation&topic=Deployment&topic=Evaluation"
 SILENCE_SECONDS = 65.0
-"""A server sends a heartbeat every 10 or 30 s, by its version; the probes notice sooner that it is gone."""
+"""Servers send a heartbeat every 10 or 30 s, depending on the version. The probes detect a dead server sooner."""
 OPEN_SECONDS = 3.0
-"""A stream starts with a heartbeat at once. From 1.11.2 on, a refused one answers 200 and then sends nothing."""
+"""A stream starts with an immediate heartbeat. In 1.11.2 and later, a refused stream returns 200 and sends nothing."""
 LINES_MAX = 100_000
-"""Events that may wait while the lists are read."""
+"""Maximum events to buffer while the lists are read."""
 
 
 class Stream:
@@ -38,12 +38,12 @@ class Stream:
         return self._has_heartbeat
 
     def wait(self, seconds: float) -> None:
-        """Return once something came, or after *seconds*."""
+        """Block until data or an error arrives, for at most *seconds*."""
         with contextlib.suppress(queue.Empty):
             self._first = self._first or self._lines.get(timeout=seconds)
 
     def take(self) -> Iterator[bytes]:
-        """Yield the lines that have come; raises what the stream ended with."""
+        """Yield the buffered lines. If the stream has ended, raise its error."""
         waiting = [] if self._first is None else [self._first]
         self._first = None
         for line in waiting + [self._lines.get() for _ in range(self._lines.qsize())]:

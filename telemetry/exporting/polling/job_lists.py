@@ -33,7 +33,7 @@ log = logging.getLogger(__name__)
 PAGE_ITEMS = 500
 CATCH_UP_SECONDS = 2.0
 EXPLAINED_MAX = 200
-"""Jobs that cannot be placed whose evaluations are read in one go."""
+"""Maximum number of unplaced jobs whose evaluations are read in one pass."""
 ANY_NAMESPACE = "outrider-any-namespace"
 """A name that nobody uses: only a token for all namespaces may list it."""
 _ALL: dict[str, str | int] = {"namespace": "*"}
@@ -43,7 +43,7 @@ T = TypeVar("T")
 
 
 class NoLeader(ApiFailure):
-    """The server answers, but its state is not kept current."""
+    """The server responds, but its state is stale."""
 
 
 class JobLists:
@@ -62,14 +62,14 @@ class JobLists:
         self._api.close()
 
     def namespaces(self) -> frozenset[str]:
-        """Return the namespaces in which the token has any right; raises NoLeader if the server has none."""
+        """Return the namespaces in which the token has any capability. Raises NoLeader if the server has no leader."""
         answer = self._api.get("/v1/namespaces", stale=True, decode=partial(decode_list, Namespace))
         if answer.known_leader is False or answer.last_contact_seconds > STALE_SECONDS:
             raise NoLeader("the server has no leader")
         return frozenset(each.Name for each in answer.value)
 
     def allows(self, namespace: str) -> bool:
-        """Say whether the token may read the jobs of *namespace*, which need not exist."""
+        """Return whether the token may read the jobs of *namespace*, which need not exist."""
         try:
             self._api.get("/v1/allocations", {"namespace": namespace, "per_page": 1}, stale=True)
         except ApiError as error:
@@ -88,9 +88,9 @@ class JobLists:
         return answer.index or int("X-Nomad-Index" in answer.headers)
 
     def catch_up(self) -> None:
-        """Return once the server has what its leader had; raises NoLeader if that takes long.
+        """Wait until the server has caught up with the leader. Raises NoLeader on timeout.
 
-        A restarted server knows its leader at once, but answers with the past until it has applied its log again.
+        A restarted server knows the leader at once, but serves old data until it has replayed its log.
         """
         for path in _LISTS:
             params = _ALL | index_only(path)
@@ -102,7 +102,7 @@ class JobLists:
     def read_into(
         self, workload: Workload, namespaces: Collection[str], now: float, meanwhile: Callable[[], None] | None = None
     ) -> set[str | JobKey]:
-        """Bring *workload* up to date with the lists of *namespaces*; return what was news to it.
+        """Update *workload* from the lists of *namespaces*, and return the keys of the items that changed.
 
         *meanwhile* is called between the pages of the longest lists, and may apply events.
         """
@@ -137,7 +137,7 @@ class JobLists:
             workload.unreadable(key, now)
 
     def _explain(self, workload: Workload, stubs: list[JobStub], now: float) -> None:
-        """Read why the jobs that wait for a client find none."""
+        """Read why queued jobs cannot be placed."""
         queued = {
             (stub.Namespace, stub.ID): stub.JobSummary.ModifyIndex
             for stub in stubs
@@ -164,7 +164,7 @@ class JobLists:
         for stub in stubs:
             key, found = (stub.Namespace, stub.ID), []
             with self._alone(workload, key, now):
-                # Nomad takes the end of a name such as "a/summary" for a part of the path.
+                # Nomad mistakes the end of a job ID such as "a/summary" for an API path.
                 if stub.Stop or "/" in stub.ID:
                     found = versions_as_intended(self._of_job(key, "/versions", decode_versions) or [])[-1:]
                 elif (job := self._of_job(key, "", decode_job)) is not None:
@@ -174,7 +174,7 @@ class JobLists:
             yield from found
 
     def _of_job(self, key: JobKey, part: str, decode: Callable[[bytes], Any]) -> Any:
-        """Return a job or a part of it, None if it is gone. It tries twice, because a failure makes the job skipped."""
+        """Return a job or its sub-resource, or None if it is gone. Retry once, because a failure skips the job."""
         self._check_is_wanted()
         path = f"/v1/job/{quote(key[1], safe='')}{part}"
         find = partial(self._api.find, path, {"namespace": key[0]}, stale=True, decode=decode)
@@ -185,7 +185,7 @@ class JobLists:
             return find()
 
     def _pages(self, path: str, kind: type[T], meanwhile: Callable[[], None] | None = None) -> Iterator[T]:
-        """Yield a whole list. Nomad leaves out what the token may no longer read, which must not look as if it were gone."""
+        """Yield a whole list. Raise if the token lost access to a namespace, whose items would look deleted."""
         nonempty = set()
         params = {**_ALL, "stale": ""}
         for number, item in enumerate(

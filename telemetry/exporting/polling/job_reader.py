@@ -1,8 +1,8 @@
-"""Keeps the jobs of a region current, and knows when they are not.
+"""Keeps the job data of a region current, and detects when it is stale.
 
-The reader opens the stream of events, then reads the lists, so that nothing falls between them. It probes the server every
-two seconds: a stream says nothing when its token expires, its server loses the leader or a namespace is created. From time
-to time it compares the lists again. Where Nomad gives no stream, it reads the lists whenever they change.
+The reader opens the event stream before it reads the lists, so it misses no change. It probes the server every two
+seconds, because the stream does not report an expired token, a lost leader or a new namespace. It also re-reads the
+lists periodically. Without a stream, it reads the lists whenever they change.
 """
 
 import logging
@@ -31,19 +31,19 @@ WAIT_SECONDS = 1.0
 PROBE_SECONDS = 2.0
 PROBE_TIMEOUT_SECONDS = 5.0
 AGAIN_SECONDS = 5.0
-"""Between two tries after the first has failed: reading the lists costs the servers more than all other reads."""
+"""Retry interval after a failed attempt. Reading the lists costs the servers more than all other reads."""
 DENIED_SECONDS = 5.0
 COMPARE_SHARE = 0.01
 """The share of the time that comparisons may take, so that a large cluster is compared less often."""
 STREAM_AGAIN_SECONDS = 60.0
-"""Until a stream that was refused is asked for again."""
+"""Retry interval for a refused stream."""
 DELETED_SECONDS = 3_600.0
 """How long a deleted namespace still counts as seen, so that every Prometheus learns that its pages have ended."""
 
 
 @dataclass(slots=True)
 class _Connection:
-    """What is read from one server. *news* is what the last comparison found that the stream has not brought yet."""
+    """The connection to one server. *news* holds changes found in the lists that the stream has not delivered yet."""
 
     lists: JobLists
     probes: JobLists
@@ -57,7 +57,7 @@ class _Connection:
 
 
 class JobsReader:
-    """Keeps the board's workload as the servers have it; belongs to one thread."""
+    """Keeps the board's workload in sync with the servers. Not thread-safe."""
 
     task = "jobs"
 
@@ -76,7 +76,7 @@ class JobsReader:
         self._logged = ""
 
     def close(self) -> None:
-        """Let go of the server."""
+        """Close the connections and the stream."""
         connection, self._connection = self._connection, None
         if connection is not None:
             connection.lists.close()
@@ -85,7 +85,7 @@ class JobsReader:
                 connection.stream.close()
 
     def step(self) -> float:
-        """Connect, or take in what came within a second."""
+        """Connect, or process the events that arrive within a second."""
         now = self._reading.clock.monotonic()
         was_connected = self._connection is not None
         if not was_connected:
@@ -100,7 +100,7 @@ class JobsReader:
         try:
             read = self._reading.read(self._server, Source.WORKLOAD, self._follow if was_connected else self._connect)
         except Exception:
-            # Events may be lost with it.
+            # The error may have lost events, so reconnect.
             self.close()
             self._lose(Blindness.UNREADABLE)
             raise
@@ -168,7 +168,7 @@ class JobsReader:
         connection.allowed = frozenset(allowed)
 
     def _follow(self) -> None:
-        """Take in the events that came, and do what is due."""
+        """Apply the received events, then run any probe or list read that is due."""
         connection, now = self._connection, self._reading.clock.monotonic()
         assert connection is not None
         self._take_events(connection)
@@ -202,9 +202,9 @@ class JobsReader:
 
     def _read_lists(self, connection: _Connection) -> set[str | JobKey]:
         if connection.stream is None:
-            connection.probes.catch_up()  # Only a stream that breaks tells that the server has restarted.
+            connection.probes.catch_up()  # Without a stream, a server restart would go unnoticed.
             connection.indexes = connection.probes.indexes()
-        # The lists of a large region take longer than a view stays current.
+        # In a large region, the view would go stale while the lists are being read.
         meanwhile = partial(self._keep_current, connection) if connection.stream and connection.probe_due else None
         return connection.lists.read_into(self._workload, connection.allowed, self._reading.clock.wall(), meanwhile)
 

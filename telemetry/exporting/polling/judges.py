@@ -1,4 +1,4 @@
-"""The two threads that judge. Thousands of jobs in trouble do not delay the page about the quorum."""
+"""Evaluates cluster alerts and job alerts in separate threads, so that failing jobs cannot delay a quorum page."""
 
 from telemetry.exporting.polling.readers import Reading
 
@@ -18,10 +18,10 @@ class ClusterJudge:
         self._reading = reading
 
     def close(self) -> None:
-        """Nothing is open."""
+        """Do nothing: a judge has no connections."""
 
     def step(self) -> float:
-        """Judge once."""
+        """Evaluate the cluster alerts once."""
         reading = self._reading
         reading.board.sight.repeats_the_past = reading.region_clock.repeats_the_past
         if reading.region_clock.is_set:
@@ -33,7 +33,7 @@ class JobsJudge(ClusterJudge):
     """Judges the jobs regularly, and whenever a page is due."""
 
     def step(self) -> float:
-        """Judge once."""
+        """Evaluate the job alerts once."""
         board, clock = self._reading.board, self._reading.clock
         if board.workload is None or not self._reading.region_clock.is_set:
             return CLUSTER_SECONDS

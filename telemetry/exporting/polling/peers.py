@@ -1,7 +1,7 @@
-"""Processes that watch the same region compare their records, so that one outage is one alert.
+"""Processes that watch the same region compare their records, so that one outage raises one alert.
 
-Two processes that see the same outages give them the same labels. They differ when one was away: it has missed an
-incident, or a change of a job's `meta`. A process needs no other one to open or end a record.
+Two processes that see the same outages give them the same labels. Labels differ if one process was down and missed an
+incident or a change to a job's `meta`. Each process can open and close records without its peers.
 """
 
 import logging
@@ -25,7 +25,7 @@ ROUND_SECONDS = 1.0
 RECORDS_PER_SECOND = 1_000
 _KEPT_SECONDS = 10.0
 TIMEOUT_SECONDS = 1.0
-"""Short, because a process asks its own address too before it serves."""
+"""Short, because at startup a process also queries its own address, which does not respond yet."""
 
 
 def state_for_peer(board: Board, query: Mapping[str, str], now: float) -> bytes:
@@ -36,7 +36,7 @@ def state_for_peer(board: Board, query: Mapping[str, str], now: float) -> bytes:
 
 
 def with_peers(settings: ExporterSettings) -> Memory:
-    """Return the memory with which a process starts. A running process knows more than the state file."""
+    """Return the initial memory. State from running peers overrides the state file."""
     memory = settings.memory or Memory()
     for url in settings.peers:
         with suppress(ValueError):  # `PeerReader` reports it
@@ -56,7 +56,7 @@ def with_peers(settings: ExporterSettings) -> Memory:
 
 
 class PeerReader:
-    """Gives the ledger the records of one process. Its own records change nothing."""
+    """Passes one peer's records to the ledger. If the peer is this process, nothing changes."""
 
     task = "peers"
 
@@ -66,10 +66,10 @@ class PeerReader:
         self._has_failed = False
 
     def close(self) -> None:
-        """Nothing stays open."""
+        """Do nothing: this reader keeps no connection open."""
 
     def step(self) -> float:
-        """Read them once."""
+        """Read the peer's records once."""
         try:
             theirs = _read(self._url, only="records")
         except ValueError as error:
@@ -93,7 +93,7 @@ class PeerReader:
 
 
 def _read(url: str, **query: str) -> Memory:
-    """Raises ValueError."""
+    """Fetch a peer's state. Raises ValueError."""
     parts = urlsplit(url)
     try:
         peer = ApiSettings(address=f"http://{parts.netloc}", timeout_seconds=TIMEOUT_SECONDS, http_auth=own_login())

@@ -1,4 +1,4 @@
-"""The readers behind the verdicts. Asking for the leader needs no token, and costs a server almost nothing."""
+"""The probes that verdicts are based on. Asking for the leader needs no token, and costs a server almost nothing."""
 
 from collections.abc import Collection
 from concurrent.futures import ThreadPoolExecutor
@@ -23,7 +23,7 @@ _DENIALS = {HTTPStatus.BAD_REQUEST, HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDE
 """Nomad answers 400 to plain HTTP on a TLS port."""
 _HEALTH = "/v1/agent/health"
 _AT_ONCE = 32
-"""Clients that are asked at a time. A server accepts 100 connections from one host."""
+"""Maximum concurrent client probes. A server accepts 100 connections from one host."""
 
 
 class ServerProbe:
@@ -41,7 +41,7 @@ class ServerProbe:
         self._api.close()
 
     def step(self) -> float:
-        """Ask once."""
+        """Probe the server once."""
         began = self._reading.clock.monotonic()
         try:
             answer = _ask_for_leader(self._api)
@@ -69,10 +69,10 @@ class ClientsProbe:
         self._reading = reading
 
     def close(self) -> None:
-        """Nothing stays open."""
+        """Do nothing: this probe keeps no connection open."""
 
     def step(self) -> float:
-        """Ask the clients if that is needed; otherwise look up their addresses while a server can tell."""
+        """Probe the clients if needed. Otherwise look up their addresses while a server is available."""
         board = self._reading.board
         answer = Answer.UNCLEAR
         if board.needs_clients(self._reading.clock.monotonic()):
@@ -121,10 +121,10 @@ class ClientsProbe:
 
 
 class ZonesProbe:
-    """Asks for a few clients of each zone in which no server answers.
+    """Probes a few clients of each zone in which no server responds.
 
-    It asks each client through a server and directly. So neither a firewall in front of this process, nor a client
-    that still waits for its dead server, makes a zone look dead.
+    Each client is probed both through a server and directly. Otherwise a firewall in front of this process, or a client
+    still waiting for its dead server, could make a zone look dead.
     """
 
     task = "probe"
@@ -134,10 +134,10 @@ class ZonesProbe:
         self._reading = reading
 
     def close(self) -> None:
-        """Nothing stays open."""
+        """Do nothing: this probe keeps no connection open."""
 
     def step(self) -> float:
-        """Ask once."""
+        """Probe each suspect zone once."""
         reached = {}
         if server := answering_server(self._settings, self._reading):
             for zone, clients in self._reading.board.suspects().items():
@@ -150,7 +150,7 @@ class ZonesProbe:
         return PROBE_SECONDS
 
     def _is_reached(self, server: Target, node_id: str) -> bool | None:
-        """None if *server* does not answer."""
+        """Return whether the client responds, or None if *server* is unreachable or has no address for it."""
         with NomadApi(self._settings.api_of(server, self._settings.timeout_seconds)) as api:
             try:
                 address = _address(api, node_id)
@@ -162,10 +162,10 @@ class ZonesProbe:
 
 
 class ElectionProbe(ZonesProbe):
-    """Asks in the same way for each client that has not answered after the last election."""
+    """Probes each client that has not responded after the last election, through a server and directly."""
 
     def step(self) -> float:
-        """Ask once."""
+        """Probe each unconfirmed client once."""
         board, began = self._reading.board, self._reading.clock.wall()
         if (clients := board.doubted()) and (server := answering_server(self._settings, self._reading)):
             with ThreadPoolExecutor(_AT_ONCE) as pool:
@@ -177,12 +177,12 @@ class ElectionProbe(ZonesProbe):
 
 
 def is_connected(server: NomadApi, node_id: str) -> bool:
-    """Say whether a client answers through *server*."""
+    """Return whether a client answers through *server*."""
     return _answers(server, "/v1/client/stats", {"node_id": node_id})
 
 
 def is_alive(settings: ExporterSettings, address: str) -> bool:
-    """Say whether the agent of a client answers this process."""
+    """Return whether the agent of a client answers this process."""
     with _client_api(settings, address) as api:
         return _answers(api, _HEALTH, accept={HTTPStatus.INTERNAL_SERVER_ERROR})
 
@@ -194,7 +194,7 @@ def answering_server(settings: ExporterSettings, reading: Reading) -> Target | N
 
 
 def _client_api(settings: ExporterSettings, address: str) -> NomadApi:
-    """A client gets no token, because only Nomad's list vouches for its address."""
+    """Return a session with a client. It has no token, because only Nomad's node list vouches for the address."""
     api = settings.api_of(Target(name=address, address=address), settings.timeout_seconds)
     name = settings.client_tls_name or api.tls_server_name
     return NomadApi(replace(api, token="", http_auth="", tls_server_name=name))
@@ -209,13 +209,13 @@ def _answers(api: NomadApi, path: str, params: Params | None = None, accept: Col
 
 
 def _ask_for_leader(api: NomadApi) -> Answer:
-    """Raises ApiFailure and BodyError."""
+    """Return whether the agent knows a leader. Raises ApiFailure and BodyError."""
     leader = bodies.leader_address(api.get(Source.LEADER.path, stale=True).value)
     return Answer.LEADER if leader else Answer.NO_LEADER
 
 
 def _address(api: NomadApi, node_id: str) -> str:
-    """Return the HTTP address of a client; empty if Nomad has none, so that it is not asked again every second."""
+    """Return a client's HTTP address, or "" if Nomad has none. Caching the "" avoids a lookup every second."""
     try:
         address = bodies.http_address(api.get(f"/v1/node/{quote(node_id, safe='')}", stale=True).value)
     except (ApiError, ApiMalformed, BodyError):

@@ -1,8 +1,8 @@
-"""Readers of an API: one for each server, and two for what any server can say. Each belongs to one thread.
+"""Readers for per-server data and for cluster-wide data. Each runs in one thread.
 
-A reader's `step()` reads what is due, puts it on the board and returns for how many seconds there is nothing to do.
-All reads but those of autopilot and the nodes are stale: a server without a leader answers them at once and from its own state, where any
-other read would hang for 5 s. Source: measured on Nomad 2.0.5.
+A reader's `step()` runs the reads that are due, stores the results on the board, and returns the seconds to sleep. All
+reads except autopilot and nodes are stale reads. A server without a leader answers those at once from local state,
+while other reads hang for 5 s. Source: measured on Nomad 2.0.5.
 """
 
 import threading
@@ -26,32 +26,32 @@ from telemetry.shared.clock import Clock
 T = TypeVar("T")
 
 PAGE_ITEMS = 200
-"""A page of 200 nodes is 0.3 MB of JSON and a few MB once decoded: the exporter stays small beside a large cluster."""
+"""A page of 200 nodes is 0.3 MB of JSON and a few MB decoded, which keeps memory use low on a large cluster."""
 
 NODES_PER_SECOND = 500
 LONG_ITEMS = 5_000
-"""A longer list is counted half as often."""
+"""Status counts are refreshed half as often for a list with more items than this."""
 
 TRIES = 2
-"""Servers that are asked for one thing before it is left for the next time."""
+"""How many servers to try before a read is deferred to the next round."""
 
 AVOIDED_SECONDS = 30.0
-"""For how long a server that failed at a read of the cluster is asked last."""
+"""How long a server is tried last after it failed a cluster-wide read."""
 
 CERTIFICATE_SECONDS = 60.0
-"""How often a certificate is read: it takes a handshake, and a renewed one should end its alert soon."""
+"""How often a certificate is read. Each read costs a handshake, but a renewal should resolve the alert soon."""
 
 UNHEALTHY = 429
-"""How autopilot answers when not all is well; the body is the usual one."""
+"""Autopilot's HTTP status when the cluster is unhealthy. The body has the usual format."""
 
 _ALL_NAMESPACES = {"namespace": "*"}
 _CSI = {Source.PLUGINS: {"type": "csi"}, Source.VOLUMES: {**_ALL_NAMESPACES, "type": "csi"}}
 
 
 class Reading:
-    """Reads: timed, counted, told of when they go wrong. Once *stop* is set, nothing is taken down any more.
+    """Times and counts reads, and logs their failures. It records nothing once *stop* is set.
 
-    So a reader that hung while others were told to watch in its place does not write over what they found.
+    This keeps a hung reader from overwriting the results of its replacement.
     """
 
     def __init__(self, board: Board, journal: Journal, clock: Clock, stop: threading.Event | None = None) -> None:
@@ -63,11 +63,11 @@ class Reading:
 
     @property
     def is_over(self) -> bool:
-        """Whether nobody wants to know any more."""
+        """Whether the readers have been stopped."""
         return self._stop.is_set()
 
     def read(self, server: str, source: Source, ask: Callable[[], T]) -> T | Trouble:
-        """Return what *ask* returns, or the trouble it raised."""
+        """Return the result of *ask*, or the ApiFailure or BodyError that it raised."""
         began = self.clock.monotonic()
         try:
             value = ask()
@@ -98,7 +98,7 @@ class Sessions(dict[str, NomadApi]):
 
 
 class ServerReader:
-    """Reads what one server says of the leader and of itself, and when its certificate expires."""
+    """Reads one server's state, its view of the leader, and its certificate expiry."""
 
     task = "server"
 
@@ -133,7 +133,7 @@ class ServerReader:
         return max(0.0, began + interval - now)
 
     def _view(self) -> tuple[ServerView, bool]:
-        """Return what the server said, and whether it said anything at all."""
+        """Return the server's view, and whether the server responded."""
         leader = self._read(Source.LEADER, bodies.leader_address, stale=True)
         if isinstance(leader, ApiUnreachable):
             return ServerView(), False
@@ -145,12 +145,12 @@ class ServerReader:
         ), True
 
     def _expiry(self) -> Expiry | None:
-        """Return when the server's certificate expires, None when it shows none; an expired one is read as well."""
+        """Return the expiry of the server's certificate, even if it has passed, or None if there is no certificate."""
         api, clock = self._api.settings, self._reading.clock
         try:
             certificate = shown_by(api)
         except CertificateError:
-            # A server that does not answer is told of by the poll.
+            # The poll already reports an unreachable server.
             return None
         authority = authority_of(certificate, api)
         ahead = clock.monotonic() - clock.wall()
@@ -168,7 +168,7 @@ class ServerReader:
 
 
 class _ClusterReader:
-    """Reads from one server what any of them can say: the leader first, another one after a failure."""
+    """Reads cluster-wide data from the leader, and falls back to another server after a failure."""
 
     def __init__(self, settings: ExporterSettings, reading: Reading, timeout_seconds: float) -> None:
         self._settings = settings
@@ -181,7 +181,7 @@ class _ClusterReader:
         self._apis.close()
 
     def read(self, source: Source, ask: Callable[[str, NomadApi], Found]) -> bool:
-        """Put what *ask* finds on the board; return False when another try soon may find more."""
+        """Store the result of *ask* on the board. Return False if the read should be retried soon."""
         now = self._reading.clock.monotonic()
         avoided = {name for name, at in self._failed_at.items() if now - at < AVOIDED_SECONDS}
         names = [name for name in self._reading.board.candidates() if name in self._apis]
@@ -200,7 +200,7 @@ class _ClusterReader:
 
 
 class AutopilotReader(_ClusterReader):
-    """Reads what the leader's autopilot thinks, while any server knows of a leader: else it would hang for 5 s."""
+    """Reads autopilot health while any server knows a leader. Without a leader, the read would hang for 5 s."""
 
     task = "autopilot"
 
@@ -208,7 +208,7 @@ class AutopilotReader(_ClusterReader):
         super().__init__(settings, reading, settings.timeout_seconds)
 
     def step(self) -> float:
-        """Read it once."""
+        """Read autopilot health once."""
         began = self._reading.clock.monotonic()
         if not self._reading.board.knows_leader():
             self._reading.board.forget(Source.AUTOPILOT)
@@ -219,12 +219,12 @@ class AutopilotReader(_ClusterReader):
 
 
 class ListsReader(_ClusterReader):
-    """Reads nodes, jobs, deployments, evaluations, CSI plugins and volumes, each once in `list_seconds`.
+    """Reads nodes, jobs, deployments, evaluations, CSI plugins and volumes every `list_seconds`.
 
-    A page waits for the nodes, so they are read every second, or every ten seconds for 5,000 clients.
+    Paging depends on the node list, so it is read every second, or every ten seconds for 5,000 clients.
 
-    A list is read whole only when its index has changed, which one item of it tells. Those of CSI are always read: the
-    index of the volumes stays when their plugin fails.
+    A list is read in full only when a one-item request shows a new index. CSI lists are always read in full, because
+    the volume index does not change when a plugin fails.
     """
 
     task = "lists"
@@ -235,7 +235,7 @@ class ListsReader(_ClusterReader):
         self._known: dict[Source, tuple[str, tuple[int, bool], Found]] = {}
 
     def step(self) -> float:
-        """Read what is due."""
+        """Read the lists that are due."""
         clock = self._reading.clock
         if not self._reading.board.candidates():
             return LEADERLESS_POLL_SECONDS
@@ -259,7 +259,7 @@ class ListsReader(_ClusterReader):
         if source in _CSI:
             return _understand(source, api.pages(source.path, {**_CSI[source], "stale": ""}, per_page=PAGE_ITEMS))
         params = {} if source is Source.NODES else _ALL_NAMESPACES
-        # A restarted server knows its leader at once, but lists the clients of the past while it replays its log.
+        # A restarted server knows the leader at once, but serves an old node list while it replays its log.
         is_current = source is Source.NODES and self._reading.board.knows_leader()
         params = params if is_current else {**params, "stale": ""}
         index = api.get(source.path, {**params, **index_only(source.path)}).index
@@ -294,7 +294,7 @@ def _understand(source: Source, items: Any) -> Found:
 
 
 def _evaluations_counted(api: NomadApi) -> dict[str, int] | None:
-    """Let the server count, as it keeps far more evaluations than anything else; None where it cannot."""
+    """Ask the server to count evaluations, because their list is by far the longest. Return None if it cannot."""
     counts: dict[str, int] = {}
     for status in bodies.EVALUATION_STATUSES:
         query = {**_ALL_NAMESPACES, "filter": f'Status == "{status}"'}

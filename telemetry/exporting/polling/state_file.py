@@ -16,7 +16,7 @@ GROUPS_PER_SECOND = 500
 
 
 class StateWriter:
-    """Writes the file when its content changes. A full disk stops no alert."""
+    """Writes the file when its content changes. A full disk does not affect alerts."""
 
     task = "state"
 
@@ -27,11 +27,11 @@ class StateWriter:
         self._has_failed = False
 
     def close(self) -> None:
-        """Write it once more, or the newest alerts would resolve after a restart."""
+        """Write the file a last time, or the newest alerts would resolve after a restart."""
         self.step()
 
     def step(self) -> float:
-        """Write it if that is needed."""
+        """Write the file if the state has changed."""
         memory = self._reading.board.memory()
         pause = min(max(SAVE_SECONDS, len(memory.groups) / GROUPS_PER_SECOND), SAVE_SECONDS_MAX)
         if memory == self._written:

@@ -29,13 +29,13 @@ log = logging.getLogger(__name__)
 
 INTERVAL_SECONDS = 60.0
 DEADLINE_SECONDS = 45.0
-"""For one run. The rest of the minute is for purging it."""
+"""Time limit for one run. The rest of the minute is for purging it."""
 POLL_SECONDS = 2.0
 ABANDONED_SECONDS = 300.0
 """A test job of this age belongs to a process that was killed during a run."""
 PREFIX = "outrider-test-"
 TOPICS = _TOKEN, _RESULT = "test job token", "test job result"
-"""What it shows on the board. Both outlive a reload, so that a new token ends no alert."""
+"""The runner's topics on the board. Both survive a reload, so that changing the token does not resolve an alert."""
 
 _OURS = re.compile(rf"{PREFIX}[0-9a-f]{{8}}")
 _PRIORITY = 10
@@ -54,7 +54,7 @@ class Step(IntEnum):
 
 
 def job_body(job: SyntheticJob, name: str) -> dict[str, Any]:
-    """Return the job as Nomad's API takes it. It has one attempt, and no alerts of its own."""
+    """Return the job in Nomad's API format, with retries and job alerts turned off."""
     command, *arguments = job.command
     task = {
         "Name": "test",
@@ -87,7 +87,7 @@ def outcome(allocation: Allocation | None) -> tuple[Step, str]:
     if allocation is None:
         return Step.SCHEDULING, "Nomad created no allocation"
     events = [event for state in (allocation.TaskStates or {}).values() for event in state.Events or ()]
-    # Nomad also calls an allocation complete that it has stopped, for example during a drain.
+    # Nomad also marks a stopped allocation as complete, for example during a drain.
     if allocation.ClientStatus == "complete" and allocation.has_started:
         return Step.NONE, ""
     last_events = "; ".join(event.DisplayMessage or event.Type for event in events[-3:]) or "no task events"
@@ -121,7 +121,7 @@ class SyntheticJobRunner:
         """Start a run, or look at the run that is under way."""
         api, clock = self._api(), self._reading.clock
         if api is None:
-            # The alerts about the quorum report this, and the last result stands.
+            # The quorum alerts report this. Keep the last result.
             self._is_running = False
             return LEADERLESS_POLL_SECONDS
         try:
@@ -170,7 +170,7 @@ class SyntheticJobRunner:
         if not is_over and self._reading.clock.monotonic() < self._began + DEADLINE_SECONDS:
             return
         if allocation is not None and is_over:
-            # A client keeps 50 finished allocations, and these would displace the logs of other jobs.
+            # A client keeps 50 finished allocations, so test runs would displace the logs of other jobs.
             with suppress(ApiError):
                 api.get_text(f"/v1/client/allocation/{allocation.ID}/gc", self._namespace)
         self._purge(api, self._name)

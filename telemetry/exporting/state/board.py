@@ -1,6 +1,6 @@
-"""The latest answers from Nomad, each with its source and time. Reader threads write them; judges and scrapes read them.
+"""The latest responses from Nomad, each with its source and time. Readers write them; judges and scrapes read them.
 
-Holds no clock: every moment is handed in, in seconds of one monotonic clock. Records have Unix times, called *wall*.
+The board has no clock. Callers pass *now* in monotonic seconds, and *wall* in Unix seconds for alert records.
 """
 
 import math
@@ -51,14 +51,14 @@ TASKS = (
     "peers",
     "causes",
 )
-"""The kinds of readers; each server has one of the first two."""
+"""The kinds of readers. "server" and "probe" run once per server."""
 
 _Kind = TypeVar("_Kind", Autopilot, Troubles)
 
 
 @dataclass(slots=True)
 class _Server:
-    """What is known of a server."""
+    """The last known state of a server."""
 
     since: float
     polled: bool = False
@@ -82,7 +82,7 @@ class _Reads:
 
 @dataclass(frozen=True, slots=True)
 class _Reading:
-    """What a source of the cluster gave, by which server, and when."""
+    """The result of a cluster-wide read, with the responding server and the time."""
 
     server: str
     found: Found
@@ -90,7 +90,7 @@ class _Reading:
 
 
 class Board:
-    """The one value that readers and scrapes share."""
+    """The state that readers and scrapes share."""
 
     def __init__(self, settings: ExporterSettings, now: float, wall: float = 0.0) -> None:
         self.started_at = wall
@@ -106,14 +106,14 @@ class Board:
         self._reported = {each.alert: (list[Finding](), -math.inf) for each in FIGURES}
         self._failures = dict.fromkeys(TASKS, 0)
         self.workload: Workload | None = None
-        """The jobs, once they have been read. It outlives a reload and every loss of sight."""
+        """The jobs, once they have been read. They are kept across reloads and while Nomad cannot be read."""
         self.sight = Sight()
         self._differences = 0
         memory = settings.memory or Memory()
         self._stored = memory
         self._drivers: Had = memory.drivers
         self._listed: tuple[NodeCounts, NodeCounts] | None = None
-        """The last list of nodes, as it was read and with the lost drivers."""
+        """The last node list, before and after adding the lost drivers."""
         self.ledger = Ledger(memory.records)
         self._server_judge = Servers(self.ledger, memory.servers)
         self._client_judge = Clients(self.ledger, self._server_judge, memory.clients)
@@ -126,7 +126,7 @@ class Board:
         self.watch(settings, now)
 
     def watch(self, settings: ExporterSettings, now: float) -> None:
-        """Watch the servers of *settings* from now on; what is known of those that were watched before stays."""
+        """Switch to the servers in *settings*, keeping the state of those already watched."""
         names = [server.name for server in settings.servers]
         with self._lock:
             self._settings = settings
@@ -141,7 +141,7 @@ class Board:
             self._cluster = {source: seen for source, seen in self._cluster.items() if seen.server in self._servers}
 
     def ended(self, server: str, source: Source, now: float, seconds: float, *, failed: bool, denied: bool) -> None:
-        """Take down that a read ended."""
+        """Record a finished read."""
         with self._lock:
             (self._denied.add if denied else self._denied.discard)(source)
             reads = self._reads.get((server, source))
@@ -154,7 +154,7 @@ class Board:
                 reads.succeeded_at = self._read_at[source] = now
 
     def polled(self, server: str, view: ServerView, now: float, *, reachable: bool) -> None:
-        """Take down what a poll of *server* brought."""
+        """Record the result of polling *server*."""
         with self._lock:
             known = self._servers.get(server)
             if known is not None:
@@ -163,14 +163,14 @@ class Board:
                     self._server_judge.viewed(server, view.own)
 
     def probed(self, server: str, answer: Answer, now: float) -> None:
-        """Take down what *server* answered when it was asked for the leader."""
+        """Record the response of *server* to the leader probe."""
         with self._lock:
             known = self._servers.get(server)
             if known is not None:
                 known.answer, known.answered_at = answer, now
 
     def clients_probed(self, answer: Answer, now: float) -> None:
-        """Take down what the clients answered when they were asked for the leader."""
+        """Record the clients' response to the leader probe."""
         with self._lock:
             self._clients_answer = answer, now
 
@@ -183,7 +183,7 @@ class Board:
         return is_probed and Answer.LEADER not in answers and answers.count(Answer.NO_LEADER) < expected
 
     def ready_clients(self) -> tuple[str, ...]:
-        """Return the IDs of a few ready clients, enough of which are no servers."""
+        """Return the IDs of a few ready clients, with extras in case some are also servers."""
         with self._lock:
             return () if self._nodes is None else self._nodes[0].ready[: CLIENTS_ASKED + len(self._servers)]
 
@@ -193,7 +193,7 @@ class Board:
             return {} if self._server_judge.tolerated is None else self._client_judge.suspects()
 
     def zones_probed(self, reached: dict[str, bool]) -> None:
-        """Take down in which of those zones a client answers."""
+        """Record whether a client responds in each zone from `suspects`."""
         with self._lock:
             self._client_judge.reached = reached
 
@@ -203,19 +203,19 @@ class Board:
             return [] if self._server_judge.tolerated is None else list(self._client_judge.doubted)
 
     def doubted_probed(self, reached: dict[str, bool | None], wall: float, *, has_route: bool) -> None:
-        """Take down which of those clients answer."""
+        """Record which clients from `doubted` respond."""
         with self._lock:
             self._client_judge.asked(reached, wall, has_route=has_route)
 
     def certified(self, server: str, expiry: Expiry | None) -> None:
-        """Take down when the certificate of *server* expires, None when it showed none."""
+        """Record the certificate expiry of *server*, or None if it presented no certificate."""
         with self._lock:
             known = self._servers.get(server)
             if known is not None:
                 known.expiry = expiry
 
     def found(self, server: str, source: Source, found: Found, now: float) -> None:
-        """Take down what *source* of the cluster gave, by *server*."""
+        """Record the result of reading the cluster-wide *source* from *server*."""
         with self._lock:
             if server in self._servers:
                 found = self._with_lost_drivers(found) if isinstance(found, NodeCounts) else found
@@ -224,17 +224,17 @@ class Board:
                     self._nodes = found, now
 
     def forget(self, source: Source) -> None:
-        """Let go of what *source* gave: it is known to be so no longer."""
+        """Discard the result of *source*, because it is outdated."""
         with self._lock:
             self._cluster.pop(source, None)
 
     def show(self, topic: str, samples: list[Sampled], until: float = math.inf) -> None:
-        """Export *samples* in place of the earlier ones of *topic*, at most *until* that moment."""
+        """Replace the exported samples of *topic*. They expire at *until*."""
         with self._lock:
             self._shown[topic] = samples, until
 
     def report(self, alert: Alert, findings: list[Finding], until: float) -> None:
-        """Store the findings of a figure, which are valid *until* that moment."""
+        """Store the findings of a figure. They expire at *until*."""
         with self._lock:
             self._reported[alert] = findings, until
 
@@ -245,12 +245,12 @@ class Board:
         return seen.found.drains if seen is not None and isinstance(seen.found, NodeCounts) else ()
 
     def task_failed(self, task: str) -> None:
-        """Count an error that nobody expected."""
+        """Count an unexpected error."""
         with self._lock:
             self._failures[task] += 1
 
     def differed(self, count: int) -> None:
-        """Count changes that the event stream did not bring."""
+        """Count changes that the event stream missed."""
         with self._lock:
             self._differences += count
 
@@ -260,7 +260,7 @@ class Board:
             return any(server.view.has_leader for server in self._servers.values())
 
     def candidates(self) -> list[str]:
-        """Return the servers that answer, the leader first, then those that know one; empty before the first poll."""
+        """Return the reachable servers: the leader first, then those that know a leader. Empty before the first poll."""
         with self._lock:
             standing = [
                 (not server.view.leads, not server.view.has_leader, place, name)
@@ -295,7 +295,7 @@ class Board:
             return Status(", ".join(sorted(leaders)), bool(tally.is_leaderless), tolerated, tally.answers, clients)
 
     def memory(self) -> Memory:
-        """Return what the next process needs to go on."""
+        """Return the state to keep across a restart."""
         groups = self._stored.groups if self.workload is None else self.workload.stored()
         vanished = self._stored.vanished if self.workload is None else self.workload.vanished()
         with self._lock:
@@ -304,7 +304,7 @@ class Board:
             return Memory(records, groups, servers, clients, self.client_addresses, vanished=vanished, drivers=drivers)
 
     def sample(self, now: float) -> list[Sampled]:
-        """Return the present value of every series but those of the process, the jobs and the records."""
+        """Return the current samples, except those for the process, the jobs and the alert records."""
         with self._lock:
             return [*self._cluster_samples(now), *self._verdicts.samples, *self._own_samples(now)]
 
@@ -402,7 +402,7 @@ class Board:
 
 
 def _speaker(seen: _Reading, views: dict[str, ServerView]) -> str:
-    """Return whose word it is: autopilot's is the leader's, whoever passed it on."""
+    """Return the server to attribute a reading to. Autopilot data comes from the leader, even if it was forwarded."""
     if isinstance(seen.found, Autopilot):
         for name, view in views.items():
             if view.own is not None and view.own.member == seen.found.leader:

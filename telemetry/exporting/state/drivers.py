@@ -1,4 +1,4 @@
-"""Remembers which drivers each client had. Podman reports its death as "undetected", and so does Docker after a restart."""
+"""Remembers each client's drivers. A dead Podman shows as "undetected", and so does a dead Docker after a restart."""
 
 from collections.abc import Mapping
 from dataclasses import replace
@@ -10,7 +10,7 @@ Had = Mapping[str, tuple[str, ...]]
 
 
 def with_lost_drivers(nodes: NodeCounts, had: Had) -> tuple[NodeCounts, Had]:
-    """Return *nodes* with those drivers as unhealthy, and what to remember. A removed or disabled driver is forgotten."""
+    """Return *nodes* with vanished drivers marked unhealthy, and the new *had*. Forget removed or disabled drivers."""
     remembered, lost = {}, []
     for client in nodes.clients:
         before = had.get(client.node_id, ())

@@ -1,4 +1,4 @@
-"""What the readers say in the log: each trouble once when it begins, and once when it is over."""
+"""Logs each read problem once when it starts and once when it ends."""
 
 import logging
 import threading
@@ -13,11 +13,11 @@ DENIED = 403
 NOT_OFFERED = frozenset({404, 405, 501})
 
 Trouble = ApiFailure | BodyError
-"""What a read can end with."""
+"""The errors that a read can raise."""
 
 
 def is_denied(error: Trouble) -> bool:
-    """Whether the token does not allow what was read."""
+    """Whether Nomad denied the token access."""
     return isinstance(error, ApiError) and error.status == DENIED
 
 
@@ -27,7 +27,7 @@ def is_final(error: Trouble) -> bool:
 
 
 class Journal:
-    """Remembers which troubles were told; used from every thread."""
+    """Remembers which problems have been logged. Thread-safe."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
@@ -36,7 +36,7 @@ class Journal:
         self._leaders: set[str] = set()
 
     def led(self, server: str, term: int, *, leads: bool) -> None:
-        """Tell of a server that begins or ceases to lead."""
+        """Log when a server gains or loses leadership."""
         with self._lock:
             if leads == (server in self._leaders):
                 return
@@ -44,9 +44,9 @@ class Journal:
         log.info("server %s server=%s term=%d", "leads" if leads else "leads no longer", server, term)
 
     def failed(self, server: str, source: Source, error: Trouble) -> None:
-        """Tell of *error*, unless it was told of this server and source already."""
+        """Log *error*, unless it was already logged for this server and source."""
         if isinstance(error, ApiUnreachable):
-            # The server as a whole does not answer, whatever it was asked.
+            # An unreachable server affects every source, so log it once per server.
             self._log_once(server, None, "unreachable", f"server does not answer server={server} error={str(error)!r}")
         elif is_denied(error):
             with self._lock:
@@ -77,7 +77,7 @@ class Journal:
             )
 
     def succeeded(self, server: str, source: Source) -> None:
-        """Tell that what was told before is over."""
+        """Log the recovery from any logged problem."""
         with self._lock:
             unreachable = self._logged.pop((server, None), None)
             failed = self._logged.pop((server, source), None)

@@ -16,7 +16,7 @@ BYTES_MAX = 64 * 1024 * 1024
 
 
 class Memory(msgspec.Struct, frozen=True, tag_field="version", tag=2):
-    """The records of the alerts, and what the judges cannot read from Nomad again."""
+    """The alert records, and the judges' state that cannot be recovered from Nomad."""
 
     records: list[Record] = []
     groups: list[StoredGroup] = []
@@ -69,7 +69,7 @@ def decoded(content: bytes) -> Memory:
 
 
 def read_memory(path: Path) -> Memory:
-    """Return what the file holds; nothing if there is no file. Raises ValueError for one that is not an exporter's."""
+    """Return the stored memory, or an empty one if the file is missing. Raises ValueError for an invalid file."""
     try:
         with path.open("rb") as file:
             return decoded(file.read(BYTES_MAX) or encoded(Memory()))

@@ -1,4 +1,4 @@
-"""The time of a region's servers, carried on by the monotonic clock. The exporter compares it with times from Nomad."""
+"""A clock synced to a region's servers, for comparison with Nomad's timestamps. It advances with the monotonic clock."""
 
 import logging
 import math
@@ -12,10 +12,10 @@ log = logging.getLogger(__name__)
 SKEW_SECONDS = 2.0
 """A smaller difference is ignored, because the header `Date` has whole seconds."""
 ANSWER_SECONDS = 1.0
-"""A slower answer does not tell the time."""
+"""Slower responses are not used to set the clock."""
 KEPT_SECONDS = 30.0
 FIRST_SECONDS = 2.5
-"""How long after the start the judges wait for the time of every server."""
+"""How long the judges wait at startup for every server to report its time."""
 
 
 class RegionClock:
@@ -43,16 +43,16 @@ class RegionClock:
 
     @property
     def is_set(self) -> bool:
-        """Whether the wait after the start is over."""
+        """Whether the initial sync has finished or timed out."""
         return self._host.monotonic() >= self._set_at
 
     @property
     def repeats_the_past(self) -> bool:
-        """Whether it was set back, and has not made up for that. Waits that had begun take longer meanwhile."""
+        """Whether the clock stepped back and has not caught up yet. Running timers take longer meanwhile."""
         return self.wall() < self._latest
 
     def heard(self, server: str, served_at: float | None, took_seconds: float) -> None:
-        """Take in the header `Date` of an answer that has just come."""
+        """Update the clock from the `Date` header of a response that has just arrived."""
         if not self._servers or served_at is None or took_seconds > ANSWER_SECONDS:
             return
         with self._lock:

@@ -1,4 +1,4 @@
-"""Values read of an API to series; pure. The names are those our own agent has, wherever it has them."""
+"""Pure functions that convert API values to series. They use our agent's metric names where those exist."""
 
 import math
 from collections.abc import Iterator, Mapping
@@ -12,7 +12,7 @@ from telemetry.nomad.source import Source
 
 Counts = Mapping[str, int]
 Found = Autopilot | NodeCounts | Troubles | Counts
-"""What a source of the cluster gave."""
+"""The result of a cluster-wide read."""
 
 _COUNTED: dict[Source, Metric] = {
     Source.JOBS: exporter.JOBS,
@@ -25,10 +25,7 @@ _COUNTED: dict[Source, Metric] = {
 
 @dataclass(frozen=True, slots=True)
 class Expiry:
-    """When a server's certificate expires and the authority that signed it, None where that is not known.
-
-    Both in seconds of the monotonic clock.
-    """
+    """The expiry times of a server's certificate and its CA, in monotonic seconds. *authority* is None if unknown."""
 
     certificate: float
     authority: float | None = None
@@ -37,7 +34,7 @@ class Expiry:
 
 @dataclass(frozen=True, slots=True)
 class ServerView:
-    """What one poll of a server brought; None for what it did not say. *leader* is an address, empty for none."""
+    """The result of polling a server. Unknown fields are None. *leader* is an address, or empty without a leader."""
 
     leader: str | None = None
     own: OwnView | None = None
@@ -91,7 +88,7 @@ def certificate_series(server: str, expiry: Expiry, now: float) -> Iterator[Samp
 
 
 def cluster_series(server: str, source: Source, found: Found) -> Iterator[Sampled]:
-    """Yield the series of what *source* gave; *server* is the one whose state it is."""
+    """Yield the series for the result of *source*, attributed to *server*."""
     match found:
         case Autopilot():
             yield Sampled(exporter.AUTOPILOT_HEALTHY, float(found.healthy), (server,))
@@ -113,8 +110,8 @@ def cluster_series(server: str, source: Source, found: Found) -> Iterator[Sample
 
 
 def _voters_healthy(view: ServerView, own: OwnView, pilot: Autopilot | None) -> int | None:
-    """As our agent says it: a leader its healthy voters, another server itself and a leader heard."""
+    """Count healthy voters as our agent does. A follower counts only itself and the leader, if it knows one."""
     if not own.leads:
         return 1 + int(bool(view.has_leader))
-    # After a change of leader the body may still be the former one's.
+    # After a leader change, the autopilot data may still be from the old leader.
     return pilot.voters_healthy if pilot is not None and pilot.leader == own.member else None

@@ -1,4 +1,4 @@
-"""What an exporter is told: whom to watch, how often, and as whom."""
+"""The exporter's settings: servers, intervals and credentials."""
 
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
@@ -15,16 +15,16 @@ from telemetry.scrape.access import Access
 from telemetry.scrape.description import Target
 
 Observer = Callable[[Allocation | Evaluation], None]
-"""Is called with each allocation and evaluation that is read. It must return at once."""
+"""A callback for each allocation and evaluation that is read. It must not block."""
 
 LIST_TIMEOUT_SECONDS = 10.0
-"""For one page of a list: a large cluster's takes a second or two on a busy server."""
+"""Timeout for one page of a list. On a large cluster, a busy server needs a second or two."""
 
 CHECKS_PER_SECOND = 500.0
-"""The limit on reads of one allocation's Nomad checks. Each passes through a server to the client."""
+"""Rate limit for reading Nomad checks. Each read covers one allocation and goes through a server to the client."""
 
 LEADERLESS_POLL_SECONDS = 1.0
-"""While a server has no leader: rules page after 9 s without one, and must not be told of a fail-over that is over."""
+"""Poll interval while a server has no leader. Rules page after 9 s, so a finished failover must show quickly."""
 
 CLIENTS_ASKED = 3
 """Clients that are asked for the leader when no server reports one."""
@@ -35,7 +35,7 @@ _MARGIN_SECONDS = 15.0
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ConsulSettings:
-    """The Consul that runs the checks of a region's services. *datacenter* is empty for that of the agent asked."""
+    """The Consul that runs a region's service checks. An empty *datacenter* means the Consul agent's datacenter."""
 
     server: str = "127.0.0.1:8500"
     datacenter: str = ""
@@ -57,9 +57,9 @@ class SyntheticJob:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ExporterSettings:
-    """Whom to watch and how. *api* holds token and TLS; its address and region are not used, the scheme is *scheme*.
+    """Which servers to watch and how. *api* supplies the token and TLS files; its address and region are ignored.
 
-    Raises ValueError when there is no server, a name or an address stands twice, or a time cannot be.
+    Raises ValueError if there is no server, a name or address is duplicated, or a duration is out of range.
     """
 
     servers: tuple[Target, ...]
@@ -69,10 +69,10 @@ class ExporterSettings:
     scheme: str = "http"
     api: ApiSettings = field(default_factory=ApiSettings)
     job_defaults: tuple[Default, ...] = ()
-    """What holds for the alerts of jobs whose own `meta` says nothing."""
+    """Default alert settings for jobs that do not set them in `meta`."""
     checks_per_second: float = CHECKS_PER_SECOND
     consul: ConsulSettings | None = None
-    """Without one, the checks of services in Consul are not watched."""
+    """If None, Consul service checks are not watched."""
     state_file: Path | None = None
     memory: Memory | None = None
     """What *state_file* held at the start."""
@@ -81,7 +81,7 @@ class ExporterSettings:
     thresholds: Thresholds = field(default_factory=Thresholds)
     elastic_pools: tuple[str, ...] = ()
     expected_servers: int = 0
-    """0 for as many as are listed, or as Raft has voters."""
+    """0 derives the number from the listed servers or the Raft voters."""
     clients: tuple[Target, ...] = ()
     client_tls_name: str = ""
     """The name in the clients' certificates, if it differs from that of the servers."""
@@ -90,7 +90,7 @@ class ExporterSettings:
     """The intervals at which the series are scraped, and the rules evaluated."""
     observer: Observer | None = None
     synthetic_job: SyntheticJob | None = None
-    """Without one, nothing is written to Nomad."""
+    """If None, the exporter writes nothing to Nomad."""
 
     def __post_init__(self) -> None:
         if not self.servers:
@@ -113,7 +113,7 @@ class ExporterSettings:
             raise ValueError(f"checks-per-second is {self.checks_per_second:g}; write 1 to 500")
 
     def api_of(self, server: Target, timeout_seconds: float) -> ApiSettings:
-        """Return how to speak to *server*."""
+        """Return the API settings for *server*."""
         return replace(
             self.api,
             address=f"{self.scheme}://{server.address}",
@@ -129,7 +129,7 @@ class ExporterSettings:
 
     @property
     def view_kept_seconds(self) -> float:
-        """How old a server's view may be: two polls in which it did not answer. Only a stuck reader lets one age."""
+        """Maximum age of a server's view: two timed-out polls. Only a stuck reader exceeds it."""
         return 2 * (self.poll_seconds + self.timeout_seconds)
 
     @property
@@ -139,10 +139,10 @@ class ExporterSettings:
 
     @property
     def hold_seconds(self) -> float:
-        """How long a verdict stays at least: until the rules have seen it, and a second scraper that comes once a minute."""
+        """Minimum duration of a verdict, so that both the rules and a second scraper with a 60 s interval see it."""
         return max(2 * self.scrape_seconds + self.evaluation_seconds, _SLOWEST_SECONDS + _MARGIN_SECONDS)
 
     @property
     def list_kept_seconds(self) -> float:
-        """How old what was read of a list may be."""
+        """Maximum age of a list's data."""
         return 2 * (self.list_seconds + LIST_TIMEOUT_SECONDS)

@@ -1,4 +1,4 @@
-"""The servers and clients of a region as they are now, for a person. Pure."""
+"""The current status of a region's servers and clients, for display. Pure."""
 
 from collections.abc import Mapping
 from typing import NamedTuple
@@ -9,7 +9,7 @@ from telemetry.nomad.bodies import NodeCounts
 
 
 class Status(NamedTuple):
-    """*tolerated* is None without a leader. *clients* has the name and state of each one in trouble; None if unknown."""
+    """*tolerated* is None without a leader. *clients* lists (name, state) of problem clients, or is None if unknown."""
 
     leader: str
     is_leaderless: bool

@@ -13,7 +13,7 @@ from telemetry.metrics.registry import Sampled
 from telemetry.nomad.bodies import NodeCounts
 
 UNKNOWN_SECONDS = 15.0
-"""Without any answer. Longer than it takes to ask the clients."""
+"""Time without any response before the verdict is unknown. Probing the clients takes less."""
 
 _OF_RECORDS = {
     alerts.QUORUM_LOST: series.QUORUM_LOST,
@@ -24,7 +24,7 @@ _OF_RECORDS = {
 
 
 class VerdictSeries:
-    """*samples* are those of the last judgement."""
+    """Holds the verdict series of the last evaluation in *samples*."""
 
     def __init__(self, ledger: Ledger, servers: Servers) -> None:
         self.samples: list[Sampled] = []
@@ -34,7 +34,7 @@ class VerdictSeries:
         self._down_at: dict[tuple[str, str], float] = {}
 
     def update(self, nodes: NodeCounts | None, now: float, hold_seconds: float) -> None:
-        """Take in a judgement. A 1 stays for *hold_seconds* from its start, so that a slow scraper sees it."""
+        """Rebuild the samples. A 1 stays for *hold_seconds* from its start, so that a slow scraper sees it."""
         tally, tolerated = self._servers.tally, self._servers.tolerated
         self._unknown_since = min(self._unknown_since, now) if tally.is_leaderless is None else math.inf
         self.samples = [
@@ -56,7 +56,7 @@ class VerdictSeries:
                     yield Sampled(metric, float(subject in opened or subject in held), subject)
 
     def _clients(self, nodes: NodeCounts, now: float, hold_seconds: float) -> Iterator[Sampled]:
-        """A client that is back has a 0 before its series goes, because those rules remember the last value."""
+        """Yield the client series. A recovered client first exports 0, because the 0.2 rules remember the last value."""
         self._down_at = {client: at for client, at in self._down_at.items() if now - at <= 2 * hold_seconds}
         self._down_at |= dict.fromkeys(nodes.down, now)
         yield Sampled(series.CLIENTS, float(nodes.in_service))
