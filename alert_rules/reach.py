@@ -1,8 +1,8 @@
-"""Which alerts can fire where series are lacking, read from their expressions and the recording rules behind them.
+"""Determines which alerts can fire when series are missing, by analysing their expressions and recording rules.
 
-An expression never has a value where a series that it cannot do without is lacking, or where only a number is left that
-its comparison refuses: `count(up == 0) or 0 * outrider:servers_expected` is always 0 without targets. Where that is
-not sure, an alert counts as one that can fire.
+An alert cannot fire if a required series is missing, or if it reduces to a constant that fails its comparison. For
+example, `count(up == 0) or 0 * outrider:servers_expected` is always 0 without targets. In case of doubt, the alert is
+assumed to be able to fire.
 """
 
 import math
@@ -37,18 +37,18 @@ _COMPARISONS: dict[str, Callable[[float, float], bool]] = {
     "<=": operator.le,
 }
 _SAME_NUMBER = {"max", "min", "avg", "max_over_time", "min_over_time", "avg_over_time", "last_over_time", "vector"}
-"""Functions and aggregations that make of one number the same one."""
+"""Functions and aggregations that leave a constant unchanged."""
 _OF_NOTHING = {"absent", "absent_over_time"}
 
 Lacks = Callable[[str, str], str]
-"""Says for a series and the `role` that it is selected by, "" for none, why it is not there; "" where it is or may be."""
+"""Takes a series name and its `role` matcher (or ""). Returns why the series is missing, or "" if it may exist."""
 
 
 @dataclass(frozen=True, slots=True)
 class _Value:
-    """What an expression can be: nothing at all, one *number* alone, or with None anything.
+    """The possible result of an expression: empty, the constant *number*, or any value if *number* is None.
 
-    *reasons* say what is lacking for more.
+    *reasons* explain which missing series limit the result.
     """
 
     exists: bool = True
@@ -58,14 +58,14 @@ class _Value:
 
 @dataclass(slots=True)
 class Reach:
-    """Follows the alerts of *rules* to the series that they stand on."""
+    """Traces the alerts of *rules* back to the series that they depend on."""
 
     rules: RuleSet
     lacks: Lacks
     _recorded: dict[str, _Value] = field(default_factory=dict)
 
     def can_fire(self, alert: AlertRule) -> tuple[bool, tuple[str, ...]]:
-        """Say whether *alert* can fire, and why not; without a reason the numbers in its condition rule it out."""
+        """Return whether *alert* can fire, and the reasons if not. No reason means that its constants rule it out."""
         if alert.is_judged and self._expected() < alerts.BY_NAME[alert.alert].fewest_servers:
             return False, ()
         value = self._value(parse(alert.condition or alert.expr))
@@ -112,7 +112,7 @@ class Reach:
                     if each.series and each.name in named
                 )
             return _Value(exists=not reason, reasons=(reason,) if reason else ())
-        # A rule that reads its own last value brings nothing by that.
+        # A rule's reference to its previous value cannot create a series, so treat it as empty.
         self._recorded[name] = _Value(exists=False)
         self._recorded[name] = reduce(_either, (self._value(parse(expr)) for expr in written))
         return self._recorded[name]
@@ -139,20 +139,20 @@ class Reach:
 
 
 def _made(name: str, value: _Value) -> _Value:
-    """Return what the function or aggregation *name* makes of *value*."""
+    """Return the result of applying the function or aggregation *name* to *value*."""
     is_same = name in _SAME_NUMBER or (name == "sum" and value.number == 0)
     return value if is_same else replace(value, number=None)
 
 
 def _either(left: _Value, right: _Value) -> _Value:
-    """Return what `or` gives."""
+    """Return the result of `left or right`."""
     reasons = _once((*left.reasons, *right.reasons))
     numbers = {value.number for value in (left, right) if value.exists}
     return _Value(bool(numbers), numbers.pop() if len(numbers) == 1 else None, reasons)
 
 
 def _all(values: Iterable[_Value]) -> _Value:
-    """Return what is there when all *values* are, with the number of the first."""
+    """Return a result that exists only if all *values* exist. It has the first value's number."""
     given = list(values)
     wanting = [value for value in given if not value.exists]
     reasons = _once(reason for value in wanting or given for reason in value.reasons)

@@ -1,4 +1,4 @@
-"""All rules in their groups, as they stand in the rule files."""
+"""Assembles all rules into the groups of the rule files."""
 
 import math
 from collections.abc import Sequence
@@ -27,7 +27,7 @@ GROUP, SLOW_GROUP = "outrider-nomad", Group.USAGE.title
 
 _HOLD_STEP_SECONDS = 5.0
 _HOLD_SCRAPES = 3
-"""The least hold of a warning. Targets are scraped at different moments, and a counter needs two samples to show growth."""
+"""A warning's minimum `for`, in scrapes. Scrapes are staggered, and a counter needs two samples to show an increase."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -63,7 +63,7 @@ class RuleGroup:
 
 @lru_cache(maxsize=8)  # one build or check asks for the same rules up to ten times
 def rule_set(settings: RuleSettings) -> RuleSet:
-    """Return the rules that *settings* give; raise RuleError when a chosen number or hold cannot be."""
+    """Return the rules for *settings*. Raises RuleError if a configured number or `for` is invalid."""
     recording = recording_rules(settings)
     alerts: dict[str, AlertRule] = {}
     on_time: dict[str, AlertRule] = {}
@@ -99,7 +99,7 @@ def _as_served(rule: AlertRule, settings: RuleSettings) -> AlertRule:
 
 
 def _outlasting_seconds(spec: AlertSpec) -> float:
-    """Return how long a cause fires on. Alertmanager would notify a consequence that ends a moment after its cause."""
+    """Return the `keep_firing_for` of an inhibiting alert. If it resolved first, the inhibited alerts would notify."""
     consequences = inhibitions()
     if spec.alert not in consequences or spec.alert in OUTAGE:
         return 0.0
@@ -150,9 +150,9 @@ def _lag_seconds(expr: str, recording: Sequence[RecordingRule], interval_seconds
 
 
 def rule_groups(rules: RuleSet) -> list[RuleGroup]:
-    """Return the groups that have rules. The constants fill as many groups as the regions need.
+    """Return the non-empty groups. The per-region constants are split over as many groups as needed.
 
-    Raises RuleError for any other group with too many rules.
+    Raises RuleError if any other group has too many rules.
     """
     groups = []
     for group in Group:
@@ -168,7 +168,7 @@ def rule_groups(rules: RuleSet) -> list[RuleGroup]:
 
 
 def rule_files(settings: RuleSettings) -> dict[str, dict[str, Any]]:
-    """Return the rule files: name relative to prometheus.yml, to content."""
+    """Return the content of each rule file, keyed by its path relative to prometheus.yml."""
     groups = [
         {
             "name": group.name,
@@ -223,10 +223,11 @@ def _crossings(rule: AlertRule | RecordingRule, recording: Sequence[RecordingRul
 def _hold_seconds(
     spec: AlertSpec, causes: dict[str, AlertRule], on_time: dict[str, AlertRule], settings: RuleSettings
 ) -> float:
-    """Return how long an alert is held: as shipped or chosen, and no shorter than its causes need to be notified first.
+    """Return an alert's `for`: the default or configured value, but long enough for its inhibitors to fire first.
 
-    A consequence that fires before its cause is notified unless its cause fires within group_wait. A chosen hold
-    is checked against the causes *on_time*, without the lag between groups, so that regrouping rules refuses no settings.
+    An alert that fires before its inhibitor is sent, unless the inhibitor fires within `group_wait`. A configured `for`
+    is checked against *on_time*, the inhibitors without the lag between groups, so that regrouping rules cannot
+    invalidate settings.
     """
     chosen = settings.choices.get(spec.alert, Choice()).hold_seconds
     if chosen is None:
@@ -241,7 +242,7 @@ def _hold_seconds(
 
 
 def _least_hold(spec: AlertSpec, causes: dict[str, AlertRule], settings: RuleSettings) -> tuple[float, str]:
-    """Return the least hold of *spec*, and the one of *causes* that demands it."""
+    """Return the minimum `for` of *spec*, and the alert in *causes* that requires it."""
     least, because, times = 0.0, "", settings.times
     for cause in (
         causes[name] for name in spec.silenced_by if name in causes and BY_NAME[name].special.lengthens_holds

@@ -1,4 +1,4 @@
-"""What Alertmanager reads: its configuration, whole or in parts to merge, and the texts of its notifications."""
+"""Generates Alertmanager's configuration, as a full file or a fragment to merge, and its notification templates."""
 
 from alert_rules.alertmanager.configuration import alertmanager_config
 from alert_rules.alertmanager.routes import receivers_of

@@ -1,6 +1,6 @@
-"""The whole of alertmanager.yml, and the parts it has in common with a fragment.
+"""Builds the full alertmanager.yml, and the parts that it shares with a fragment.
 
-Understood by the Alertmanager that the settings name and by all later ones.
+The output works with the Alertmanager version in the settings and all later versions.
 """
 
 from typing import Any
@@ -15,9 +15,9 @@ from alert_rules.queries.matchers import equal, one_of
 
 
 def alertmanager_config(settings: RuleSettings) -> dict[str, Any]:
-    """Return the whole of alertmanager.yml, in an order that never varies.
+    """Return the full alertmanager.yml, in a stable order.
 
-    Raises ValueError for receivers that only another Alertmanager has: there are only parts for those.
+    Raises ValueError if the settings use an `existing` receiver, which works only in a fragment.
     """
     if settings.has_existing_receivers:
         raise ValueError("an existing receiver is in no configuration of ours: merge the parts into your own")
@@ -33,20 +33,20 @@ def alertmanager_config(settings: RuleSettings) -> dict[str, Any]:
 
 
 def receiver_entries(settings: RuleSettings, prefix: str = "") -> list[dict[str, Any]]:
-    """Return what stands under `receivers`, the one without address first; *prefix* begins every name."""
+    """Return the `receivers` list, starting with the null receiver. Every name starts with *prefix*."""
     own = (receiver for receiver in settings.receivers if not isinstance(receiver.channel, Existing))
     return [{"name": prefix + NOBODY}, *(receiver_entry(receiver, prefix) for receiver in own)]
 
 
 def inhibit_rules(settings: RuleSettings, mark: str | None = None) -> list[dict[str, Any]]:
-    """Return what stands under `inhibit_rules`; *mark* is a matcher that each gets on top."""
+    """Return the `inhibit_rules` list. *mark* is an extra source matcher for every rule."""
     marks = [] if mark is None else [mark]
     region = equal_labels(settings)
     return [_inhibit_rule(*pair, region, marks) for pair in inhibitions().items()]
 
 
 def time_intervals(settings: RuleSettings, prefix: str = "") -> list[dict[str, Any]]:
-    """Return what stands under `time_intervals`; *prefix* begins every name."""
+    """Return the `time_intervals` list. Every name starts with *prefix*."""
     return [_time_interval(mute, prefix) for mute in settings.mute_times]
 
 

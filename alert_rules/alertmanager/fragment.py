@@ -1,9 +1,10 @@
-"""The same notifications as parts for an Alertmanager that an operator has already.
+"""Builds a configuration fragment to merge into an operator's existing Alertmanager.
 
-Everything of ours is told apart from everything of theirs: names begin with `outrider/`, inhibitions carry a matcher
-that is always true and names us, since those have no names before Alertmanager 0.30. Ours stands in a route that
-matches our alerts of our clusters and comes first in their tree, without `continue`: alerts of theirs pass it by, and
-an alert of ours is not notified a second time by a route of theirs that catches everything.
+Our entries can be identified: their names start with `outrider/`. Inhibit rules have no names before Alertmanager 0.30,
+so ours carry an always-true marker matcher.
+
+Our route goes first in the operator's tree, matches only our alerts and clusters, and has no `continue`. So other
+alerts skip it, and the operator's catch-all route does not send our alerts a second time.
 """
 
 from collections.abc import Iterator, Mapping
@@ -18,9 +19,10 @@ from alert_rules.queries.matchers import equal, one_of
 MARK_LABEL = "outrider_merged_by"
 """A label that no alert has: `!=` with it is always true."""
 OWN_LABEL, OWN_VALUE = "alert_source", "outrider"
-"""Under `alert_labels`, it tells our alerts from those of the operator that have the same name and cluster.
+"""If set in `alert_labels`, this label separates our alerts from the operator's with the same name and cluster.
 
-It is no default, because a new label ends each open alert and starts another. `outrider configure` puts it into new files.
+It is not a default, because adding a label resolves every open alert and fires it again. `outrider configure` adds it
+to new files.
 """
 
 FRAGMENT_FILE = "fragments/alertmanager.yml"
@@ -35,26 +37,25 @@ _PLACES = {
 
 
 def prefix_of(settings: RuleSettings) -> str:
-    """Return what every name in the fragment begins with; the cluster keeps several fragments apart."""
+    """Return the prefix of every name in the fragment. It includes the cluster, so that fragments do not collide."""
     return f"{PREFIX}{settings.cluster}/"
 
 
 def mark_of(settings: RuleSettings) -> str:
-    """Return the matcher, always true, by which an inhibition is known as one of this fragment's."""
+    """Return the always-true matcher that marks this fragment's inhibit rules."""
     return f'{MARK_LABEL}!="{prefix_of(settings)}"'
 
 
 def own_matchers(settings: RuleSettings) -> list[str]:
-    """Return the matcher that no alert of the operator meets; none if our alerts lack its label."""
+    """Return the matcher that excludes the operator's alerts, or an empty list if our alerts do not have its label."""
     return [equal(OWN_LABEL, OWN_VALUE)] if settings.alert_labels.get(OWN_LABEL) == OWN_VALUE else []
 
 
 def fragment(settings: RuleSettings, alerts: Mapping[str, bool]) -> dict[str, Any]:
-    """Return the parts, each under the name of the list in alertmanager.yml that it is for.
+    """Return the fragment's parts, keyed by the list in alertmanager.yml that each belongs to.
 
-    *alerts* are the names of all alerts that are taken over, and whether each surely names its cluster: one that may
-    not, as those about Prometheus itself, is taken by its name alone. Without receivers there is no route: the
-    operator's own then decide who is told.
+    *alerts* maps each alert to route to whether it always has a `cluster` label. If not, as for alerts about Prometheus
+    itself, it is matched by name alone. Without receivers the fragment has no route, and the operator's routes apply.
     """
     prefix = prefix_of(settings)
     parts: dict[str, Any] = {
@@ -87,7 +88,7 @@ def fragment_comment(parts: dict[str, Any]) -> str:
 
 
 def _parents(settings: RuleSettings, alerts: Mapping[str, bool], prefix: str) -> Iterator[dict[str, Any]]:
-    """Yield the route of the alerts that name their cluster, then that of those that may not, where there are any."""
+    """Yield one route for alerts that always have a `cluster` label, and one for the rest. Skip empty routes."""
     cluster = label(settings, "cluster")
     others = (name for receiver in settings.receivers for name in receiver.clusters)
     of_ours = [one_of(cluster, dict.fromkeys((*settings.clusters, *others)))] if cluster else []

@@ -1,4 +1,4 @@
-"""From a receiver to its entry in the configuration; the texts are those of outrider.tmpl."""
+"""Converts a receiver to its entry in alertmanager.yml. The message texts come from outrider.tmpl."""
 
 from typing import Any, assert_never
 
@@ -20,13 +20,13 @@ from alert_rules.choices.settings import Receiver
 
 
 def receiver_entry(receiver: Receiver, prefix: str = "") -> dict[str, Any]:
-    """Return the entry of *receiver* under `receivers`; *prefix* begins its name."""
+    """Return the `receivers` entry for *receiver*, with *prefix* before its name."""
     resolved = {"send_resolved": receiver.send_resolved}
     entry: dict[str, Any] = {"name": prefix + receiver.name}
     channel = receiver.channel
     assert not isinstance(channel, Existing), "that one is the operator's"
     if isinstance(channel, Raw):
-        # What the operator wrote comes last, and so decides.
+        # The operator's settings come last, so they take precedence.
         return entry | {kind: [resolved | config for config in configs] for kind, configs in channel.configs.items()}
     return entry | {f"{channel.kind}_configs": [_config(channel) | resolved]}
 
@@ -69,12 +69,12 @@ def _config(channel: OwnChannel) -> dict[str, Any]:
 
 
 def _text(name: str) -> str:
-    """Return the call of the text *name* of outrider.tmpl."""
+    """Return a call to the template *name* in outrider.tmpl."""
     return f'{{{{ template "outrider.{name}" . }}}}'
 
 
 def _given(**settings: Any) -> dict[str, Any]:
-    """Return those of *settings* that have a value."""
+    """Return the *settings* that are not None."""
     return {name: value for name, value in settings.items() if value is not None}
 
 
@@ -93,7 +93,7 @@ def _email(channel: Email) -> dict[str, Any]:
         "from": channel.sender,
         "smarthost": channel.smarthost,
         **_given(auth_username=channel.username, auth_password_file=channel.password_file),
-        # There TLS begins with the first byte, and Alertmanager up to 0.30 waits in vain for STARTTLS inside of it.
+        # Port 465 uses implicit TLS. Alertmanager up to 0.30 would still expect STARTTLS there, and fail.
         "require_tls": channel.require_tls and not channel.smarthost.endswith(":465"),
         "headers": {"Subject": _text("title")},
         "html": _text("html"),
@@ -125,7 +125,7 @@ def _pagerduty(channel: PagerDuty) -> dict[str, Any]:
         "group": _text("place"),
         "client": "Outrider",
         "client_url": _text("url"),
-        # The first two replace Alertmanager's own, which list every label of every alert.
+        # `firing` and `resolved` override Alertmanager's defaults, which list every label of every alert.
         "details": {
             "firing": _text("firing"),
             "resolved": _text("resolved"),

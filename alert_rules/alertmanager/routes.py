@@ -1,7 +1,7 @@
-"""Who gets which alert: the tree of routes, and the same answer for one alert at a time.
+"""Builds the routing tree, and predicts the receivers of a single alert.
 
-A group is one alert of one region, so that a page never waits for the interval of a group that a warning opened.
-Alerts about a job are grouped by job. A shared incident is one group, but teams get a page for each of their jobs.
+Alerts are grouped by name and region, so a page never waits for the `group_interval` of a warning. Alerts about a job
+are grouped by job. A shared incident is one group, but teams get a page for each of their jobs.
 """
 
 from collections.abc import Iterator, Mapping
@@ -15,11 +15,11 @@ from telemetry.judging import alerts as judging
 from telemetry.scrape.duration import format_duration
 
 EQUAL_LABELS = ("cluster", "region")
-"""What an alert and its cause have in common. A label that both lack would count as equal, and silence everywhere."""
+"""The `equal` labels of inhibit rules. A label missing from both alerts counts as equal, and would inhibit everywhere."""
 TEAM = "team"
-"""The label by which receivers tell the teams apart."""
+"""The label that routes an alert to a team's receivers."""
 JOB_LABELS = ("namespace", "exported_job")
-"""What names a job within its region."""
+"""The labels that identify a job within its region."""
 START_DELAY = "--dispatch.start-delay=70s"
 """Lets a restarted Alertmanager wait until Prometheus has repeated every alert, which takes a minute and an evaluation."""
 
@@ -30,23 +30,24 @@ _BATCH_SECONDS = 2.0
 
 # A change in an existing group waits for its interval. A page has 60 s, and reaches Alertmanager after 41 s at most.
 _JOB_INTERVAL_SECONDS = 10.0
-# The second of two Alertmanagers sends what it saw 15 s ago (--cluster.peer-timeout), unless that is what the first one
-# sent last. With a shorter interval the first may have sent "resolved" by then, and the second would page again.
+# The second Alertmanager of a pair sends its state from 15 s ago (--cluster.peer-timeout), unless it matches the first
+# one's last notification. With a shorter interval, the first may have sent "resolved" by then, and the second would
+# page again.
 _PAIR_INTERVAL_SECONDS = 18.0
 
-# Alertmanager looks at a group each group_interval and repeats when repeat_interval has passed: the shorter repeat
-# makes every look a heartbeat.
+# Alertmanager checks a group every group_interval, and notifies again once repeat_interval has passed. With the shorter
+# repeat_interval, every check sends a heartbeat.
 _HEARTBEAT_INTERVAL_SECONDS = 60.0
 _HEARTBEAT_REPEAT_SECONDS = 50.0
 
 
 def label(settings: RuleSettings, name: str) -> str:
-    """Return what the alerts call our label *name*; empty when they lack it."""
+    """Return the operator's name for our label *name*, or "" if the alerts do not have it."""
     return settings.label_names.get(name, name)
 
 
 def route_of(settings: RuleSettings, prefix: str = "") -> dict[str, Any]:
-    """Return the route under which every alert of ours finds its receivers; *prefix* begins every name in it."""
+    """Return the parent route for all our alerts. Every name in it starts with *prefix*."""
     times = settings.times
     return {
         "receiver": prefix + NOBODY,
@@ -62,17 +63,16 @@ def route_of(settings: RuleSettings, prefix: str = "") -> dict[str, Any]:
 
 
 def equal_labels(settings: RuleSettings) -> list[str]:
-    """Return the labels that tell one fault from the same one elsewhere, as the alerts call them."""
+    """Return the operator's names for the labels that identify a region."""
     return [name for name in (label(settings, ours) for ours in EQUAL_LABELS) if name]
 
 
 def receivers_of(
     settings: RuleSettings, alert: str, severity: str, labels: Mapping[str, str] | None = None
 ) -> tuple[str, ...]:
-    """Return the names of the receivers that get an alert, in order; `nobody` when there are none.
+    """Return the names of the receivers that get an alert, in order, or `nobody` if there are none.
 
-    *labels* are further ones that it has; without them it is of the settings' cluster and has the labels that every
-    alert gets. Mute times are not looked at.
+    The alert has the configured cluster and `alert_labels`; *labels* adds to or overrides them. Mute times are ignored.
     """
     own = {"cluster": settings.cluster} if label(settings, "cluster") else {}
     found = {**own, **settings.alert_labels, **(labels or {})}
@@ -87,7 +87,7 @@ def receivers_of(
 
 
 def _heartbeat(settings: RuleSettings, prefix: str) -> dict[str, Any]:
-    """Return the route of the dead-man's switch, which is told at once and again every minute."""
+    """Return the route for the dead-man's switch, which is notified immediately and then every minute."""
     only_watchdog = equal("alertname", WATCHDOG)
     heartbeat: dict[str, Any] = {
         "receiver": prefix + NOBODY,
@@ -107,7 +107,7 @@ def _heartbeat(settings: RuleSettings, prefix: str) -> dict[str, Any]:
 
 
 def _routes(settings: RuleSettings, receiver: Receiver, prefix: str) -> Iterator[dict[str, Any]]:
-    """Yield the routes of one receiver: two where its mute times hold back warnings and let pages through."""
+    """Yield the routes of one receiver. There are two if its mute times apply to warnings but not to pages."""
     never_muted = () if receiver.mute_critical or not receiver.mute else (Severity.CRITICAL,)
     for severities, mute in (
         ([each for each in receiver.severities if each in never_muted], ()),
@@ -119,7 +119,7 @@ def _routes(settings: RuleSettings, receiver: Receiver, prefix: str) -> Iterator
         route: dict[str, Any] = {"receiver": _target(receiver, prefix), "matchers": matchers, "continue": True}
         if _keys_incidents(receiver):
             route["group_by"] = ["alertname", *equal_labels(settings), INCIDENT]
-        # group_wait gives a cause the time to inhibit its consequences, and these pages have no cause among the alerts.
+        # group_wait gives an inhibiting alert time to arrive. No alert inhibits these pages, so they skip it.
         urgent = (each.name for each in judging.BY_NAME.values() if each.skips_group_wait)
         at_once = {"matchers": [one_of("alertname", urgent)], "group_wait": "0s"}
         others = {"matchers": [equal("severity", Severity.CRITICAL.value)]}
@@ -132,7 +132,7 @@ def _routes(settings: RuleSettings, receiver: Receiver, prefix: str) -> Iterator
 
 
 def _job_routes(settings: RuleSettings, receiver: Receiver) -> Iterator[dict[str, Any]]:
-    """Yield the routes that group the alerts about jobs for *receiver*; the first that matches takes an alert."""
+    """Yield the routes that group job alerts for *receiver*. The first matching route wins."""
     region = ["alertname", *equal_labels(settings)]
     times, warnings = settings.times, [equal("severity", Severity.WARNING.value), 'alertname!="NomadJobDown"']
     yield {
@@ -144,7 +144,8 @@ def _job_routes(settings: RuleSettings, receiver: Receiver) -> Iterator[dict[str
     if not receiver.teams:
         # `serve` cannot group the warnings that Prometheus decides, and hundreds of messages would crowd out a page.
         yield {"matchers": ['exported_job!=""', equal(ABOUT, ""), *warnings], "group_by": region}
-    # Prometheus repeats an ended alert for 15 minutes. In the group of the next incident, each repeat would notify.
+    # Prometheus resends a resolved alert for 15 minutes. If it shared a group with the next incident, each resend would
+    # notify.
     yield {
         "matchers": ['exported_job!=""'],
         "group_by": [*region, *JOB_LABELS, INCIDENT, ABOUT],
@@ -153,9 +154,10 @@ def _job_routes(settings: RuleSettings, receiver: Receiver) -> Iterator[dict[str
 
 
 def _keys_incidents(receiver: Receiver) -> bool:
-    """Say whether *receiver* keys its incidents on the group: it would add a new outage to an old one.
+    """Return whether *receiver* deduplicates by group key, and so would merge a new outage into an old incident.
 
-    Chat and e-mail get one group for the cluster, so that the end of an outage never arrives after the start of the next.
+    Chat and e-mail get one group for the cluster, so that the end of an outage never arrives after the start of the
+    next.
     """
     return isinstance(receiver.channel, PagerDuty | Opsgenie | Webhook | Raw | Existing)
 
@@ -167,7 +169,7 @@ def _interval(settings: RuleSettings) -> str:
 
 
 def _target(receiver: Receiver, prefix: str) -> str:
-    """Return what a route calls *receiver*: one of the operator's own keeps its name."""
+    """Return the name of *receiver* in routes. An `existing` receiver gets no prefix."""
     return receiver.channel.receiver if isinstance(receiver.channel, Existing) else prefix + receiver.name
 
 
@@ -176,5 +178,5 @@ def _scope(settings: RuleSettings, receiver: Receiver) -> Iterator[str]:
     if receiver.teams:
         yield one_of(TEAM, receiver.teams)
     if receiver.clusters:
-        # Alerts that lack the label are of no cluster that could be named here.
+        # If the alerts have no cluster label, this matcher matches none of them.
         yield one_of(label(settings, "cluster") or "cluster", receiver.clusters)

@@ -1,8 +1,8 @@
-"""The one file of message templates, outrider.tmpl, written for the labels that an operator's alerts carry.
+"""Generates outrider.tmpl, the notification templates, with the operator's label names.
 
-A Go template takes one argument and returns no value, so it can neither share a variable nor escape what another one
-wrote. Words in capitals are therefore replaced here: those of `_VARIABLES` everywhere, and FORMAT, ROOM, FIFTH and LIMIT in
-jobs.tmpl and incidents.tmpl, which are written once for each format.
+A Go template takes one argument and returns no value, so templates cannot share variables or escape each other's
+output. This module therefore expands upper-case placeholders. `_VARIABLES` apply everywhere. FORMAT, ROOM, FIFTH and
+LIMIT apply in jobs.tmpl and incidents.tmpl, which are emitted once per format.
 """
 
 import re
@@ -11,16 +11,18 @@ from importlib.resources import files
 from alert_rules.choices.settings import RuleSettings
 
 TEMPLATES_FILE = "outrider.tmpl"
-"""Its name beside alertmanager.yml, which finds it there."""
+"""The template file's path, relative to alertmanager.yml."""
 
 _LABEL = re.compile(r"(?:Labels\.|%2C)(cluster|region|instance)\b")
 _LACKED = "outrider_lacks_"
 
 _LIMITS = {"plain": 12_000, "html": 12_000, "slack": 7_000, "markdown": 3_500, "telegram": 3_500}
-"""Bytes of a text about jobs, without its fixed words. Opsgenie takes 15,000 characters, Slack shows 8,000, and Discord
-and Telegram take 4,096."""
+"""Maximum bytes in a message about jobs, excluding its fixed text.
+
+Opsgenie accepts 15,000 characters, Slack shows 8,000, and Discord and Telegram accept 4,096.
+"""
 _RESERVED = 500
-"""Bytes of the limit that the firing alerts leave for the line "Over"."""
+"""Bytes of the limit that are reserved for the "Over" line."""
 
 _VARIABLES = {
     # $severity: the highest among the firing alerts, or among all if none fires.
@@ -30,7 +32,8 @@ _VARIABLES = {
     "ONE_JOB": """$isOneJob := true }}{{ $one := (index (or .Alerts.Firing .Alerts) 0).Labels }}{{ range or .Alerts.Firing .Alerts }}
 {{- if not $isOneJob }}{{ else if or (ne .Labels.exported_job $one.exported_job) (and $one.exported_job (ne .Labels.namespace $one.namespace)) }}{{ $isOneJob = false }}{{ end }}{{ end }}
 {{- if and .GroupLabels.about (not .GroupLabels.alertname) }}{{ $isOneJob = true }}{{ end""",
-    # True for a shared incident. It never names a job as back: the job may be down again, with its own notification.
+    # True for a shared incident. Its messages never report a job as recovered, because the job may be down again under
+    # a separate notification.
     "SHARED": "(and .GroupLabels.about (not .GroupLabels.alertname))",
     "IS_OVER": '"Every alert of this incident has ended. A job that is down again has its own notification."',
     # $began, and for alerts that have ended also $ended and $duration.
@@ -54,18 +57,18 @@ _VARIABLES = {
   {{- if $name }}{{ $over = printf "%s%s%.200s" $over (and $over ", ") $name }}{{ end }}
 {{- end }}{{ if $name }}{{ $count = print $count "." }}{{ end }}{{ end }}
 {{- if gt (len $count) 10 }}{{ $over = print $over " and " (len (slice $count 10)) " more" }}{{ end""",
-    # Characters that break a line, steer a terminal, reverse the text or cannot be seen.
+    # Line breaks, terminal controls, text direction overrides and invisible characters.
     "CONTROL": r'"[\\pC\\x{2028}\\x{2029}]"',
-    # Characters that are mark-up in Markdown. Teams runs functions that stand in braces.
+    # Characters that are mark-up in Markdown. Teams evaluates functions in braces.
     "MARKDOWN": r'"[][\\\\`*_~|<>&#{]"',
-    # The first 700 characters, without a command that the cut left incomplete: it could name another job.
+    # The first 700 characters. A truncated command is removed, because it could name another job.
     "SHORTENED": 'printf "%.700s" | reReplaceAll "^((?:[^`]*`[^`]*`)*[^`]*)`[^`]*$" "${1}..."',
 }
 _VARIABLE = re.compile(rf"(?<= )({'|'.join(_VARIABLES)})(?=[ )])")
 
 
 def message_templates(settings: RuleSettings) -> str:
-    """Return the content of outrider.tmpl; a label that alerts lack is read from one that never exists."""
+    """Return the content of outrider.tmpl. Labels that the alerts do not have are mapped to an unused name."""
 
     def called(found: re.Match[str]) -> str:
         ours = found[1]

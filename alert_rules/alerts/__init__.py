@@ -1,4 +1,4 @@
-"""Every alert, in one module a subject. An alert is one `AlertSpec`, with everything that is known about it."""
+"""All alerts, with one module per subject. Each alert is fully defined by one `AlertSpec`."""
 
 from collections.abc import Iterable, Mapping
 
@@ -40,18 +40,18 @@ SPECS: tuple[AlertSpec, ...] = (
     *storage.ALERTS,
     *monitoring.ALERTS,
 )
-"""All but the Watchdog, which has no settings and is not told to people."""
+"""All alerts except the Watchdog, which has no settings and notifies no person."""
 
 BY_NAME: Mapping[str, AlertSpec] = {spec.alert: spec for spec in (*SPECS, monitoring.DEAD_MANS_SWITCH)}
 
 
 def silenced_by(alert: str) -> tuple[str, ...]:
-    """Return the alerts that silence *alert*, the most serious first."""
+    """Return the alerts that inhibit *alert*, the most serious first."""
     return BY_NAME[alert].silenced_by
 
 
 def inhibitions(specs: Iterable[AlertSpec] = SPECS) -> dict[str, tuple[str, ...]]:
-    """Return each alert that silences others, with those of *specs* that it silences."""
+    """Map each inhibiting alert to the alerts in *specs* that it inhibits."""
     found: dict[str, list[str]] = {}
     for spec in specs:
         for cause in spec.silenced_by:
@@ -60,9 +60,9 @@ def inhibitions(specs: Iterable[AlertSpec] = SPECS) -> dict[str, tuple[str, ...]
 
 
 def causes_first(specs: Iterable[AlertSpec]) -> list[AlertSpec]:
-    """Return *specs* so that each stands behind all that silence it, otherwise as they came.
+    """Sort *specs* so that each alert follows all that inhibit it, keeping the order otherwise.
 
-    Raises ValueError when two silence each other in the end.
+    Raises ValueError if the inhibitions form a cycle.
     """
     waiting, ordered = list(specs), list[AlertSpec]()
     while waiting:

@@ -376,4 +376,4 @@ ALERTS = (
     DESCRIPTORS,
     VERSION_SKEW,
 )
-"""Causes before their consequences."""
+"""Inhibiting alerts come before the alerts that they inhibit."""

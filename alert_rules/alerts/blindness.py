@@ -18,7 +18,7 @@ from telemetry.judging.alerts import MEMORY_SECONDS
 from telemetry.nomad.source import LIST_SECONDS
 
 RESTART_SECONDS = 60.0
-"""An exporter that sees again within this time is no event."""
+"""An exporter that recovers within this time raises no alert."""
 
 _NOTICED = Onset(scrapes=1, seconds=STALE_SECONDS)
 _EXPORTER = "cluster, region, instance"
@@ -46,7 +46,7 @@ _REMEDIES = {
     "consul": "Check Consul's address and token in outrider.yaml. The exporter cannot read Consul's health checks.",
     "older release": "Upgrade and restart `outrider serve`. It decides no alerts about jobs. If it is up to date, read its log.",
 }
-"""For each `reason` of `outrider_jobs_blind`, and for a process that judges nothing."""
+"""The fix for each `reason` of `outrider_jobs_blind`, and for a process that evaluates no job alerts."""
 _REMEDY = (
     '{{ with index $labels "__name__" }}'
     + "".join(f'{{{{ if eq . "{reason}" }}}}{remedy} {{{{ end }}}}' for reason, remedy in _REMEDIES.items())

@@ -1,4 +1,4 @@
-"""Alerts about the room that jobs have: for the work of a lost client, on disks, in memory and on the CPU."""
+"""Capacity alerts: spare room for a lost client's allocations, disk space, memory and CPU."""
 
 from alert_rules.alerts.jobs import WHY_COMMAND, group_summary
 from alert_rules.choices.settings import Severity

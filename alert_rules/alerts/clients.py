@@ -44,7 +44,7 @@ and on (cluster, region) (
   or (outrider:servers_up > 0 unless present_over_time(outrider:heartbeats_active[$bridge]))
 )
 """
-"""A new leader waits five minutes for the first heartbeats, and the leader's metrics may be missing. Then failed scrapes count."""
+"""Rely on failed scrapes if the leader's metrics are missing, or while a new leader waits five minutes for heartbeats."""
 
 _LOSS = (
     Recorded(
@@ -99,7 +99,7 @@ _LOSS = (
 
 
 def unless_dismissed(alert: Alert) -> str:
-    """Return the clause that keeps a fall-back from opening, during a restart of `serve`, for a fault that `serve` knew."""
+    """Return a clause that stops the fall-back from firing, while `serve` restarts, for a fault that `serve` had seen."""
     known = f"{recorded.BY_METRICS[alert].name} offset 50s == 1"
     return f"unless ({known} and on (cluster, region) {judged(alert, '$recent')})"
 
@@ -233,7 +233,7 @@ NOT_READY = AlertSpec(
     onset=budget.SCRAPE,
     hold_seconds=120.0,
     hold_why="A client that has registered keeps exporting `initializing` for a minute.",
-    # Until NomadClientDown has taken over, or the restarted agent exports its status again.
+    # Keep firing until NomadClientDown takes over, or the restarted agent exports its status again.
     keep_firing_seconds=60.0,
     severity=Severity.WARNING,
     unit=Unit.BOOLEAN,

@@ -1,4 +1,4 @@
-"""Alerts about gossip between the servers: members that fail, or come and go, and lists that differ."""
+"""Alerts about gossip between the servers: failed members, flapping members, and inconsistent member lists."""
 
 from alert_rules.choices.settings import Severity
 from alert_rules.model import budget
@@ -90,11 +90,11 @@ FAILED = AlertSpec(
     " share one gossip. So the lists must have lost more members than Prometheus lost servers, and be shorter than"
     " the number of servers that answer.",
     oldest_nomad="1.4.3",
-    # Other alerts report servers that do not answer, that are unhealthy, or that autopilot removed. Here all servers
-    # answer, and two of them still count fewer live members than before: a restarted server is back on the lists.
-    # The number of dead members does not help, because Nomad forgets them after 60 s.
-    # Federated regions share one gossip. So the lists must have lost more members than Prometheus lost servers, and be
-    # shorter than the number of servers that answer. Servers of regions that are not watched then do not count.
+    # Other alerts cover servers that are unreachable, unhealthy, or removed by autopilot. Here Prometheus reaches every
+    # server, but two servers see fewer live members than before; a restarted server would have rejoined. The count of
+    # dead members does not help, because Nomad forgets them after 60 s. Federated regions share one gossip pool, and
+    # two conditions exclude servers in unmonitored regions. Gossip must have lost more members than Prometheus lost
+    # servers, and must list fewer members than Prometheus reaches.
     expr="""
     $member_failures > 0
     and on (cluster, region) $members_lost > 0
@@ -207,4 +207,4 @@ DISAGREE = AlertSpec(
 )
 
 ALERTS = (FLAPPING, FAILED, DISAGREE)
-"""Causes before their consequences."""
+"""Inhibiting alerts come before the alerts that they inhibit."""

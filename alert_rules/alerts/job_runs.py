@@ -1,4 +1,4 @@
-"""Alerts about jobs that end: batch jobs, and those that are dispatched or started by the clock."""
+"""Alerts about batch jobs, including dispatched and periodic jobs."""
 
 from alert_rules.alerts.jobs import EVENT_SECONDS, WHY, job_summary
 from alert_rules.model.budget import Onset

@@ -21,10 +21,10 @@ from telemetry.judging.alerts import MEMORY_SECONDS
 from telemetry.judging.jobs import GENERAL
 
 EVENT_SECONDS = 1.0
-"""From a change on a client to the exporter: clients tell their servers at once, or a fifth of a second later."""
+"""Delay from a change on a client to the exporter. Clients report to the servers within 0.2 s."""
 
 RESTART_SECONDS = 60.0
-"""How long a warning on the exporter's metrics fires on without its series, so that a restart of the exporter does not resolve it."""
+"""`keep_firing_for` of warnings on the exporter's metrics, so that an exporter restart does not resolve them."""
 
 _TOLD = Onset(scrapes=1, seconds=EVENT_SECONDS)
 _OWNER = "team, severity, runbook"
@@ -32,7 +32,7 @@ OF_A_JOB = f"cluster, region, namespace, exported_job, {_OWNER}"
 OF_A_GROUP = f"cluster, region, namespace, exported_job, task_group, {_OWNER}"
 
 WARNINGS = tuple(alert.name for alert in GENERAL)
-"""Those of which a job has one at a time."""
+"""A job has at most one of these warnings at a time."""
 
 
 _JOB = "-namespace {{ $labels.namespace }} {{ $labels.exported_job }}"

@@ -21,7 +21,7 @@ from telemetry.judging import servers as verdicts
 from telemetry.nomad.source import LIST_SECONDS
 
 _SMALL = 2
-"""Clusters of so few servers lose their quorum with each restart."""
+"""A cluster with at most this many servers loses quorum whenever a server restarts."""
 _CONFIRM_SECONDS = 5.0
 _GOSSIP_SECONDS = 66.0
 """How long autopilot may count a server that hangs as healthy."""
@@ -52,7 +52,7 @@ _ONLY_UNSCRAPED = "(outrider:servers_up == 0 and outrider:clients_connected > 0)
 
 
 def probed(seconds: float = 0.0) -> Onset:
-    """Return the onset of a finding that waits for *seconds*, about a server that may hang."""
+    """Return the onset of a probe-based finding: *seconds* plus the time to detect a hung server."""
     return Onset(scrapes=1, seconds=2 * PROBE_SECONDS + budget.EXPORTER_SECONDS + seconds)
 
 
@@ -106,7 +106,7 @@ QUORUM_LOST = decided(
         steps=(_UNWITNESSED,),
         wait_seconds=_CONFIRM_SECONDS,
         yields_to=(alerts.NO_LEADER, open_records(alerts.NO_LEADER)),
-        # A former leader's series stay for a minute. Until they are gone, consequences would be notified.
+        # A former leader's series linger for a minute. Keep firing until then, or the inhibited alerts would notify.
         stays=f"""
         ({_TOO_FEW} and outrider:leader_signals == 0 unless {_ONLY_UNSCRAPED})
         or (max_over_time(outrider:quorum_lost_by_metrics[62s]) == 1 and on (cluster, region) {SCRAPED})

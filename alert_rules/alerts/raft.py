@@ -325,4 +325,4 @@ SATURATED = AlertSpec(
 )
 
 ALERTS = (SATURATED, LEASE_LOST, FLAPPING, FOLLOWERS_SLOW, COMMIT_SLOW, LOG_GROWING, LAGGING)
-"""Causes before their consequences."""
+"""Inhibiting alerts come before the alerts that they inhibit."""

@@ -298,4 +298,4 @@ FAILING = AlertSpec(
 )
 
 ALERTS = (SCHEDULING_SLOW, STUCK, PLAN_QUEUE, BACKLOG, BLOCKED, REJECTED, FAILING)
-"""Causes before their consequences."""
+"""Inhibiting alerts come before the alerts that they inhibit."""

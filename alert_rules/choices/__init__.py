@@ -1,1 +1,1 @@
-"""What an operator chooses about rules and notifications."""
+"""The operator's settings for rules and notifications."""

@@ -1,4 +1,4 @@
-"""What stores the series and evaluates the rules."""
+"""The back end that stores the series and evaluates the rules."""
 
 from dataclasses import dataclass
 from enum import Enum
@@ -10,7 +10,7 @@ class Kind(Enum):
     PROMETHEUS = "prometheus"
     VICTORIAMETRICS = "victoriametrics"
     MIMIR = "mimir"
-    """Also the ruler of Grafana Cloud."""
+    """This also covers Grafana Cloud's ruler."""
     GRAFANA = "grafana"
     """Grafana-managed alerting."""
 
@@ -46,7 +46,7 @@ SLOWEST_SECONDS = 60.0
 """The longest interval with verdicts. Four scrapes still fit into the five minutes that a query looks back."""
 
 GRAFANA_STEP_SECONDS = 10.0
-"""Grafana's scheduler ticks this often, and refuses a group whose interval is no multiple of it."""
+"""Grafana's scheduler tick. Grafana rejects a group whose interval is not a multiple of it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

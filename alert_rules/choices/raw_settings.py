@@ -1,7 +1,7 @@
-"""Checks receivers in Alertmanager's own settings: no secrets, and nothing that the Alertmanager is too old for.
+"""Checks raw Alertmanager receivers for inline secrets, and for settings that need a newer Alertmanager.
 
-The settings themselves are not changed.
-Source: Alertmanager's CHANGELOG, held against `amtool check-config` of 0.25 and 0.33.
+The settings themselves are not changed. Source: Alertmanager's CHANGELOG, verified with `amtool check-config` of 0.25
+and 0.33.
 """
 
 import re
@@ -48,11 +48,11 @@ _FILE_SINCE: dict[tuple[str, str], Version] = {
     ("incidentio_configs", "alert_source_token_file"): Version(0, 29),
     ("mattermost_configs", "webhook_url_file"): Version(0, 30),
 }
-"""The first Alertmanager in which each file works."""
+"""The first Alertmanager version in which each `*_file` setting works."""
 
 _NO_SECRET = {("victorops_configs", "routing_key"), ("sns_configs", "access_key")}
 _FREE_FORM = {"custom_fields", "details", "fields"}
-"""Mappings whose keys the operator chooses, so their names do not show a secret."""
+"""Mappings with user-defined keys, where a key's name does not indicate a secret."""
 _HEADERS = {"http_headers", "proxy_connect_header"}
 _SECRET_BY_KIND = {
     ("slack_configs", "api_url"),
@@ -89,9 +89,9 @@ def url_has_secret(url: str) -> bool:
 
 
 def refusals(kind: str, configs: Any, version: Version) -> Iterator[Refusal]:
-    """Yield why *configs*, the list *kind*, is refused, in the order of the file.
+    """Yield the problems in *configs*, in file order. *kind* is the list's name, such as `slack_configs`.
 
-    *version* is the Alertmanager that will read them.
+    *version* is the target Alertmanager version.
     """
     if not kind.endswith("_configs"):
         yield Refusal((kind,), "is not a receiver setting of Alertmanager; write a name such as pushover_configs")

@@ -1,13 +1,13 @@
-"""The ways by which Alertmanager reaches people: one frozen type each, with only what an operator needs to say.
+"""Notification channels, each a frozen type with only the settings that an operator needs.
 
-`kind` is its word in outrider.yaml, `since` the first Alertmanager that has it; `takes_heartbeat` says that a machine may
-read it, so that a message a minute bothers nobody. Where a service ends, `retired` says so and names the remedy.
-A field's annotation carries its `Option`: what outrider.yaml, the reference page and the check of versions need. Secrets are
-always the path of a file, as Alertmanager sees it, which Alertmanager reads at each notification.
+`kind` is the channel's name in outrider.yaml, and `since` the first Alertmanager that supports it. `takes_heartbeat`
+means that a machine may read it, so one message a minute is acceptable. For a discontinued service, `retired` explains
+what to do. Each field's `Option` annotation drives outrider.yaml, the reference page and the version check. Secrets are
+always file paths as Alertmanager sees them; it reads them for each notification.
 
-Source of every version: Alertmanager's CHANGELOG, held against `amtool check-config` of 0.25 and 0.33. A setting counts
-from the release in which it works: `webhook_url_file` came in 0.27, which then refuses it, and `url_file` in 0.26,
-which crashes when such a webhook fails; both are mended in 0.28.
+Source of every version: Alertmanager's CHANGELOG, verified with `amtool check-config` of 0.25 and 0.33. A setting
+counts from the first release in which it works. 0.27 has `webhook_url_file` but rejects it, and 0.26 has `url_file` but
+crashes when that webhook fails. Both work in 0.28.
 """
 
 from collections.abc import Mapping
@@ -24,11 +24,11 @@ OptionValue = str | int | bool | list[str]
 
 @dataclass(frozen=True, slots=True)
 class Option:
-    """What there is to know of one setting of a channel.
+    """The metadata of one channel setting.
 
-    *key* is its name in outrider.yaml where that is no Python name. *since* is the first Alertmanager in which it
-    works, None where it is as old as its channel. *instead_of* names the setting that it cannot stand beside. *is_url*
-    has its text checked to be one without a secret in it.
+    *key* is its name in outrider.yaml, if that is not a valid Python name. *since* is the first Alertmanager in which
+    it works, or None if that is the same as for the channel. *instead_of* names a mutually exclusive setting. With
+    *is_url*, the value must be a URL without a secret.
     """
 
     meaning: str
@@ -40,7 +40,7 @@ class Option:
 
 
 class ChannelError(ValueError):
-    """A channel or receiver that cannot be: *key* names the setting, the text says what is wrong and the remedy."""
+    """An invalid channel or receiver. *key* names the setting, and the message gives the problem and the fix."""
 
     def __init__(self, key: str, problem: str) -> None:
         super().__init__(f"{key} {problem}")
@@ -172,7 +172,7 @@ class Opsgenie:
 
     @property
     def retired(self) -> str:
-        """Why this is to be changed; empty where Jira Service Management takes the alerts."""
+        """The retirement notice, or "" if the alerts go to Jira Service Management."""
         if _JIRA in (self.api_url or ""):
             return ""
         return (
@@ -195,7 +195,7 @@ class MsTeams:
 
     @property
     def retired(self) -> str:
-        """Why this is to be changed."""
+        """The retirement notice."""
         return (
             "Microsoft has retired Teams connectors, so notifications may not arrive: use msteamsv2, with the URL of a "
             "workflow in webhook_url_file"
@@ -275,10 +275,10 @@ class Raw:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MuteInterval:
-    """A span of time that comes again: what is given must hold together, each as Alertmanager writes it.
+    """A recurring time interval in Alertmanager's syntax. All fields that are set must match.
 
-    *times* are pairs of start and end, "22:00" and "24:00", the end left out. *location* is a name of the IANA time
-    zone database; UTC without it.
+    *times* are (start, end) pairs such as ("22:00", "24:00"), with the end excluded. *location* is an IANA time zone;
+    the default is UTC.
     """
 
     times: tuple[tuple[str, str], ...] = ()
@@ -291,7 +291,7 @@ class MuteInterval:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MuteTime:
-    """A named time in which the receivers that name it are left alone: any of *intervals*."""
+    """A named mute time. Receivers that refer to it are muted during any of its *intervals*."""
 
     name: str
     intervals: tuple[MuteInterval, ...]
@@ -309,7 +309,7 @@ TYPED_CHANNELS: tuple[type[TypedChannel], ...] = (*OWN_CHANNELS, Existing)
 
 @dataclass(frozen=True, slots=True)
 class OptionField:
-    """An option with the field that it belongs to: *type* is the bare annotation, *default* None where it must be given."""
+    """An option and its dataclass field. *type* is the bare annotation. *default* is None for a required option."""
 
     name: str
     key: str

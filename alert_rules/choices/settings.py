@@ -10,11 +10,11 @@ from alert_rules.choices.versions import OLDEST, AlertmanagerVersion
 from alert_rules.queries.dialect import CLUSTER, ONLY_CLIENT_ROLE, REGION, SHIPPED_SELECTORS, Dialect
 
 NOBODY = "nobody"
-"""The receiver without any address, for what must not notify."""
+"""The null receiver, for alerts that must not notify."""
 WATCHDOG = "Watchdog"
 """The alert that always fires: the dead-man's switch."""
 PREFIX = "outrider/"
-"""What everything begins with that is merged into an operator's own Alertmanager configuration."""
+"""The prefix of every name that is merged into an existing Alertmanager configuration."""
 
 
 class Severity(Enum):
@@ -32,24 +32,24 @@ class Severity(Enum):
 
 NOTIFYING = (Severity.CRITICAL, Severity.WARNING)
 SEVERITY_ALIASES = {"page": Severity.CRITICAL, "ticket": Severity.WARNING}
-"""What others call them; outrider.yaml may too. The label of an alert has our word."""
+"""Alternative severity names that outrider.yaml accepts. Alert labels always use our names."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ExpectedRegion:
-    """How many servers a region is meant to have: a parameter, because whatever is measured shrinks with the losses."""
+    """A region's expected server count. It is configured, because a measured count shrinks when servers are lost."""
 
     name: str
     expected_servers: int
     cluster: str = ""
-    """Empty for the one cluster that the settings name."""
+    """Empty means the default cluster of the settings."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Choice:
-    """What an operator chose for one alert; None leaves what the alert's own table says.
+    """The operator's overrides for one alert. None keeps the alert's default.
 
-    *numbers* are its thresholds and windows by name, in the unit that the alert's table gives them.
+    *numbers* holds thresholds and windows by name, in the units that the alert defines.
     """
 
     enabled: bool = True
@@ -76,13 +76,16 @@ class Times:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Windows:
-    """How far back the recording rules look, in seconds.
+    """The look-back windows of the recording rules, in seconds. Each must cover a little more than four scrapes.
 
-    *mean_seconds*: over which times and shares are averaged; a minute smooths single slow writes and still lets a
-    warning come within minutes. *recent_seconds*: in which heartbeats, deliveries and evaluations that failed count; a
-    client that lost its connection for a moment is heard again within it. *events_seconds*: in which elections, lost
-    leases, flaps, rejections and failed evaluations count; a rolling restart takes about as long. None may be shorter
-    than four scrapes and a bit.
+    *mean_seconds* is for averaging latencies and ratios. A minute smooths single slow writes, and a warning still fires
+    within minutes.
+
+    *recent_seconds* is for counting failed heartbeats, deliveries and rule evaluations. A briefly disconnected client
+    reconnects within it.
+
+    *events_seconds* is for counting elections, lost leases, flaps, rejections and failed Nomad evaluations. A rolling
+    restart takes about this long.
     """
 
     mean_seconds: float = 60.0
@@ -95,27 +98,27 @@ class Links:
     """Where the annotations of an alert point to."""
 
     runbook_base_url: str = "runbooks"
-    """By default the folder of that name which `outrider build` writes; notifications then name `outrider runbook`."""
+    """The default is the folder that `outrider build` writes. Notifications then suggest `outrider runbook`."""
     dashboard_url: str = "http://127.0.0.1:3000/d/outrider-cluster"
-    """Of one of our dashboards, in place of which each alert opens its own; another page stays as it is.
+    """The URL of any Outrider dashboard; each alert swaps in its dashboard. Any other URL is used unchanged.
 
-    Empty where nobody said: notifications then lead to the alerts of the Prometheus that they come from.
+    If empty, notifications link to the alerts page of the Prometheus that sent them.
     """
     runbook_takes_labels: bool = False
     """Whether the runbooks are those of `outrider serve`, which fills in the labels that a link carries."""
     serve_url: str = ""
     """Where people reach `outrider serve`, which has a page for each incident."""
     alertmanager_url: str = ""
-    """Where people reach Alertmanager from that page; empty for the address that Prometheus uses."""
+    """The Alertmanager URL for links on the incident page. Empty means the address that Prometheus uses."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Receiver:
-    """Who is told, by which channel, and of what.
+    """A notification receiver: its channel and the alerts that it gets.
 
-    Empty *teams* and *clusters* stand for all. *watchdog* adds the heartbeat of the dead-man's switch. *mute* names
-    mute times, which hold back warnings, and with *mute_critical* pages too. Raises ChannelError when nothing could
-    ever reach it, or a choice has no effect.
+    Empty *teams* and *clusters* match all. *watchdog* adds the heartbeat of the dead-man's switch. *mute* names mute
+    times, which suppress warnings, and with *mute_critical* pages too. Raises ChannelError if the receiver could never
+    be notified, or a setting has no effect.
     """
 
     name: str
@@ -161,8 +164,8 @@ class Receiver:
 class RuleSettings:
     """Everything the rule files and the Alertmanager configuration depend on.
 
-    *choices* are by the alert's name. *alert_labels* come on every alert, such as the team that gets it.
-    *prometheus_servers* and *alertmanagers* are how many of each there are.
+    *choices* is keyed by alert name. *alert_labels*, such as a team, are added to every alert. *prometheus_servers* and
+    *alertmanagers* are replica counts.
     """
 
     cluster: str
@@ -174,7 +177,7 @@ class RuleSettings:
     choices: Mapping[str, Choice] = field(default_factory=dict, hash=False)
     alert_labels: Mapping[str, str] = field(default_factory=dict, hash=False)
     label_names: Mapping[str, str] = field(default_factory=dict, hash=False)
-    """What targets call `cluster`, `region` and `instance`; empty for one they lack."""
+    """The operator's names for the labels `cluster`, `region` and `instance`. Empty means the label is missing."""
     selectors: Mapping[str, str] = field(default_factory=lambda: dict(SHIPPED_SELECTORS), hash=False)
     """Matchers that pick servers, clients, Prometheus and Alertmanager, by role."""
     prometheus_servers: int = 1
@@ -182,7 +185,7 @@ class RuleSettings:
     mute_times: tuple[MuteTime, ...] = ()
     alertmanager_version: AlertmanagerVersion = OLDEST
     has_serve: bool = False
-    """Whether every region has `outrider serve`. It changes the promised times, and no rule."""
+    """Whether every region has `outrider serve`. This changes the promised detection times, but not the rules."""
     backend: Backend = field(default_factory=Backend)
 
     @property
@@ -194,12 +197,12 @@ class RuleSettings:
 
     @property
     def has_existing_receivers(self) -> bool:
-        """Whether receivers are named that only the operator's own Alertmanager has, so that there is no whole file."""
+        """Whether any receiver is of the kind `existing`. Then only a fragment can be generated."""
         return any(isinstance(receiver.channel, Existing) for receiver in self.receivers)
 
     @property
     def has_servers_and_clients(self) -> bool:
-        """Whether agents are server and client at once."""
+        """Whether any agent is both a server and a client."""
         return ONLY_CLIENT_ROLE in self.selectors
 
     @property

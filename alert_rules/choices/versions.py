@@ -1,4 +1,4 @@
-"""Versions of Alertmanager, as far as they decide what a configuration may say."""
+"""Alertmanager versions, which determine the settings that a configuration may use."""
 
 import re
 from dataclasses import dataclass
@@ -8,7 +8,7 @@ _VERSION = re.compile(r"v?(\d+)\.(\d+)(?:\.\d+)?\Z")
 
 @dataclass(frozen=True, slots=True, order=True)
 class AlertmanagerVersion:
-    """A minor version: settings come with these, patches only mend."""
+    """A major and minor version. Patch releases add no settings."""
 
     major: int
     minor: int
@@ -18,11 +18,11 @@ class AlertmanagerVersion:
 
 
 OLDEST = AlertmanagerVersion(0, 25)
-"""Debian 12's. What is generated for it, all later ones take."""
+"""The version in Debian 12. All later versions accept a configuration generated for it."""
 
 
 def parse_version(text: str) -> AlertmanagerVersion:
-    """Return the version that *text*, such as "0.25" or "v0.33.1", names; raise ValueError when it names none."""
+    """Parse a version such as "0.25" or "v0.33.1". Raises ValueError."""
     found = _VERSION.match(text)
     if found is None:
         raise ValueError(f"{text!r} is not a version of Alertmanager")

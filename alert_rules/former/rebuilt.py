@@ -40,7 +40,7 @@ class On:
 
 @dataclass(frozen=True, slots=True)
 class Also:
-    """Further panels of one dashboard; *shown* is what they tell about an alert."""
+    """Additional panels on one dashboard. *shown* describes what they show about an alert."""
 
     view: View
     titles: tuple[str, ...]
@@ -71,7 +71,7 @@ ALSO: Mapping[str, tuple[Also, ...]] = {
 
 
 def in_order(alerts: Iterable[str]) -> list[str]:
-    """Return *alerts* with each one behind all that inhibit it, and otherwise in the given order."""
+    """Sort *alerts* so that each follows all that inhibit it, keeping the order otherwise."""
     specs = (BY_NAME.get(name) or replace(DEAD_MANS_SWITCH, alert=name) for name in dict.fromkeys(alerts))
     return [spec.alert for spec in causes_first(specs)]
 
@@ -144,7 +144,7 @@ def incident_number(settings: RuleSettings) -> str:  # noqa: ARG001
 
 
 def is_numbered(severity: Severity, hold_seconds: float) -> bool:  # noqa: ARG001
-    """Say whether the incidents of an alert are worth telling apart."""
+    """Return whether an alert's incidents need numbers."""
     return severity in NOTIFYING
 
 

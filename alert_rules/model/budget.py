@@ -1,7 +1,7 @@
-"""How long detection takes at most: computed from the intervals and the hold, never typed in.
+"""Computes the worst-case detection time of an alert from the intervals and its `for`.
 
-A promise is made of what has to happen until the expression is true (its onset), the evaluation that follows, the
-hold (which ends at an evaluation), the back end's delay, and Alertmanager's group_wait. Network and load come on top.
+The promised time adds up the onset (the time until the expression is true), one evaluation interval, `for` rounded up
+to an evaluation, the back end's delay, and Alertmanager's `group_wait`. Network latency and load are not included.
 """
 
 import math
@@ -11,33 +11,37 @@ from dataclasses import dataclass, replace
 from alert_rules.choices.settings import RuleSettings, Severity, Times
 
 WINDOW_SCRAPES = 4.4
-"""Scrape intervals in a window: at least four samples, and no sample on its edge, which Prometheus 2 counts as inside
-and Prometheus 3 as outside."""
+"""Window length in scrape intervals. It holds at least four samples, with none on the boundary.
+
+Prometheus 2 includes a sample on the boundary, and Prometheus 3 excludes it.
+"""
 
 BRIDGE_SCRAPES = 2.4
-"""Scrape intervals over which a counter that is missed is the same one: across one scrape that failed, and no sample on
-the edge. Longer, a server that starts again and leads again would not be seen to be elected."""
+"""Look-back, in scrape intervals, that bridges one failed scrape of a counter with no sample on the boundary.
+
+A longer look-back would miss the election of a leader that restarts and wins again.
+"""
 
 SCRAPE_TIMEOUT_SECONDS_MAX = 10.0
 """Prometheus' own default; the timeout is the scrape interval when that is shorter."""
 
 PROMISE_SECONDS_MAX = {Severity.CRITICAL: 60.0, Severity.WARNING: 300.0}
-"""What an alert may take at most with the shipped times, beyond the condition that it states."""
+"""Maximum detection time with the default intervals, excluding any duration that the alert itself states."""
 
 RESTART_SECONDS = 15.0
-"""A server or client that is back within this time, leader or not, is no event."""
+"""A server or client that returns within this time raises no alert, even if it was the leader."""
 
 FORMING_SECONDS = 120.0
-"""How long a new region may take until its first leader: its servers boot, fetch and start one after the other."""
+"""How long a new region may take to elect its first leader. Its servers boot, download and start one by one."""
 
 LINGER_SECONDS = 60.0
 """How long a real Nomad goes on exporting a series that is no longer updated."""
 
 LEASE_SECONDS = 1.0
-"""How long a leader without a quorum may go on counting, its lease of 0.5 s at raft_multiplier 1 and a margin."""
+"""How long a leader's counters may keep rising without quorum: the 0.5 s lease at raft_multiplier 1, plus a margin."""
 
 EXPORTER_SECONDS = 2.0
-"""How long an exporter waits for a server that hangs: its word of a leader outlasts the server by a poll and this."""
+"""The exporter's timeout for a hung server. It may still report a dead leader for one poll plus this time."""
 
 AUTOPILOT_SECONDS = 2.0
 """How often a real Nomad's leader looks at its servers' health."""
@@ -45,10 +49,10 @@ AUTOPILOT_SECONDS = 2.0
 
 @dataclass(frozen=True, slots=True)
 class Onset:
-    """What has to happen before an expression is true, at worst: a delay at the source, scrapes, scrapes that hang.
+    """The worst-case delay until an expression is true: a delay at the source, scrapes, and scrape timeouts.
 
-    *evaluations* is how many extra evaluations a look-back over recorded series needs. *gaps* is 1
-    where samples must stay away for longer than a gap in remote write.
+    *evaluations* counts the extra evaluations for a look-back over recorded series. *gaps* is 1 if samples must be
+    missing for longer than a tolerated gap in remote write.
     """
 
     scrapes: float = 0.0
@@ -58,7 +62,7 @@ class Onset:
     gaps: float = 0.0
 
     def plus(self, *, seconds: float = 0.0, evaluations: float = 0.0) -> "Onset":
-        """Return this onset with more to wait for."""
+        """Return this onset with an added delay."""
         return replace(self, seconds=self.seconds + seconds, evaluations=self.evaluations + evaluations)
 
 
@@ -82,14 +86,17 @@ SCRAPE = Onset(scrapes=1)
 GONE = Onset(scrapes=1, timeouts=1)
 """A scrape fails, at worst because the agent hangs until the timeout."""
 FROZEN = Onset(scrapes=2, seconds=LEASE_SECONDS)
-"""Two scrapes bring the same value of what grows while all is well."""
+"""Two scrapes return the same value for a counter that normally increases."""
 JUDGED = FROZEN
-"""The live leader judges its servers anew. At worst a new leader does, and the old one, which is cut off and answers
-scrapes, counts as live until two of them say the same; autopilot's round ends before."""
+"""The live leader re-evaluates server health.
+
+At worst a new leader does so, while the old leader is partitioned but still scraped. The old leader counts as live
+until two scrapes return the same value. Autopilot's round is shorter than that.
+"""
 OUTAGE = Onset(scrapes=max(GONE.scrapes + GONE.timeouts, FROZEN.scrapes), seconds=max(LEASE_SECONDS, EXPORTER_SECONDS))
-"""Servers are gone, and what is left of their cluster freezes; an exporter that spoke for them is silent, too."""
+"""Scrapes of the lost servers fail, the other servers' counters freeze, and the exporter's requests time out."""
 EVENT = Onset(scrapes=2)
-"""A scrape brings an event, and the steps in which events are counted reach it."""
+"""A scrape returns an event, and the next step of the subquery counts it."""
 WINDOW = Onset(scrapes=1 + WINDOW_SCRAPES, gaps=1)
 """A window slides past the last sign of life."""
 
@@ -100,7 +107,7 @@ def over(seconds: float) -> Onset:
 
 
 def window_seconds(times: Times) -> float:
-    """Return the length of the window in which at least the last four scrapes lie, also during a gap in remote write."""
+    """Return a window length that covers at least the last four scrapes, even during a gap in remote write."""
     return WINDOW_SCRAPES * times.scrape_interval_seconds + times.gap_seconds
 
 
@@ -121,24 +128,24 @@ def onset_seconds(onset: Onset, times: Times) -> float:
 
 
 def effective_hold_seconds(hold_seconds: float, times: Times) -> float:
-    """Return the hold as it acts: an alert changes state only at evaluations."""
+    """Return `for` rounded up to whole evaluation intervals, because an alert changes state only at evaluations."""
     step = times.evaluation_interval_seconds
     return math.ceil(hold_seconds / step - 1e-9) * step
 
 
 def firing_seconds(onset: Onset, hold_seconds: float, times: Times) -> float:
-    """Return the time from the fault until the alert fires at most, in seconds."""
+    """Return the maximum seconds from the fault until the alert fires."""
     hold = effective_hold_seconds(hold_seconds, times)
     return onset_seconds(onset, times) + times.evaluation_interval_seconds + hold
 
 
 def promised_seconds(onset: Onset, hold_seconds: float, times: Times) -> float:
-    """Return the time from the fault to the notification at most, in seconds."""
+    """Return the maximum seconds from the fault to the notification."""
     return firing_seconds(onset, hold_seconds, times) + times.delay_seconds + times.group_wait_seconds
 
 
 def bridge_seconds(times: Times) -> float:
-    """Return how far a look-back must reach to find what was there before one scrape that failed."""
+    """Return the look-back needed to bridge one failed scrape."""
     return BRIDGE_SCRAPES * times.scrape_interval_seconds
 
 
@@ -151,14 +158,14 @@ def overlap_seconds(times: Times) -> float:
 
 
 def turn_seconds(times: Times) -> float:
-    """Return how far a look-back must reach to have a change in one server beside that of another, scraped later."""
+    """Return the look-back needed to see changes on two servers together, when one is scraped later."""
     return 1.5 * times.scrape_interval_seconds + times.evaluation_interval_seconds
 
 
 def restart_seconds(times: Times) -> float:
-    """Return how long a look-back must be to see through a restart, until a scrape and an evaluation see its end.
+    """Return the look-back that covers a restart, plus the scrape and evaluation that show its end.
 
-    A hung last scrape delays the sight of it; half an interval keeps samples off the edge.
+    It allows for a hung last scrape. An extra half interval keeps samples off the window's boundary.
     """
     return (
         RESTART_SECONDS

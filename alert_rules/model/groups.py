@@ -1,8 +1,8 @@
 """The groups of the rule file, one for each subject.
 
-Prometheus evaluates the rules of a group in order and at one timestamp, but each group at its own offset. So a rule
-sees another group's series up to one evaluation late. Whatever changes when a page opens is a scraped series, or a
-rule of the page's own group.
+Prometheus evaluates the rules of a group in order and at one timestamp, but each group at a different offset. So a rule
+sees another group's series up to one evaluation late. Inputs that trigger a page are therefore scraped series, or rules
+in the page's group.
 """
 
 from enum import Enum
@@ -12,7 +12,7 @@ RULES_MAX = 20
 
 
 class Group(Enum):
-    """A group, with the comment above it. The file has the groups in this order."""
+    """A rule group. The value is its comment in the rule file, which has the groups in this order."""
 
     EXPECTED = "The number of servers in outrider.yaml."
     QUORUM = "The leader and the quorum of each region."

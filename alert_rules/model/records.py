@@ -1,6 +1,6 @@
-"""The one rule for every alert that `outrider serve` decides: a record is open unless a newer judgement lacks it.
+"""The rule for every alert that `outrider serve` decides: a record is open until a newer evaluation omits it.
 
-Some of these alerts have a fall-back on Nomad's own metrics, for the time in which no process judges them.
+Some of these alerts fall back to Nomad's metrics while no `serve` process evaluates them.
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -19,15 +19,15 @@ from telemetry.scrape.duration import format_duration
 WHY = "A record of `outrider serve` is open unless a newer judgement lacks it."
 
 _SEPARATOR = " / "
-"""No argument contains it: Nomad allows no space in the ID of a job, and no slash in the name of a task."""
+"""This cannot occur in an argument: Nomad allows no space in a job ID, and no slash in a task name."""
 _NAME = '(index $labels "__name__")'
 
 WITH_CAUSE = f'{{{{ with reReplaceAll "(?s)^.*?{_SEPARATOR}|\\t.*" "" {_NAME} | reReplaceAll "[^.]$" "$0." }}}}'
 WITH_ARGUMENT = f'{{{{ with reReplaceAll "(?s){_SEPARATOR}.*" "" {_NAME} }}}}'
-"""Begin a block of a description in which `.` is the cause or the argument of the record.
+"""These open a template block in which `.` is the record's cause or argument.
 
-Both travel in `__name__`. It is the only label that a template sees and that both Prometheus and vmalert drop from the alert.
-A cause that was cut off gets its full stop, because notifications find the first command behind one.
+Both values are carried in `__name__`, the only label that templates can read and that both Prometheus and vmalert drop
+from the alert. A truncated cause gets a full stop, because notifications look for the first command after a full stop.
 """
 CAUSE = WITH_CAUSE + "{{ . }}{{ end }}"
 AFFECTED = f'{{{{ reReplaceAll "^[^\\t]*\\t?" "" {_NAME} }}}}'
@@ -35,12 +35,12 @@ AFFECTED = f'{{{{ reReplaceAll "^[^\\t]*\\t?" "" {_NAME} }}}}'
 
 
 def cause_or(otherwise: str) -> str:
-    """Return the template of the record's cause. The fall-back has none, and says *otherwise*."""
+    """Return a template that prints the record's cause, or *otherwise* if the fall-back raised the alert."""
     return WITH_CAUSE + "{{ . }}{{ else }}" + otherwise + "{{ end }}"
 
 
 def with_argument(text: str) -> str:
-    """Return the template of *text* with the record's argument for `{{ . }}`; of nothing if the record has none."""
+    """Return a template that prints *text* with the record's argument as `{{ . }}`, or nothing without an argument."""
     return WITH_ARGUMENT + text + "{{ end }}"
 
 
@@ -81,7 +81,7 @@ def record_rule(alert: Alert, defaults: Mapping[str, str]) -> str:
     identity += [TOGETHER, ABOUT] if alert.can_share else []
     if "job" in alert.subject:
         identity += OWNER
-        # This copy keeps two records of one process apart until `max`, if only one of them names a default.
+        # If only one of two records sets a default value explicitly, this label keeps them distinct until `max`.
         records = f'label_join({records}, "chosen", "/", "team", "severity", "runbook")'
         for name in OWNER:
             if name in defaults and "{{" not in defaults[name]:  # only the ruler can fill in a template
@@ -99,7 +99,7 @@ def carrying(expr: str, identity: str, *labels: str) -> str:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Fallback:
-    """How Nomad's own metrics report an alert: once *condition* has lasted for the alert's `for`, and *wait_seconds*."""
+    """An alert's fall-back on Nomad's metrics. It fires when *condition* has lasted for `for` plus *wait_seconds*."""
 
     condition: str
     why: str
@@ -108,11 +108,11 @@ class Fallback:
     """Series that only this fall-back needs. They may use the alert's numbers."""
     wait_seconds: float = 0.0
     opens: str = ""
-    """Clauses with `and` or `unless` that only the start must pass."""
+    """Extra `and` or `unless` clauses that apply only when the alert starts to fire."""
     yields_to: tuple[Alert, str] | None = None
     """Another alert, and PromQL for the regions whose outage that alert reports. It has no effect if that alert is off."""
     stays: str = ""
-    """What keeps it open although the condition is false."""
+    """PromQL that keeps the alert firing after the condition becomes false."""
 
     def recorded(self, alert: Alert, group: Group, hold_seconds: float, *, yields: bool) -> Iterator[Recorded]:
         """Yield the rules behind the fall-back. Their series end with a 0, because a staleness marker can get lost."""
@@ -144,7 +144,7 @@ class Fallback:
             yield Recorded(disproved, Group.ELECTIONS, f"{expr} unless on (cluster, region) {self._judged(alert)}")
 
     def operand(self, alert: Alert, hold_seconds: float) -> str:
-        """Return what follows the records in the alert's expression. `group` drops the name, which would pass for a cause."""
+        """Return the fall-back's `or` clause. `group` drops the metric name, which would be printed as the cause."""
         subject, labels = ", ".join(subject_of(alert)), ", ".join(labels_of(alert))
         due = f"{FALLBACK[alert].name} == 1" if alert in FALLBACK else self._held(alert, hold_seconds)
         return f" or on ({subject}) group by ({labels}) ({due} unless on (cluster, region) {self._judged(alert)})"
@@ -157,7 +157,11 @@ class Fallback:
         return f"{name} == 1 and {name} offset {hold} == 1 unless min_over_time({name}[{hold}]) == 0"
 
     def _judged(self, alert: Alert) -> str:
-        """The pages take over at once, because `serve` may die in the same outage. The others wait for its restart."""
+        """Return PromQL that matches while `serve` evaluates *alert*.
+
+        Fall-backs with `stays` page and take over at once, because `serve` may die in the same outage. The others allow
+        time for `serve` to restart.
+        """
         if not self.stays:
             return judged(alert, "90s")
         # While remote write stalls, the series has neither new samples nor a staleness marker.

@@ -1,4 +1,4 @@
-"""Alert and recording rules as values that cannot be built wrong: construction parses and resolves their PromQL."""
+"""Alert and recording rules. Their constructors parse and check the PromQL, so an invalid rule cannot be built."""
 
 import re
 from collections.abc import Mapping, Sequence
@@ -35,7 +35,7 @@ OURS = Dialect()
 
 
 class RuleError(ValueError):
-    """A rule that cannot be right; the message names it and says why."""
+    """A rule is invalid. The message names the rule and the reason."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,11 +64,12 @@ class Part:
 class AlertRule:
     """One alert.
 
-    *unit* is that of the value, which the description shows. *hold_seconds* becomes `for`, *keep_firing_seconds*
-    becomes `keep_firing_for`. *onset* says what makes the expression true, for the promise; *stated_seconds* is how
-    long the condition has to last by what the summary says. *condition*, if given, is the part of *expr* that
-    decides its labels and unit. A notification leads to *panel* of *dashboard*. Raises RuleError when the expression does not resolve, has another unit, or lacks a label that
-    a text or an inhibition uses.
+    *unit* is the unit of the value in the description. *hold_seconds* becomes `for`, and *keep_firing_seconds* becomes
+    `keep_firing_for`. *onset* is the delay until the expression is true. *stated_seconds* is the duration that the
+    summary states. *condition*, if given, is the part of *expr* that determines its labels and unit. Notifications link
+    to *panel* on *dashboard*.
+
+    Raises RuleError if the expression does not resolve, has another unit, or is missing a label that a text uses.
     """
 
     alert: str
@@ -86,7 +87,7 @@ class AlertRule:
     unit: Unit = Unit.COUNT
     condition: str = ""
     parts: tuple[Part, ...] = ()
-    """The parts of *expr* that have a name. A part may hold earlier ones."""
+    """The named parts of *expr*. A part may contain earlier parts."""
     labels: Mapping[str, str] = field(default_factory=dict)
     dashboard: View = CLUSTER
     panel: str = ""
@@ -95,7 +96,7 @@ class AlertRule:
     is_about_serve: bool = False
     """Whether it fires while `outrider serve` is down, so that a link to the runbooks there would be dead."""
     is_judged: bool = False
-    """Whether `outrider serve` decides it. The rule then has no `for`, because the expression is true only after the hold."""
+    """Whether `outrider serve` decides the alert. The rule then has no `for`: the expression includes the wait."""
     affected: str = ""
     """The template of the annotation `affected_jobs`."""
 
@@ -107,7 +108,7 @@ class AlertRule:
             raise RuleError(
                 f"{self.alert}: its value is in {query.shape.unit.value!r}, and the rule says {self.unit.value!r}"
             )
-        # The rule's own labels are not there when Prometheus fills in the texts.
+        # The rule's `labels` are not available when Prometheus expands the annotations.
         labels = query.shape.labels
         for text in (self.summary, self.description):
             for label in _LABEL_IN_TEMPLATE.findall(text):
@@ -127,7 +128,7 @@ class AlertRule:
         return resolve(self.condition or self.expr).shape.labels | {"alertname", "severity"} | set(self.labels)
 
     def named(self) -> tuple[list[Part], Node]:
-        """Return the parts that the expression has, and the expression, each with names in place of its parts."""
+        """Return the parts in use and the expression, with each nested part replaced by its series name."""
         whole, parts, names = parse(self.expr), [], dict[Node, Node]()
 
         def shortened(tree: Node) -> Node:
@@ -140,7 +141,7 @@ class AlertRule:
         return parts, shortened(whole)
 
     def promised_seconds(self, times: Times) -> float:
-        """Return the time from the fault to the notification at most, beyond the condition the summary states."""
+        """Return the maximum time from the fault to the notification, excluding the duration that the summary states."""
         return budget.promised_seconds(self.onset, self.hold_seconds, times) - self.stated_seconds
 
     def document(self, links: Links, dialect: Dialect = OURS) -> dict[str, Any]:
@@ -179,14 +180,14 @@ class AlertRule:
         return f"{links.runbook_base_url}/{self.alert}.md?{self._query(dialect, _IN_LINKS)}".removesuffix("?")
 
     def _incident(self, links: Links, dialect: Dialect) -> str:
-        """Return the template of the address of the incident's page; nothing if there is none."""
+        """Return the URL template of the incident page, or "" if there is no such page."""
         if not links.serve_url or self.is_about_serve or self.severity is Severity.NONE:
             return ""
         names = [name for name in (*_IN_LINKS, INCIDENT) if name != "task_group"]
         return f"{links.serve_url}/incident?alert={self.alert}&{self._query(dialect, names)}".removesuffix("&")
 
     def _query(self, dialect: Dialect, wanted: Sequence[str]) -> str:
-        # Only the expression's labels: those of the rule are not there when Prometheus fills in the template.
+        # Use only the expression's labels. The rule's `labels` are not available when Prometheus expands the template.
         labels = resolve(self.condition or self.expr).shape.labels
         # The series of a target may have these two labels, but need not.
         unsure = {"exported_job", "datacenter"} if "instance" in labels else set()
@@ -198,7 +199,7 @@ class AlertRule:
 
 @dataclass(frozen=True, slots=True)
 class Recorded:
-    """A recording rule before an operator's settings. *why* follows the series' meaning in the comment above the rule."""
+    """A recording rule before settings are applied. Its comment in the rule file is the series' meaning plus *why*."""
 
     record: Metric
     group: Group
@@ -210,8 +211,8 @@ class Recorded:
 class RecordingRule:
     """One recording rule, which writes the series of a catalogue entry.
 
-    One that *is_slow* reads every allocation or client, for what changes slowly: it is evaluated once a minute.
-    Raises RuleError when the expression does not resolve, or yields other labels or another unit than the entry has.
+    A rule with *is_slow* reads slowly changing data from every allocation or client, and is evaluated once a minute.
+    Raises RuleError if the expression does not resolve, or its labels or unit differ from the entry's.
     """
 
     record: Metric
@@ -232,7 +233,7 @@ class RecordingRule:
             )
 
     def document(self, dialect: Dialect = OURS) -> dict[str, Any]:
-        """Return the rule as it stands in a rule file."""
+        """Return the rule's entry for a rule file."""
         document: dict[str, Any] = {"record": self.record.name, "expr": printed(dialect.translated(parse(self.expr)))}
         labels = {dialect.label(name): value for name, value in self.labels if dialect.label(name)}
         if labels:
@@ -248,7 +249,7 @@ def plain(expr: str) -> str:
 
 
 def indented(expr: str) -> str:
-    """Return *expr* as it stands inside the brackets of a longer one."""
+    """Return *expr* indented for nesting inside parentheses."""
     return "\n".join("  " + line for line in plain(expr).splitlines())
 
 

@@ -1,7 +1,7 @@
-"""What an alert is before an operator's settings: its expression with named numbers, and a reason for each default.
+"""An alert's definition before settings are applied: an expression, named numbers, and the reason for each default.
 
-`$name` in an expression stands for a number of the alert, or for one of the standard durations below; a summary or a
-description may name numbers, too. `AlertSpec.rule` fills them in.
+`$name` in an expression refers to one of the alert's numbers, or to a standard duration below. Summaries and
+descriptions may use numbers too. `AlertSpec.rule` substitutes them.
 """
 
 import math
@@ -26,16 +26,16 @@ from telemetry.scrape.duration import format_duration
 from telemetry.shared.nomad_version import OLDEST_NOMAD, is_older
 
 _INDEX_SECONDS = 10.0
-"""How often a real Nomad refreshes the gauges of its log's index."""
+"""How often Nomad refreshes its Raft index gauges."""
 
 OUTAGE = ("NomadQuorumLost", "NomadNoLeader")
-"""What explains nearly everything else about the servers of a region."""
+"""The outage alerts. They explain nearly every other alert about a region's servers."""
 
 NOT_SCHEDULING = ("NomadKeyringBroken", "NomadEvalBrokerPaused", "NomadNoSchedulerWorkers")
-"""What explains why a region that has a leader places no allocations."""
+"""The alerts that explain why a region with a leader places no allocations."""
 
 KEPT_SECONDS = 10.0
-"""A scrape and an evaluation: how long an alert fires on, so that one missing sample does not resolve it."""
+"""A `keep_firing_for` of one scrape plus one evaluation, so that one missing sample does not resolve an alert."""
 
 _WHY = " `outrider why` shows an overview of the cluster's problems."
 
@@ -47,8 +47,8 @@ _OF_TEMPLATES = frozenset({"labels", "value", "externalLabels"})
 class Number:
     """A threshold or a window that an operator may set, with the reason for its default.
 
-    Seconds stand in outrider.yaml as durations. *is_window* says that the expression wants a duration: a range, an
-    offset or a time of day would not take a plain number.
+    In outrider.yaml, seconds are written as durations. *is_window* means that PromQL needs a duration instead of a
+    plain number, as in a range or an offset.
     """
 
     name: str
@@ -60,11 +60,11 @@ class Number:
     is_window: bool = False
 
     def written(self, value: float) -> str:
-        """Return *value* as it stands in PromQL."""
+        """Return *value* formatted for PromQL."""
         return format_duration(value) if self.is_window else f"{value:.15g}"
 
     def shown(self, value: float) -> str:
-        """Return *value* as a person reads it."""
+        """Return *value* formatted for display."""
         match self.unit:
             case Unit.SECONDS:
                 return format_duration(value)
@@ -81,13 +81,13 @@ class Special:
     """Options that few alerts need."""
 
     waits_for_other_groups: bool = True
-    """False if the fault changes no series of another group. Otherwise each such step adds an evaluation to the promise."""
+    """Whether the fault reaches the alert through other rule groups. Each hop adds one evaluation of delay."""
     hold_is_stated: bool = False
     """Whether the text states the `for`, as in "for an hour". It then does not count as detection time."""
     same_onset_as: str = ""
     """An inhibiting alert that waits for the same evidence. Only their `for` decides which fires first."""
     lengthens_holds: bool = True
-    """False if many clusters can never have it, so that the alerts that it inhibits do not wait for it."""
+    """Whether the alerts that this alert inhibits wait for it. False if it can never fire on many clusters."""
     is_owned: bool = False
     """Whether the owner of a job may choose its severity, team and runbook."""
     is_about_serve: bool = False
@@ -108,9 +108,9 @@ class AlertSpec:
     expr: str = ""
     """Empty if `outrider serve` decides the alert."""
     parts: tuple[Part, ...] = ()
-    """`$name` in the expression stands for the part that is called `name` or `name:ALERT`."""
+    """Named subexpressions. `$name` in the expression refers to the part called `name` or `name:ALERT`."""
     fallback: Fallback | None = None
-    """Reports an alert of `serve` from Nomad's metrics."""
+    """Raises the alert from Nomad's metrics while `serve` cannot evaluate it."""
     severity: Severity
     summary: str
     """The title of the notification. It names every label that tells two such alerts apart."""
@@ -129,9 +129,9 @@ class AlertSpec:
     numbers: tuple[Number, ...] = ()
     """The thresholds that an operator may set."""
     oldest_nomad: str | None = OLDEST_NOMAD
-    """The oldest version whose own metrics let it fire; None if there is no such version."""
+    """The oldest Nomad version whose metrics can fire the alert, or None if there is no such version."""
     works_with_exporter: bool = False
-    """Whether the exporter lets it fire on every version."""
+    """Whether the alert can fire on every Nomad version when the exporter runs."""
     dashboard: View = CLUSTER
     """The dashboard that the notification links to."""
     panels: tuple[str | On, ...] = ()
@@ -158,12 +158,12 @@ class AlertSpec:
 
     @property
     def all_panels(self) -> tuple[On, ...]:
-        """Every panel that the runbook names, the one to look at first in front."""
+        """Every panel that the runbook names, the most useful first."""
         return (*self.own_panels, *(On(each.dashboard, title) for each in self.see_also for title in each.titles))
 
     @property
     def judged(self) -> Alert | None:
-        """The alert as `outrider serve` knows it; None if its expression decides."""
+        """The alert's definition in `outrider serve`, or None if `expr` decides the alert."""
         return None if self.expr else judging.BY_NAME[self.alert]
 
     def onset_with(self, settings: RuleSettings, *, has_serve: bool) -> Onset:
@@ -190,7 +190,7 @@ class AlertSpec:
         return standard(settings) | {number.name: number.written(values[number.name]) for number in self.numbers}
 
     def can_fire(self, version: str, *, has_exporter: bool) -> bool:
-        """Tell whether the alert can fire on a Nomad of *version*."""
+        """Return whether the alert can fire on a Nomad of *version*."""
         if has_exporter and self.works_with_exporter:
             return True
         return self.oldest_nomad is not None and not is_older(version, self.oldest_nomad)
@@ -215,7 +215,7 @@ class AlertSpec:
         return values
 
     def rule(self, settings: RuleSettings, hold_seconds: float) -> AlertRule:
-        """Return the alert as *settings* want it, held for *hold_seconds*."""
+        """Return the alert's rule for *settings*, with *hold_seconds* as its `for`."""
         choice = settings.choices.get(self.alert, Choice())
         values = self.chosen(choice)
         words = self._words(settings)
@@ -269,20 +269,26 @@ def decided(alert: Alert, **fields: Any) -> AlertSpec:
 
 
 def standard(settings: RuleSettings) -> dict[str, str]:
-    """Return what follows from the intervals, windows and counts of the settings, by its name in expressions.
+    """Return the standard placeholders of expressions, with their values for *settings*.
 
-    `$window`: at least four scrapes. `$bridge`: across one that failed. `$scrape` and `$fine`: the interval and a fifth
-    of it. `$index_age`: as old as an index can look. `$restart`: longer than a restart is seen. `$forming`: until a new
-    region has a leader. `$turn`: until what two servers do at once is seen. `$overlap`: until a judgement ends a record.
-    `$memory`: how long a record outlives `serve`. `$drains`: from a drain until the loss of its client is not recent.
-    `$mean`, `$recent` and `$events`: the windows. `$scrape_seconds`, `$window_seconds`, `$gap_seconds` and
-    `$alertmanagers` are plain numbers. `$clusters`: 1 for each cluster.
+    - `$window` covers at least four scrapes, and `$bridge` spans one failed scrape.
+    - `$scrape` is the scrape interval, and `$fine` is a fifth of it.
+    - `$index_age` is the maximum age of a Raft index gauge.
+    - `$restart` is longer than a restart appears in the metrics.
+    - `$forming` is the time that a new region has to elect a leader.
+    - `$turn` is the time until simultaneous changes on two servers are both visible.
+    - `$overlap` is how old a judgement must be to end a record.
+    - `$memory` is how long a record outlives `serve`.
+    - `$drains` lasts from a drain until the loss of that client no longer counts as recent.
+    - `$mean`, `$recent` and `$events` are the configured windows.
+    - `$scrape_seconds`, `$window_seconds`, `$gap_seconds` and `$alertmanagers` are plain numbers.
+    - `$clusters` is a vector with the value 1 for each cluster.
     """
     times = settings.times
     return {
         **windows(settings),
         "alertmanagers": str(settings.alertmanagers),
-        # Not as a label of the rule: the summary could not name it.
+        # The expression sets `cluster`, because the summary could not use a label from the rule's `labels`.
         "clusters": " or ".join(
             f'label_replace(vector(1), "cluster", "{cluster}", "", "")' for cluster in settings.clusters
         ),
@@ -314,7 +320,7 @@ def windows(settings: RuleSettings) -> dict[str, str]:
 
 
 def substitute(text: str, words: Mapping[str, str], name: str) -> str:
-    """Return *text* with each `$word` replaced; raise RuleError for one that nobody knows, with *name* as the place."""
+    """Return *text* with each `$word` replaced. An unknown word raises a RuleError that names the rule *name*."""
 
     def replace_word(match: re.Match[str]) -> str:
         word = match[1]

@@ -1,1 +1,1 @@
-"""What is written to files beside the rules: pages for people, the manifest for Kubernetes, YAML."""
+"""Generated output other than the rules: reference pages, the Kubernetes manifest, and YAML formatting."""

@@ -55,7 +55,7 @@ gauges too but keeps `nomad_raft_appliedIndex`, the region appears to have no le
 
 
 def defaults_yaml(settings: RuleSettings) -> str:
-    """Return every alert's settings as they are, as commented YAML for `rules` in outrider.yaml."""
+    """Return every alert's current settings as commented YAML for `rules` in outrider.yaml."""
     rules = rule_set(settings)
     lines = ["# The current settings of every alert. Copy only those that you change into outrider.yaml.", "rules:"]
     for spec in SPECS:
@@ -76,7 +76,7 @@ def defaults_yaml(settings: RuleSettings) -> str:
 
 
 def setting_text(number: Number, value: float) -> str:
-    """Return *value* as outrider.yaml takes it."""
+    """Return *value* formatted for outrider.yaml."""
     match number.unit:
         case Unit.SECONDS:
             return format_duration(value)
@@ -107,7 +107,7 @@ def _overview(alerts: tuple[AlertRule, ...], times: Times) -> Iterator[str]:
 
 
 def _by_version() -> Iterator[str]:
-    """Yield the table of versions: the alerts that each one brings."""
+    """Yield the table that lists the alerts by the Nomad version they need."""
     yield "## By version of Nomad\n"
     yield "`outrider check` names the alerts that cannot fire on a running cluster.\n"
     yield "| needs | alerts |"
@@ -127,7 +127,7 @@ def needed_nomad(spec: AlertSpec) -> str:
 
 
 _NEVER = (math.inf,)
-"""Behind every version."""
+"""Sorts after every version."""
 
 
 def _section(spec: AlertSpec, rule: AlertRule, times: Times) -> Iterator[str]:
@@ -151,7 +151,7 @@ def _section(spec: AlertSpec, rule: AlertRule, times: Times) -> Iterator[str]:
 
 
 def _words(template: str) -> str:
-    """Return a summary or description without what Prometheus fills in."""
+    """Return a summary or description with readable placeholders instead of template actions."""
     text = " ".join(template.split()).replace(WITH_ARGUMENT, "{{ with $labels.name }}")
     text = re.sub(re.escape(WITH_CAUSE) + r".*?\{\{ end \}\}", "*(cause)*", text)
     text = re.sub(r"\{\{ with index .*\{\{ end \}\}", "*(remedy and reason)*", text)

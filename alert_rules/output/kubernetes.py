@@ -1,6 +1,6 @@
-"""The rules as a PrometheusRule, for a Prometheus that its Operator runs.
+"""The rules as a PrometheusRule resource for the Prometheus Operator.
 
-Source: Prometheus Operator, API monitoring.coreos.com/v1; `keep_firing_for` since Operator 0.66.
+Source: Prometheus Operator, API monitoring.coreos.com/v1; `keep_firing_for` needs Operator 0.66 or later.
 """
 
 from collections.abc import Mapping
@@ -15,7 +15,7 @@ DEFAULT_NAME = "outrider-nomad"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Manifest:
-    """What the manifest is called, where it lives, and the labels by which the Operator selects it."""
+    """The manifest's name and namespace, and the labels by which the Operator selects it."""
 
     name: str = DEFAULT_NAME
     namespace: str = ""

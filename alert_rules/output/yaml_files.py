@@ -1,4 +1,4 @@
-"""Writes generated YAML: byte-stable, its first line saying that it is generated."""
+"""Writes byte-stable YAML whose first line marks it as generated."""
 
 import re
 import textwrap
@@ -23,19 +23,19 @@ _ENTRY = re.compile(r"^(?P<indent> {0,4})- (?:name|record|alert): (?P<name>\S+)$
 
 
 class _Plain:
-    """Texts of several lines are blocks, and there are no anchors."""
+    """A dumper mixin: multi-line strings are block scalars, and there are no anchors."""
 
-    def ignore_aliases(self, data: Any) -> bool:  # noqa: ARG002, the base class calls it so
+    def ignore_aliases(self, data: Any) -> bool:  # noqa: ARG002, the base class defines the signature
         """Write equal values out each time: an anchor helps no reader."""
         return True
 
 
 class _Dumper(_Plain, yaml.SafeDumper):
-    """PyYAML's own, in Python."""
+    """PyYAML's pure Python dumper."""
 
 
 class _QuickDumper(_Plain, CSafeDumper):
-    """That of libyaml, which writes emoji as numbers."""
+    """The faster libyaml dumper, which writes emoji as escape sequences."""
 
 
 def _text(dumper: SafeRepresenter, value: str) -> yaml.ScalarNode:
@@ -72,5 +72,5 @@ def _dumped(document: dict[str, Any], dumper: Any) -> str:
 
 
 def write_if_changed(path: Path, text: str) -> bool:
-    """Write *text* unless the file says it already; make the folder; say whether anything was written."""
+    """Write *text* if it differs from the file, creating the folder if needed. Return whether the file changed."""
     return bool(write_files([File(path, text)]))

@@ -24,36 +24,36 @@ CLUSTER, REGION, INSTANCE, ROLE = "cluster", "region", "instance", "role"
 SERVER_ROLE, CLIENT_ROLE, PROMETHEUS_ROLE, ALERTMANAGER_ROLE = "server", "client", "prometheus", "alertmanager"
 EXPORTER_ROLE = "exporter"
 TOGETHER, ABOUT = "together", "about"
-"""The first is "yes" on the alerts of a shared incident. The second is the title of an incident."""
+"""The label `together` is "yes" on the alerts of a shared incident. `about` holds an incident's title."""
 INCIDENT = "incident"
 """The label that `outrider serve` gives the second and later incidents of one subject."""
 ONLY_CLIENT_ROLE = "only client"
-"""Stands in expressions for clients that are no servers, where some are both."""
+"""The role that expressions use for clients that are not also servers, in clusters where some agents are both."""
 
 SHIPPED_SELECTORS = {
     PROMETHEUS_ROLE: 'job="prometheus"',
     ALERTMANAGER_ROLE: 'job="alertmanager"',
 }
-"""How the scrape configuration of ours, and most others, tell the watchers apart: they have no label `role`."""
+"""Prometheus and Alertmanager targets have no `role` label. Most scrape configurations, like ours, use these jobs."""
 
 SELECTORS_WITH_BOTH = {
     SERVER_ROLE: f'role=~"{SERVER_ROLE}|{SERVER_AND_CLIENT}"',
     CLIENT_ROLE: f'role=~"{CLIENT_ROLE}|{SERVER_AND_CLIENT}"',
     ONLY_CLIENT_ROLE: f'role="{CLIENT_ROLE}"',
 }
-"""What picks servers and clients by our label `role` where agents are both at once."""
+"""The `role` selectors for clusters in which some agents are both server and client."""
 
 _LABEL_IN_TEMPLATE = re.compile(r"\{\{\s*\$labels\.(\w+)\s*\}\}")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Dialect:
-    """How one Prometheus names what our rules speak of.
+    """The label names and selectors of the operator's Prometheus.
 
-    *labels* maps `cluster`, `region` and `instance` to the names there; an empty one says that targets lack it, which
-    `instance` never does. *selectors* gives the matchers that pick servers, clients, Prometheus and Alertmanager out of
-    all targets, written as between braces. *clusters* are those the rules are about: other ones in the same
-    Prometheus are left alone. *literals* stand in texts for the labels that are lacking.
+    *labels* maps `cluster`, `region` and `instance` to the operator's names. An empty name means that targets do not
+    have the label; `instance` is never empty. *selectors* holds the matchers, without braces, for servers, clients,
+    Prometheus and Alertmanager. The rules cover only *clusters*, and ignore other clusters in the same Prometheus.
+    *literals* replace missing labels in texts.
     """
 
     labels: dict[str, str] = field(default_factory=dict)
@@ -62,16 +62,16 @@ class Dialect:
     literals: dict[str, str] = field(default_factory=dict)
 
     def label(self, name: str) -> str:
-        """Return what the label *name* of our rules is called there; empty when targets lack it."""
+        """Return the operator's name for our label *name*, or "" if targets do not have it."""
         return self.labels.get(name, name)
 
     @property
     def tells_roles_otherwise(self) -> bool:
-        """Whether servers are picked by an operator's own selector, so that targets may lack the label `role`."""
+        """Whether a custom selector picks the servers, so targets may have no `role` label."""
         return self.selectors.get(SERVER_ROLE) not in {None, SELECTORS_WITH_BOTH[SERVER_ROLE]}
 
     def grouping(self, names: tuple[str, ...]) -> list[str]:
-        """Return those of *names* that are there, as they are called there."""
+        """Return the operator's names for the labels *names*, omitting missing labels."""
         return [self.label(name) for name in names if self.label(name)]
 
     def expression(self, expr: str) -> str:
@@ -83,7 +83,7 @@ class Dialect:
         return transformed(tree, self._node)
 
     def text(self, template: str) -> str:
-        """Return a summary or description with its labels named as there, or filled in where they are lacking."""
+        """Return a summary or description with the operator's label names, and literals for missing labels."""
 
         def renamed(match: re.Match[str]) -> str:
             name = match[1]
@@ -109,7 +109,7 @@ class Dialect:
         return node
 
     def _matchers(self, selector: Selector) -> tuple[Matcher, ...]:
-        """Return the matchers of *selector*, after one for our clusters if it needs that."""
+        """Return the translated matchers of *selector*, with a cluster matcher in front if needed."""
         matchers = tuple(theirs for ours in selector.matchers for theirs in self._matcher(ours))
         name = self.label(CLUSTER)
         names_cluster = any(each[:2] == (CLUSTER, "=~") for each in selector.matchers) or any(
@@ -130,7 +130,7 @@ class Dialect:
 
 
 def is_of_watchers(selector: Selector) -> bool:
-    """Say whether *selector* reads Prometheus or Alertmanager, which belong to no cluster."""
+    """Return whether *selector* reads Prometheus or Alertmanager, which belong to no cluster."""
     return any(
         selector.name.startswith(f"{role}_") or Matcher(ROLE, "=", role) in selector.matchers
         for role in (PROMETHEUS_ROLE, ALERTMANAGER_ROLE)
@@ -143,7 +143,7 @@ def matchers_of(selector: str) -> list[tuple[str, str, str]]:
 
 
 def holds(operator: str, pattern: str, value: str) -> bool:
-    """Say whether a label of *value* passes the matcher with *operator* and *pattern*."""
+    """Return whether a label of *value* passes the matcher with *operator* and *pattern*."""
     match operator:
         case "=":
             return value == pattern

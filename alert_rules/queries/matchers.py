@@ -1,11 +1,11 @@
-"""Alertmanager's matchers, as its configuration writes them; read alike by the old parser and that of 0.27."""
+"""Builds Alertmanager matchers that mean the same to the classic parser and to the parser of 0.27."""
 
 from collections.abc import Iterable
 
 from telemetry.scrape.lookup import escape_regex
 
 OUR_ALERTS = 'alertname=~"(Nomad|Outrider).+"'
-"""The matcher of every alert of ours but the Watchdog, in PromQL too."""
+"""Matches all our alerts except the Watchdog. It is also valid in PromQL."""
 
 
 def equal(label: str, value: str) -> str:
@@ -14,7 +14,7 @@ def equal(label: str, value: str) -> str:
 
 
 def one_of(label: str, values: Iterable[str]) -> str:
-    """Return the matcher of alerts whose *label* is one of *values*, at least one."""
+    """Return a matcher for alerts whose *label* is one of *values*, which must not be empty."""
     given = list(values)
     if len(given) == 1:
         return equal(label, given[0])
@@ -27,5 +27,5 @@ def alternatives(values: Iterable[str]) -> str:
 
 
 def quoted(value: str) -> str:
-    """Return *value* escaped for quotes, also those of PromQL."""
+    """Return *value* escaped for a double-quoted string in a matcher or in PromQL."""
     return value.replace("\\", "\\\\").replace('"', '\\"').replace("\n", "\\n")

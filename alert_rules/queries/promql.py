@@ -1,8 +1,8 @@
-"""PromQL resolved against the catalogue: which labels and which unit a query has, and what is wrong with it.
+"""Checks PromQL against the catalogue, and infers a query's labels and unit.
 
-Found at construction: a metric or label that does not exist, `rate()` of what does not grow, a comparison across
-units or with a value the unit cannot have, a `by` or `on` that names a label which is not there.
-Labels are those that every arm of the query surely has: after `or`, the ones both arms have.
+It detects unknown metrics and labels, `rate()` of a gauge, comparisons across units or with an impossible value, and
+`by` or `on` with a missing label. The inferred labels are those that every result has: after `or`, the labels common to
+both sides.
 """
 
 from collections.abc import Callable
@@ -56,14 +56,14 @@ _KEEPS_ALL_LABELS = {"topk", "bottomk"}
 
 
 class QueryError(ValueError):
-    """A query that cannot be right; the message lists every problem found."""
+    """A query is invalid. The message lists every problem found."""
 
 
 @dataclass(frozen=True, slots=True)
 class Shape:
-    """What is known of a query's result: the labels every series has, and its unit, None when unknown.
+    """A query result's guaranteed labels, and its unit (None if unknown).
 
-    *number* is the value of a literal; *is_scalar* says that there are no series at all.
+    *number* is the value of a literal. *is_scalar* means that the result is not a vector.
     """
 
     labels: frozenset[str] = frozenset()
@@ -84,7 +84,7 @@ class Query:
 
 @lru_cache(maxsize=4096)
 def resolve(text: str, catalogue: Catalogue = KNOWN) -> Query:
-    """Return what *text* yields; raise QueryError with everything that is wrong with it."""
+    """Parse and check *text*. Raises a QueryError that lists every problem."""
     try:
         tree = parse(text)
     except ValueError as error:
@@ -97,9 +97,9 @@ def resolve(text: str, catalogue: Catalogue = KNOWN) -> Query:
 
 
 def canonical(text: str) -> str:
-    """Return *text* so that two spellings of a query are the same.
+    """Return *text* normalised, so that two spellings of a query compare equal.
 
-    Prometheus changes the layout, sorts matchers and leaves out an empty `by ()`. Raises ValueError for what is no PromQL.
+    Prometheus changes the layout, sorts matchers and omits an empty `by ()`. Raises ValueError for invalid PromQL.
     """
 
     def normal(node: Node) -> Node:
@@ -116,7 +116,7 @@ def canonical(text: str) -> str:
 
 
 def is_selector(matchers: str) -> bool:
-    """Say whether *matchers* may stand between braces."""
+    """Return whether *matchers* is valid between the braces of a selector."""
     try:
         parse_matchers(matchers)
     except ValueError:
@@ -133,7 +133,7 @@ class _Reader:
     metrics: set[str] = field(default_factory=set)
 
     def shape(self, tree: Node, function: str = "") -> Shape:
-        """Return the shape of *tree*; *function* is the one whose argument it is."""
+        """Return the shape of *tree*. If *tree* is an argument, *function* names the function."""
         match tree:
             case Number():
                 return Shape(is_scalar=True, number=tree.value)
@@ -161,7 +161,7 @@ class _Reader:
         for matcher in selector.matchers:
             if matcher.label not in labels:
                 self.problems.append(f"{entry.name} has no label {matcher.label!r}")
-        # How often what is 0 or 1 fell is a sound question.
+        # resets() of a boolean gauge is valid: it counts the drops from 1 to 0.
         counts_falls = function == "resets" and entry.metric.unit is Unit.BOOLEAN
         if function in _FOR_COUNTERS and not entry.is_cumulative and not counts_falls:
             self.problems.append(f"{function}() of {entry.name}, which does not only grow")
@@ -228,7 +228,7 @@ class _Reader:
         return named
 
     def _compare(self, tree: Binary, measured: Shape, other: Shape) -> None:
-        """Report a threshold that a value of this unit cannot mean."""
+        """Report a comparison across units, or a threshold that makes no sense for the unit."""
         if measured.unit is None or measured.is_scalar:
             return
         if other.unit is not None and not other.is_scalar and other.unit is not measured.unit:
@@ -244,12 +244,12 @@ _REFUSED: dict[Unit, Callable[[float], bool]] = {
     Unit.BOOLEAN: lambda number: number not in {0.0, 1.0},
     Unit.RATIO: lambda number: not 0 <= number <= 1,
     Unit.PERCENT: lambda number: 0 < number < 1,
-    # Thresholds written in seconds for Nomad's milliseconds, the commonest mistake in public rules; no latency below
-    # a millisecond is worth an alert.
+    # Catches a threshold in seconds for a metric in milliseconds, the most common mistake in public rules. No latency
+    # below a millisecond is worth an alert.
     Unit.MILLISECONDS: lambda number: 0 < number < 1,
     Unit.NANOSECONDS: lambda number: 0 < number < 1_000,
 }
-"""For each unit, the numbers that a threshold in it cannot be."""
+"""For each unit, a test that matches invalid thresholds."""
 
 
 def _aggregated_unit(operation: str, unit: Unit | None) -> Unit | None:

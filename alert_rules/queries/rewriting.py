@@ -26,7 +26,7 @@ def widened(expr: str, seconds: float) -> str:
 
 
 def has_range_below(expr: str, seconds: float) -> bool:
-    """Say whether *expr* reads less than *seconds* of a scraped series. `up` is exempt: its ranges time an outage."""
+    """Return whether *expr* reads less than *seconds* of a scraped series. `up` is exempt: its ranges time an outage."""
     return any(_is_short(each, seconds) and each.name != "up" for each in walk(parse(expr), subqueries=False))
 
 

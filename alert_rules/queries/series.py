@@ -1,7 +1,7 @@
-"""The series that our recording rules write, as entries of the catalogue, so that rules and panels resolve them.
+"""Catalogue entries for the series that our recording rules write, so that rules and panels can use them.
 
-All but the ones that say otherwise carry `cluster` and `region` alone, and are there for every region whose servers
-are expected, whatever is scraped.
+By default, a series has only the labels `cluster` and `region`. It exists for every configured region, even if nothing
+is scraped.
 """
 
 import re
@@ -58,7 +58,7 @@ SERVERS_BLIND = _recorded(
     "Servers that answer scrapes but have no Raft series, and leaders that lack a leader's counters.",
 )
 
-# What our agent and our exporter say, once for each server although both may say it.
+# Values from our agent and our exporter, deduplicated to one series per server.
 
 OWN_HAS_LEADER = _recorded(
     "outrider:own_has_leader",
@@ -171,7 +171,7 @@ SERVER_LEFT = _recorded(
     present=Presence.WHEN_CONFIGURED,
 )
 
-# How Raft works.
+# Raft performance.
 
 COMMIT_MILLISECONDS = _recorded(
     "outrider:commit_milliseconds",
@@ -308,7 +308,7 @@ CLIENT_PRESSURE = _recorded(
     present=Presence.WHEN_CONFIGURED,
 )
 
-# The scheduler, as the live leader counts: what is 0 elsewhere.
+# The scheduler, as the live leader reports it. Other servers report 0.
 
 EVALUATIONS_READY = _recorded(
     "outrider:evaluations_ready", "Evaluations that wait for a worker.", present=Presence.WHEN_CONFIGURED
@@ -402,7 +402,7 @@ def subject_of(alert: Alert) -> tuple[str, ...]:
 
 
 def labels_of(alert: Alert) -> tuple[str, ...]:
-    """Return those labels, and the ones by which operators route the alerts about an agent."""
+    """Return the labels from `subject_of`, plus `datacenter` for routing alerts about an agent."""
     return (*subject_of(alert), *(("datacenter",) if "agent" in alert.subject else ()))
 
 
@@ -437,8 +437,8 @@ RECORDED = (
     *(value for value in list(globals().values()) if isinstance(value, Metric)),
     *(metric for table in (BY_METRICS, FALLBACK, DISPROVED) for metric in table.values()),
 )
-"""In the order of this file."""
+"""All recorded series, in definition order."""
 
 
 KNOWN = CATALOGUE.with_(RECORDED)
-"""What a rule or panel may use: every metric of the catalogue, and what our recording rules write."""
+"""The series that rules and panels may use: the catalogue's metrics and our recorded series."""

@@ -151,7 +151,7 @@ class Binary:
         return [("", left), *reversed(links)]
 
     def encloses(self, operand: "Node") -> bool:
-        """Say whether an operand of the chain gets parentheses. For the reader's sake, `and` gets them inside `or`."""
+        """Return whether an operand of the chain gets parentheses. For the reader's sake, `and` gets them inside `or`."""
         if self.operator == "^":
             return is_operation(operand)
         return isinstance(operand, Binary) and _LEVEL[operand.operator] <= max(_LEVEL[self.operator], _LEVEL["and"])
@@ -220,7 +220,7 @@ def selectors(node: Node) -> list[Selector]:
 
 
 def is_operation(node: Node) -> bool:
-    """Say whether *node* needs parentheses next to `^`, a minus sign or the range of a subquery."""
+    """Return whether *node* needs parentheses next to `^`, a minus sign or the range of a subquery."""
     return isinstance(node, Binary | Negative) or (isinstance(node, Number) and node.value < 0)
 
 

@@ -11,18 +11,18 @@ def current(series: str, age: str = "$window") -> str:
 
 
 def nested(expr: str, spaces: int) -> str:
-    """Return *expr* for a place that is indented by so many *spaces*."""
+    """Return *expr* with its continuation lines indented by *spaces*."""
     return expr.replace("\n", "\n" + " " * spaces)
 
 
 OF_THE_LEADER = f"and on (cluster, region, instance) {current('outrider:leader')}"
-"""Keeps the series of the server that leads now."""
+"""Keeps only the current leader's series."""
 
 SCRAPED = 'count_over_time(up{role="server"}[$window]) > 2'
-"""Servers with three recent scrapes, failed or not. By then every other server has the two that show a counter grow."""
+"""Servers with three recent scrapes, failed or not. By then every other server has the two that `irate()` needs."""
 
 LEADERLESS = "outrider:no_leader_by_metrics == 1"
-"""Regions without a leader. An alert that an outage would cause leaves them out, so that its `for` starts after the outage."""
+"""Regions without a leader. Alerts that an outage would trigger exclude them, so `for` starts after the outage."""
 
 UNCOUNTED_LEADER = """(
   present_over_time(nomad_nomad_autopilot_healthy[$window])
@@ -31,15 +31,15 @@ UNCOUNTED_LEADER = """(
 unless on (cluster, region, instance) present_over_time(nomad_raft_leader_lastContact_count[$window])
 unless on (cluster, region, instance) present_over_time(nomad_nomad_eval_dequeue_count[$window])
 unless on (cluster, region, instance) present_over_time(outrider:own_has_leader[$window])"""
-"""Servers with a leader's gauges and without its counters. Nomad lets both expire together, so a filter drops these."""
+"""Servers with a leader's gauges but not its counters. Both expire together, so a filter dropped the counters."""
 
 
 def lesser(one: str, other: str) -> str:
-    """Return PromQL for the lesser of two values of each region; where one is missing, the other."""
+    """Return PromQL for the lesser of two values per region. If one is missing, the other is used."""
     # The label keeps `or` from dropping the second value.
     return f'min by (cluster, region) (label_replace({one}, "count", "first", "", "") or ({other}))'
 
 
 def greater(one: str, other: str) -> str:
-    """Return PromQL for the greater of two values of each region; where one is missing, the other."""
+    """Return PromQL for the greater of two values per region. If one is missing, the other is used."""
     return "max" + lesser(one, other).removeprefix("min")

@@ -1,7 +1,7 @@
-"""Recording rules: what the alerts and dashboards ask of the series, computed once, in the order it is needed.
+"""Recording rules that compute shared values for alerts and dashboards, in dependency order.
 
-Every region that is expected has a value even when nothing is scraped at all: a comparison with an empty set is never
-true, and an alert that rests on one is silent when everything is gone.
+Every configured region has a value even if nothing is scraped. A comparison with an empty vector is never true, so
+alerts would otherwise stay silent when everything is down.
 """
 
 from alert_rules.choices.settings import RuleSettings
@@ -55,14 +55,17 @@ def events(
     *,
     as_moments: bool = False,
 ) -> str:
-    """Return PromQL that counts the events of a counter that lives for 60 s over a range, by *labels*.
+    """Return PromQL that counts, by *labels*, the events of a short-lived counter within the range *over*.
 
-    `increase()` cannot: the series is born at 1 by the event, and gone 60 s later. Each step of the subquery looks
-    back exactly one step, so that each birth and each growth is counted once; what was there before a scrape that failed
-    is not born again after it. What was gone for longer is: a server that started again may soon lead again. Servers
-    count for themselves; *aggregate* says how their counts become one. The newest step is up to *step* old, and
-    *bridge* reaches over a scrape that failed. A sample older than that is not born again at each step of a gap.
-    *as_moments* counts the steps that had any, so that events at one time are one.
+    `increase()` does not work here: the series first appears at 1, and expires 60 s later. Each subquery step looks
+    back exactly one *step*, so each appearance and each increase counts once. The newest step is up to *step* old.
+
+    *bridge* spans one failed scrape, so a series that returns after it is not counted again. After a longer absence it
+    counts as new, because a restarted server may soon be elected again. A sample older than *bridge* is not recounted
+    at each step of a gap.
+
+    *aggregate* combines the servers' counts. *as_moments* counts the steps with any event, so simultaneous events count
+    once.
     """
     bounds, clamp = ("0, 1", "clamp") if as_moments else ("0", "clamp_min")
     return f"""
@@ -79,11 +82,11 @@ def events(
 
 
 def own(series: str) -> str:
-    """Return PromQL that gives what our agent and our exporter say of a server, once for each, by instance.
+    """Return PromQL that merges *series* from our agent and our exporter into one series per server.
 
-    The exporter speaks for several servers from one target, so the server's name becomes the instance. An exporter
-    that cannot reach a server says nothing of it, as an agent that is gone does. Where both speak the greater value
-    wins: the exporter's is up to a poll older.
+    One exporter target reports on several servers, so the `server` label becomes `instance`. An unreachable server has
+    no series from the exporter, just as a dead agent has none. If both report, the greater value wins; the exporter's
+    value is up to one poll older.
     """
     return f"""
     max by (cluster, region, instance) (
@@ -290,7 +293,7 @@ ALIVE = 'nomad_memberlist_node_instances{node_state="alive"}'
 
 
 def cut_off(lists: str) -> str:
-    """Return PromQL for the regions that list only their own servers as alive, in member lists as old as *lists*."""
+    """Return PromQL for the regions that list only their own servers as alive. *lists* is the look-back range."""
     return f"""
     max by (cluster, region) (last_over_time({ALIVE}[{lists}])) <= outrider:servers_up
     and on (cluster, region) max_over_time(outrider:federated_members[1d]) > 0
@@ -321,7 +324,7 @@ _GOSSIP: list[Recorded] = [
 
 UNLESS_OUT_OF_SERVICE = """unless on (cluster, region, instance)
       last_over_time(nomad_client_allocations_running{node_scheduling_eligibility="ineligible"}[$recent])"""
-"""Leaves out clients that took no work any more when they ended: somebody had drained them, and nothing is lost."""
+"""Excludes clients that were ineligible when they stopped. They were drained, so no work is lost."""
 
 _CLIENTS: list[Recorded] = [
     Recorded(

@@ -1,11 +1,11 @@
-"""Rules that read every allocation or client, for what changes over minutes or hours. They run once a minute."""
+"""Rules that read slowly changing values from every allocation or client. They run once a minute."""
 
 from alert_rules.model.groups import Group
 from alert_rules.model.rule_types import Recorded
 from alert_rules.queries import series as recorded
 
 SLOW_SECONDS = 60.0
-"""How often they are evaluated."""
+"""The evaluation interval of these rules."""
 
 OF_A_GROUP = "cluster, region, namespace, exported_job, task_group"
 

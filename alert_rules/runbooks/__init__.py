@@ -43,13 +43,13 @@ class Answer:
     meaning: str = ""
 
     def is_in(self, text: str) -> bool:
-        """Say whether the output *text* matches."""
+        """Return whether the output *text* matches."""
         return self.pattern.search(text) is not None
 
 
 @dataclass(frozen=True, slots=True)
 class Look:
-    """One check of the first look. *good* and *bad* describe its output, or are None if it says what to look for."""
+    """One check in the "First look" section. *good* and *bad* describe its output, or are None with "Look for"."""
 
     title: str
     command: str
@@ -59,7 +59,7 @@ class Look:
 
     @property
     def is_runnable(self) -> bool:
-        """Whether the command runs anywhere. The others begin with "Run this", and name a host or a directory."""
+        """Whether the command can run on any host. Other checks begin with "Run this" and name a host or directory."""
         return not self.introduction.startswith(_ELSEWHERE)
 
 

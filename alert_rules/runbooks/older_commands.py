@@ -1,11 +1,11 @@
-"""Commands of the runbooks that older versions of Nomad lack, and what to do there instead."""
+"""Runbook commands that older Nomad versions do not have, and their alternatives."""
 
 from dataclasses import dataclass
 
 
 @dataclass(frozen=True, slots=True)
 class NewerCommand:
-    """A command, the oldest Nomad that has it, and what does the same on older ones."""
+    """A command, the oldest Nomad version that has it, and the alternative for older versions."""
 
     command: str
     oldest_nomad: str
@@ -13,7 +13,7 @@ class NewerCommand:
 
     @property
     def note(self) -> str:
-        """The line that a page has of it."""
+        """The note that a runbook shows for this command."""
         return f"Before Nomad {self.oldest_nomad}, {self.instead}."
 
 

@@ -38,7 +38,7 @@ SEVERITIES: Mapping[Severity, str] = {
     Severity.INFO: "**Info.**",
     Severity.NONE: "**Not a fault.**",
 }
-"""How the meaning of an alert's page begins."""
+"""The opening of a runbook's "Meaning" section, by severity."""
 
 PANELS_LINE_LETTERS_MAX = 110
 """The longest line of generated text."""
@@ -93,7 +93,7 @@ def _pages(alerts: Iterable[str], settings: RuleSettings, subject: Subject) -> I
 
 
 def _with_shared_checks(page: str, alert: str) -> str:
-    """Return *page* with the shared check below each heading that has no text."""
+    """Return *page* with each empty check filled in from the shared checks."""
     shared = {found[1]: found[0] for found in _CHECK.finditer(source(SHARED_CHECKS))}
 
     def check(found: re.Match[str]) -> str:
@@ -223,7 +223,7 @@ def _samples() -> dict[str, dict[str, str]]:
 
 
 def _numbers(settings: RuleSettings) -> tuple[dict[str, str], dict[str, str]]:
-    """Return what stands for each name on a page, such as `NomadCommitSlow.limit`: in its text, and in its queries."""
+    """Return the value of each placeholder, such as `NomadCommitSlow.limit`, formatted for prose and for queries."""
     rules = {rule.alert: rule for rule in rule_set(settings).alerts}
     prose, queries = windows(settings), standard(settings)
     for alert, spec in BY_NAME.items():

@@ -1,7 +1,8 @@
 """Fills the labels of one alert, and the addresses of its cluster, into a runbook.
 
-Label values are users' text, and a link can carry any. A page has them only in commands and in code spans, each as one
-shell word or one PromQL string. Neither form contains a backtick or a control character, so no value becomes Markdown.
+Label values are untrusted, because users choose them and a link can carry any value. They appear only in commands and
+code spans, each as one shell word or one PromQL string. Neither form contains a backtick or a control character, so no
+value can inject Markdown.
 """
 
 import re
@@ -22,7 +23,7 @@ LABELS: Mapping[str, str] = {
     "POOL": "node_pool",
     "ZONE": "datacenter",
 }
-"""The label of the alert that each variable stands for."""
+"""Maps each shell variable to its alert label."""
 
 VARIABLES: Mapping[str, str] = {
     "NOMAD_ADDR": "the URL of a running server of the region. Export it",
@@ -34,7 +35,7 @@ VARIABLES: Mapping[str, str] = {
 """What a reader must set each variable to, if the page does not know its value."""
 
 QUERY = re.compile(r"(promtool query instant \$PROMETHEUS) '([^']+)'")
-"""A query in the file of a page."""
+"""Matches a query in a runbook's source file."""
 
 _NAMES = "|".join(LABELS)
 _PLACE = re.compile(
@@ -60,7 +61,7 @@ class Subject:
 
 
 def with_subject(page: str, alert: str, subject: Subject) -> str:
-    """Return *page* with the values of *subject*. The first look begins with the variables that are left."""
+    """Return *page* with the values of *subject*. "First look" starts by explaining the remaining variables."""
     values = {name: subject.labels[label] for name, label in LABELS.items() if subject.labels.get(label)}
 
     def value(found: re.Match[str]) -> str:

@@ -1,6 +1,6 @@
-"""What the owner of a job chooses for its alerts, as Prometheus' templates.
+"""Prometheus templates that apply a job owner's alert settings.
 
-A record has the labels `team`, `severity` and `runbook` where the job's `meta` has them.
+A record has the labels `team`, `severity` and `runbook` if the job's `meta` sets them.
 """
 
 from collections.abc import Mapping
@@ -9,12 +9,12 @@ from telemetry.catalogue import workload
 
 
 def chosen_labels(labels: Mapping[str, str]) -> dict[str, str]:
-    """Return *labels* of a rule so that the word of the job's owner goes before them."""
+    """Return a rule's *labels* as templates in which the job owner's values take precedence."""
     return {name: _owned(name, value) if name in workload.OWNER else value for name, value in labels.items()}
 
 
 def chosen_runbook(address: str) -> str:
-    """Return the address of the owner's page, or else *address*."""
+    """Return a template for the owner's runbook URL, with *address* as the default."""
     return _owned("runbook", address)
 
 

@@ -1,6 +1,6 @@
-"""The numbers by which links open panels, where they do not follow from the title.
+"""Fixed panel IDs, for panels whose ID is not derived from their current title.
 
-Published alerts and bookmarks hold the number of a panel. To rename a panel, enter its number here under the new title.
+Links in sent alerts and in bookmarks contain the ID. To rename a panel, enter its ID here under the new title.
 """
 
 from collections.abc import Mapping

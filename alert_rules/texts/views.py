@@ -1,7 +1,7 @@
-"""The addresses of the dashboards and of their panels, as alerts and runbooks link to them.
+"""The dashboard and panel URLs that alerts and runbooks link to.
 
-They are here and not beside the dashboards because the rules carry them as annotations. The dashboards take their uids
-from here, so that every link leads somewhere.
+They are defined here because the rules carry them as annotations. The dashboards take their UIDs from this module, so
+every link resolves.
 """
 
 import zlib
@@ -17,10 +17,7 @@ _PAGE = "/d/"
 
 @dataclass(frozen=True, slots=True)
 class View:
-    """The address of a dashboard: *uid* is what Grafana keeps it under, *variables* are those that a link may fill.
-
-    *title* is what it is called there.
-    """
+    """A dashboard's Grafana *uid* and *title*, and the *variables* that a link may set."""
 
     uid: str
     title: str
@@ -28,7 +25,7 @@ class View:
 
     @property
     def name(self) -> str:
-        """What it is called among ours: the title without the word that all begin with."""
+        """The short name: the title without the "Outrider: " prefix."""
         words = self.title.partition(": ")[2] or self.title
         return words[0].upper() + words[1:]
 
@@ -44,7 +41,7 @@ TELEMETRY = View("outrider-telemetry", "Outrider: telemetry health", ("cluster",
 REVIEW = View("outrider-review", "Outrider: fault review", ("cluster", "region"))
 
 READ_WHOLE = frozenset({FLEET, CLUSTER, JOBS, JOB})
-"""Pages whose first screen holds what their alerts are about; of the others an alert opens its panel."""
+"""Dashboards that alerts open in full, because the first screen shows the problem. Other links open one panel."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,7 +54,7 @@ class On:
 
 @dataclass(frozen=True, slots=True)
 class Also:
-    """Panels of one dashboard beside those of an alert; *shown* is what they tell about it, as a sentence ends."""
+    """Additional panels for an alert. *shown* completes the sentence "These panels show ..."."""
 
     dashboard: View
     titles: tuple[str, ...]
@@ -65,19 +62,19 @@ class Also:
 
 
 _ROWS_MAX = 1_000
-"""Below stand the numbers of rows."""
+"""IDs below this are reserved for rows."""
 
 
 def panel_id(title: str) -> int:
-    """Return the number of the panel *title* on its dashboard. It stays when panels move or are renamed."""
+    """Return the ID of the panel *title*. It does not change when panels move or are renamed."""
     return PANEL_NUMBERS.get(title) or _ROWS_MAX + zlib.crc32(title.encode()) % 1_000_000
 
 
 def dashboard_link(view: View, address: str, labels: frozenset[str], dialect: Dialect, panel: str = "") -> str:
-    """Return the template of the address that an alert opens; *labels* are those it surely has, *panel* is a title.
+    """Return the URL template for an alert's dashboard. *labels* are its guaranteed labels, and *panel* is a title.
 
-    *address* is what the settings say: where it is that of a dashboard of ours, `https://grafana/d/outrider-cluster`,
-    *view* takes its place, with variables. Any other page of an operator stays as it is.
+    *address* comes from the settings. If it is one of our dashboards, such as `https://grafana/d/outrider-cluster`, the
+    link opens *view* with its variables set. Any other address is returned unchanged.
     """
     if not _is_ours(address):
         return address
@@ -94,10 +91,10 @@ def dashboard_address(view: View, address: str, labels: Mapping[str, str]) -> st
 
 
 def panel_annotations(view: View, address: str, panel: str) -> dict[str, str]:
-    """Return the annotations by which Grafana's own alerting pages link to *panel* of *view*.
+    """Return the annotations with which Grafana's alerting pages link to *panel* of *view*.
 
-    None where *address* is a page that is no dashboard of ours: that Grafana may not have them.
-    Source: Grafana, "Annotate alert rules": `__dashboardUid__` and `__panelId__`.
+    They are empty if *address* is set but is not one of our dashboards, because that Grafana may not have them. Source:
+    Grafana, "Annotate alert rules": `__dashboardUid__` and `__panelId__`.
     """
     if not panel or (address and not _is_ours(address)):
         return {}
@@ -105,7 +102,7 @@ def panel_annotations(view: View, address: str, panel: str) -> dict[str, str]:
 
 
 def _is_ours(address: str) -> bool:
-    """Say whether *address* is that of a dashboard of ours, and no page of the operator's own."""
+    """Return whether *address* points to one of our dashboards."""
     _, found, page = address.partition(_PAGE)
     return bool(found) and page.split("/")[0].split("?")[0] in _UIDS
 
@@ -114,7 +111,7 @@ def _variable_parameters(view: View, labels: frozenset[str], dialect: Dialect) -
     for name in view.variables:
         label = label_of(name)
         if label in labels and dialect.label(label):
-            # A name may hold signs that mean something in an address; `urlquery` is of Go's templates.
+            # A value may contain characters that are special in URLs. Go's `urlquery` escapes them.
             yield f"var-{name}={{{{ $labels.{dialect.label(label)} | urlquery }}}}"
 
 
