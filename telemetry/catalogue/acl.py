@@ -1,6 +1,6 @@
-"""Access control: calls about tokens, policies and roles, and the commands that change them.
+"""Access control: RPCs and Raft commands for tokens, policies and roles.
 
-Recorded where a test server of a Nomad 2.0.5 had ACLs on; the words that were not called there are of its source.
+Recorded on Nomad 2.0.5 with ACLs. RPCs that the recording does not have are taken from Nomad's source.
 """
 
 from telemetry.catalogue.metric import Absent, server_event, server_timer

@@ -1,4 +1,4 @@
-"""Autopilot: what the leader believes about the health of the servers."""
+"""Autopilot: the health of the servers, as the leader sees it."""
 
 from functools import partial
 

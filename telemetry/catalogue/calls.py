@@ -1,6 +1,6 @@
-"""How long further calls took, by endpoint, and how long a server took to apply what they wrote.
+"""The duration of other RPCs by endpoint, and the time that a server takes to apply their Raft commands.
 
-A word in braces names the call or the command. Recorded from Nomad 1.11.3 by `make families`.
+A word in braces names the RPC or the command. Recorded from Nomad 1.11.3 by `make families`.
 """
 
 from telemetry.catalogue.metric import Absent, Metric, Role, client_timer, server_timer

@@ -1,6 +1,6 @@
-"""Clients: their host, what they have to give, and the allocations and tasks they run.
+"""Clients: their host, their resources, and their allocations and tasks.
 
-Every series carries the labels of the node; those of a task carry the labels of its allocation instead.
+A series about a task has the labels of its allocation. Every other series has the labels of the node.
 """
 
 from functools import partial

@@ -1,4 +1,4 @@
-"""What `outrider exporter` says of conditions that keep tasks from starting, and that Nomad's own metrics do not show."""
+"""The exporter's metrics for conditions that keep tasks from starting. Nomad's own metrics do not show them."""
 
 from functools import partial
 

@@ -1,4 +1,4 @@
-"""What an agent keeps in Consul: services and checks, of the agent itself and of tasks."""
+"""The services and checks that an agent registers in Consul, for itself and for tasks."""
 
 from functools import partial
 

@@ -1,4 +1,4 @@
-"""What `outrider discovery serve` says of itself at /metrics."""
+"""The metrics of `outrider discovery serve`."""
 
 from functools import partial
 

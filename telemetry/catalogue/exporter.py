@@ -1,6 +1,6 @@
-"""What `outrider exporter` says beside a Nomad: the cluster from its API, and the exporter itself.
+"""The exporter's metrics about the cluster and about itself.
 
-Series of a server, with the names of our agent's own, stand in the module outrider.
+Server metrics that our agent exports too are in the section `outrider`.
 """
 
 from functools import partial

@@ -1,7 +1,7 @@
-"""Series of neighbours that rules and dashboards use: Prometheus, Alertmanager, and the process collectors.
+"""Metrics of Prometheus, Alertmanager and the process collectors that rules and dashboards use.
 
-Labels are those that Prometheus 2.42 and 3.5, and Alertmanager 0.25 and 0.33, all give; what only the newer ones have is
-named in the meaning. A test holds the entries against whichever of them the machine has.
+The listed labels exist in Prometheus 2.42 and 3.5, and in Alertmanager 0.25 and 0.33. The meaning names labels that
+only the newer versions have. A test compares the entries with the installed programs.
 """
 
 from functools import partial

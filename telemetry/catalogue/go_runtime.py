@@ -1,6 +1,6 @@
-"""Go's own runtime, as client_golang shows it on a real Nomad beside Nomad's series.
+"""Go runtime metrics, which a real Nomad exports through client_golang.
 
-Prometheus and Alertmanager show most of them too; those that rules or dashboards use of theirs stand in `external`.
+Prometheus and Alertmanager export most of them too. The section `external` has those that rules or dashboards use.
 """
 
 from functools import partial

@@ -1,4 +1,4 @@
-"""Heartbeats of clients, as the leader keeps them."""
+"""The leader's heartbeat timers for clients."""
 
 from telemetry.catalogue.metric import server_gauge, server_timer
 

@@ -1,6 +1,6 @@
-"""Jobs as the leader sums them up, and the rescheduling of their failed allocations.
+"""The leader's job summaries, and the rescheduling of failed allocations.
 
-These gauges exist for each task group of each job: on a large cluster they are most of a scrape.
+These gauges exist for each task group. On a large cluster they make up most of a scrape.
 """
 
 import re

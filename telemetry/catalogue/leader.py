@@ -1,4 +1,4 @@
-"""The leader's duties: taking them up, laying them down, and reconciling members."""
+"""Gaining and losing leadership, and reconciling gossip members with Raft peers."""
 
 from functools import partial
 

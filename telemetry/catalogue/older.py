@@ -1,4 +1,4 @@
-"""What older versions of Nomad export and newer ones do not; no rule or dashboard uses it."""
+"""Metrics that only older versions of Nomad export. No rule or dashboard uses them."""
 
 from functools import partial
 

@@ -1,6 +1,6 @@
-"""What a real Nomad cannot say: series of our agent, always present, in base units, sampled at each scrape.
+"""Metrics that our agent adds to Nomad's. They are always present, use base units, and are sampled at each scrape.
 
-Those that `outrider exporter` says too are there for a server while it can read it, as of its last poll.
+The exporter provides some of them for each server that it can read, with the values of its last poll.
 """
 
 from functools import partial

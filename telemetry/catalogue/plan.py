@@ -1,4 +1,4 @@
-"""Plans: what schedulers want, checked and committed one at a time by the leader."""
+"""Plans: the schedulers' placements, which the leader checks and commits one at a time."""
 
 from functools import partial
 

@@ -1,7 +1,6 @@
-"""Raft: consensus among the servers, under the names hashicorp/raft gives its metrics.
+"""Raft consensus among the servers, with the metric names of hashicorp/raft.
 
-The first half is exported by every server that runs Raft; the BoltDB statistics at the end belong to the log store of
-a real Nomad alone.
+Every server exports the first half. Only a real Nomad exports the BoltDB statistics at the end.
 """
 
 from functools import partial

@@ -1,7 +1,7 @@
-"""Calls to servers: how long each took, and how many came.
+"""The number and duration of RPCs to servers.
 
-The latency of a call is measured where it is carried out, not where it is forwarded. Calls that wait for news
-(`Node.GetClientAllocs`, `Eval.Dequeue`) count the waiting.
+The server that executes an RPC measures its latency; a server that forwards it does not. Blocking queries such as
+`Node.GetClientAllocs` and `Eval.Dequeue` include their wait.
 """
 
 from functools import partial

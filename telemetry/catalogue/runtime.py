@@ -1,6 +1,6 @@
-"""The runtime of the agent's process, under the names that Nomad has for Go's.
+"""Runtime metrics of the agent's process, with the names that Nomad uses for the Go runtime.
 
-A Python process has no goroutines and no Go heap; each entry says what stands in its place.
+A Python process has no goroutines and no Go heap, so each entry says what our agent reports instead.
 """
 
 from functools import partial

@@ -1,4 +1,4 @@
-"""The state store and what a server keeps beside it."""
+"""A server's state store and related data."""
 
 from functools import partial
 

@@ -1,7 +1,6 @@
-"""Certificates of an agent that has a `tls` block, on a Nomad from 1.11.3 on and on ours where TLS is switched on.
+"""The certificates of an agent with TLS. Nomad exports these metrics from version 1.11.3.
 
-They are read when the agent loads its configuration: a certificate that was renewed on disk shows only once the agent
-was told to reload.
+The agent reads its certificates with its configuration, so a renewed certificate shows only after a reload.
 """
 
 from telemetry.catalogue.metric import Kind, Metric, Presence, Role, Unit

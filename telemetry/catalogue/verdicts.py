@@ -1,7 +1,7 @@
-"""What `outrider serve` concludes about the servers and clients of a region.
+"""The verdicts of `outrider serve` about the servers and clients of a region.
 
-A verdict is 1 or 0, and absent while it is unknown. It has already waited for a failover or a restart, and a 1 stays until
-the slowest scrape has seen it.
+A verdict is 1 or 0, and absent while it is unknown. It already includes the wait for a failover or a restart. A 1 stays
+until the slowest scraper has seen it.
 """
 
 from functools import partial

@@ -1,7 +1,7 @@
-"""What `outrider exporter` says of the jobs that run on Nomad: three series a task group, and more while one is in trouble.
+"""The exporter's metrics about jobs: three series for each task group, and more while the group has a problem.
 
-Children of a periodic or parameterized job count under their parent. Series of trouble carry what the job's owner chose
-in its `meta`, so that alerts reach the owner's team.
+Children of a periodic or parameterized job count under their parent. Series about a problem have the alert settings
+from the job's `meta` as labels, so that alerts reach the owner's team.
 """
 
 from telemetry.catalogue.metric import Metric, Unit, exporter_gauge
