@@ -80,8 +80,7 @@ DRIVER = decided(
     alerts.DRIVER_UNHEALTHY,
     group=Group.STARTING,
     onset=Onset(scrapes=1, seconds=LIST_SECONDS),
-    hold_why="Longer than a restart of Docker. The client checks Docker every 30 s, and the exporter reads the clients"
-    " every 30 s.",
+    hold_why="Longer than a restart of Docker. The client checks Docker every 30 s.",
     summary=f"The {{{{ $labels.driver }}}} driver is unhealthy on Nomad client {{{{ $labels.client }}}} {_PLACE}.",
     description=f"""
     Check the driver's daemon on the client. {CAUSE} If a task needs this driver, Nomad does not place the task on this

@@ -34,19 +34,24 @@ class Source(Enum):
     DRAINS = "drains", "/v1/node/ID/allocations", 'node { policy = "read" }'
     """The allocations of draining clients."""
 
-    path: str
-    policy: str
+    _path: str
+    _policy: str
 
     def __new__(cls, label: str, path: str = "", policy: str = "") -> Self:
         """Make the label the member's value."""
         member = object.__new__(cls)
-        member._value_, member.path, member.policy = label, path, policy
+        member._value_, member._path, member._policy = label, path, policy
         return member
 
     @property
-    def value(self) -> str:
-        """The label `source`."""
-        return str(self._value_)
+    def path(self) -> str:
+        """The endpoint's path."""
+        return self._path
+
+    @property
+    def policy(self) -> str:
+        """The ACL rule that allows reading it."""
+        return self._policy
 
 
 LIST_SECONDS = 30.0

@@ -9,7 +9,7 @@ window.
 """
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 
 from alert_rules.alerts import monitoring
 from alert_rules.queries.parsing import parse
@@ -187,4 +187,5 @@ def _with_target_labels(text: str, place: Place) -> str:
     if entry is not None and "server" in entry.labels and "instance" in labels:
         labels.setdefault("server", labels["instance"])
     labels = place.moved(labels)
-    return str(replace(node, matchers=tuple(Matcher(name, "=", value) for name, value in sorted(labels.items()))))
+    matchers = ",".join(str(Matcher(name, "=", value)) for name, value in sorted(labels.items()))
+    return f"{node.name}{{{matchers}}}"

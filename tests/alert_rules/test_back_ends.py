@@ -180,7 +180,7 @@ def test_a_threshold_reads_only_scraped_series(name):
     """Grafana writes no staleness markers. One slow evaluation would stay in a recorded series for longer than `for`."""
     rule = rules(GRAFANA).alert(name)
 
-    assert "outrider:" not in rule.named()[1]
+    assert "outrider:" not in str(rule.named()[1])
     assert rule.hold_seconds > max((seconds for _, _, seconds in ranges(pp.parse(rule.expr))), default=0)
 
 

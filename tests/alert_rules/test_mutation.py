@@ -42,7 +42,7 @@ def test_an_expression_written_out_means_the_same(document):
         ("a > 9", {"a >= 9", "a < 9", "a", "a > 18", "a > 4.5"}),
         (
             "a - b < 0",
-            {"(a - b) <= 0", "(a - b) > 0", "a - b", "(a - b) < 1", "a < 0", "b < 0", "(b - a) < 0", "(a + b) < 0"},
+            {"a - b <= 0", "a - b > 0", "a - b", "a - b < 1", "a < 0", "b < 0", "b - a < 0", "a + b < 0"},
         ),
         ("a == 2", {"a != 2", "a >= 2", "a <= 2", "a", "a == 3", "a == 1"}),
         ("a and b", {"a", "b", "b and a", "a unless b"}),
@@ -227,5 +227,5 @@ def test_copies_read_one_another():
 
     assert ["a", "b_m1", "X_m1", "Y", "Z"] == [name_of(copy) for copy in copies]
     assert "b_m1 > 0" == copies[2]["expr"]
-    assert 'scrape_duration_seconds unless ALERTS{alertname=~"X_m1|Z",alertstate="firing"}' == copies[3]["expr"]
+    assert 'scrape_duration_seconds unless ALERTS{alertname=~"X_m1|Z", alertstate="firing"}' == copies[3]["expr"]
     assert 'ALERTS{alertname=~"Y|Z"}' == copies[4]["expr"]
