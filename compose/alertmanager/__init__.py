@@ -1,1 +1,1 @@
-"""Speaks to a running Alertmanager, and reads configurations that others wrote."""
+"""Calls a running Alertmanager, and reads operators' Alertmanager configurations."""

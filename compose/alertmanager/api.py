@@ -1,6 +1,6 @@
-"""Speaks to Alertmanager's API v2: to the first of a pair that answers, since they tell each other of silences.
+"""A client for Alertmanager's API v2. It uses the first peer that responds, because peers replicate silences.
 
-Source: Alertmanager's api/v2/openapi.yaml, the same in 0.25 and 0.33 for what is used here.
+Source: Alertmanager's api/v2/openapi.yaml. The parts used here are the same in 0.25 and 0.33.
 """
 
 import json
@@ -17,7 +17,7 @@ from telemetry.apis.answer_time import AnswerTooLarge, body_of, cause_of
 from telemetry.apis.prometheus_api import Credentials, PrometheusFailure
 
 CONNECT_SECONDS = 3.0
-"""How long one that does not answer may take before the next one is asked."""
+"""How long to wait for a connection before trying the next Alertmanager."""
 ANSWER_SECONDS = 10.0
 ANSWER_BYTES_MAX = 64 * 1024 * 1024
 """Enough for 100,000 silences."""
@@ -25,7 +25,7 @@ _NO_CONTENT_TO_SHOW = 300
 
 
 class AlertmanagerError(Exception):
-    """No Alertmanager answered, or one refused: one sentence with its address, what it said and the remedy."""
+    """No Alertmanager responded, or a request was rejected. The message has the address, response and remedy."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,7 +44,7 @@ class Matcher:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Silence:
-    """A silence as it is asked for; *id* and *state* are Alertmanager's and empty before that."""
+    """A silence. *id* and *state* are empty until Alertmanager assigns them."""
 
     matchers: tuple[Matcher, ...]
     starts_at: datetime
@@ -56,21 +56,21 @@ class Silence:
 
 
 class Alertmanagers:
-    """The Alertmanagers of one configuration, asked in their order until one answers.
+    """The Alertmanagers of one configuration, tried in order until one responds.
 
-    *last* is the address of the one that answered last.
+    *last* is the address that responded most recently.
     """
 
     def __init__(self, urls: Iterable[str], credentials: Credentials | None = None) -> None:
         self._credentials = credentials or Credentials()
-        # An address alone is a URL to people, and would be none to the client.
+        # Users may omit the scheme, but the HTTP client needs it.
         self._urls = [(url if "://" in url else f"http://{url}").rstrip("/") for url in urls]
         self.last = self._urls[0]
 
     def send_alert(
         self, labels: Mapping[str, str], annotations: Mapping[str, str], start: datetime, end: datetime
     ) -> None:
-        """Post one alert that ends by itself."""
+        """Post one alert that resolves at *end*."""
         alert = {
             "labels": dict(labels),
             "annotations": dict(annotations),
@@ -94,7 +94,7 @@ class Alertmanagers:
         return str(json.loads(self._ask("POST", "/api/v2/silences", body))["silenceID"])
 
     def silences(self) -> list[Silence]:
-        """Return the silences that hold now or will, the one that ends first in front."""
+        """Return the active and pending silences, sorted by end time."""
         found = [_silence(each) for each in json.loads(self._ask("GET", "/api/v2/silences"))]
         return sorted((each for each in found if each.state != "expired"), key=lambda each: (each.ends_at, each.id))
 
@@ -107,14 +107,14 @@ class Alertmanagers:
         self._ask("DELETE", f"/api/v2/silence/{silence_id}")
 
     def validity_seconds(self, alert: str) -> float | None:
-        """Return for how long the last sending of *alert* is valid; the shortest of several, None if it does not fire."""
+        """Return the shortest time from last update to expiry among the alerts named *alert*; None if none fires."""
         query = urlencode({"filter": f'alertname="{alert}"'})
         found = json.loads(self._ask("GET", f"/api/v2/alerts?{query}"))
         spans = (_moment(each["endsAt"]) - _moment(each["updatedAt"]) for each in found)
         return min((span.total_seconds() for span in spans), default=None)
 
     def status(self) -> Any:
-        """Return the version, the peers and the loaded configuration as the API gives them; None for another answer."""
+        """Return the API's status (version, peers, loaded configuration); None for an unexpected response."""
         return self._json("/api/v2/status")
 
     def _json(self, path: str) -> Any:
@@ -125,7 +125,7 @@ class Alertmanagers:
             return None
 
     def _ask(self, method: str, path: str, body: Any = None) -> bytes:
-        """Return the answer of the first that gives one; raise AlertmanagerError when none does, or it refuses."""
+        """Return the first response; raise AlertmanagerError if none arrives or the request is rejected."""
         failures = []
         for url in self._urls:
             try:

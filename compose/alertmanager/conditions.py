@@ -23,13 +23,13 @@ class Condition:
         """Return whether a label with the value *text* matches."""
         try:
             is_met = re.fullmatch(self.value, text) is not None if "~" in self.sign else self.value == text
-        except re.error:  # Go has expressions that Python has not
+        except re.error:  # Python does not support all of Go's regex syntax
             return True
         return is_met != self.sign.startswith("!")
 
 
 def conditions_of(rule: yaml.Node, side: str = "") -> Iterator[Condition]:
-    """Yield the conditions of *rule*, in any of Alertmanager's three notations; *side* begins their keys."""
+    """Yield the conditions of *rule*, in any of Alertmanager's three notations; *side* is the prefix of their keys."""
     for sign, name in (("=", f"{side}match"), ("=~", f"{side}match_re")):
         found = node_at(rule, name)
         for key, value in found.value if isinstance(found, yaml.MappingNode) else ():

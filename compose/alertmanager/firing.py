@@ -20,7 +20,7 @@ class _Status(msgspec.Struct, frozen=True):
 
 
 class _Body(msgspec.Struct, frozen=True, rename="camel"):
-    """An alert as either API has it."""
+    """An alert in a response from Alertmanager or Prometheus."""
 
     labels: dict[str, str]
     annotations: dict[str, str] | None = None
@@ -48,19 +48,19 @@ class Firing:
 
 @dataclass(frozen=True, slots=True)
 class AlertSources:
-    """Where alerts are, and which of them belong to the cluster. No Nomad token is sent there."""
+    """Where to read alerts, and how to select the cluster's alerts. These sources never get the Nomad token."""
 
     alertmanagers: Sequence[str] = ()
     prometheuses: Sequence[Prometheus] = ()
     cluster: str = ""
-    """Empty for those of *rules*, or for any."""
+    """If empty, select the clusters of *rules*, or any cluster if there are no rules."""
     rules: RuleSettings | None = None
     login: Credentials | None = None
-    """For the Alertmanagers."""
+    """The login for the Alertmanagers."""
 
     @property
     def dialect(self) -> Dialect:
-        """What the labels are called."""
+        """The label names in use."""
         return self.rules.dialect if self.rules else Dialect()
 
     def place(self, region: str) -> dict[str, Sequence[str]]:

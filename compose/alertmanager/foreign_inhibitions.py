@@ -1,8 +1,8 @@
-"""Finds the inhibition rules of an operator's own Alertmanager that would silence our alerts.
+"""Finds the rules in an operator's Alertmanager configuration that would inhibit our alerts.
 
-For Alertmanager, a label under `equal` is equal if both alerts lack it. So a rule meant for one machine, with
-`equal: [instance]`, also lets any critical alert without `instance` silence every warning about a cluster as a whole.
-Source: prometheus/alertmanager issues 507 and 1727; tried on 0.25 and 0.33.
+Alertmanager treats a label under `equal` as equal if it is missing from both alerts. So a rule meant for one machine,
+with `equal: [instance]`, also lets any critical alert without `instance` inhibit every cluster-wide warning. Source:
+prometheus/alertmanager issues 507 and 1727; tried on 0.25 and 0.33.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
@@ -24,7 +24,7 @@ class OurAlert:
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """A rule at *line* that can silence *alerts*, because they lack *label*; empty if the rule has no `equal`."""
+    """A rule at *line* that can inhibit *alerts* because they have no *label* (empty if the rule has no `equal`)."""
 
     line: int
     alerts: tuple[str, ...]
@@ -32,9 +32,9 @@ class Finding:
 
 
 def findings(text: str, ours: Iterable[OurAlert], places: Collection[str]) -> Iterator[Finding]:
-    """Yield what stands under `inhibit_rules` of *text*, a valid alertmanager.yml, and can silence any of *ours*.
+    """Yield the `inhibit_rules` in *text*, a valid alertmanager.yml, that can inhibit any of *ours*.
 
-    *places* are the labels of cluster and region. Many alerts share them, so they do not count under `equal`.
+    *places* are the cluster and region labels. Many alerts share them, so they do not count under `equal`.
     """
     alerts = tuple(ours)
     top = load_nodes(text)
@@ -49,13 +49,16 @@ def findings(text: str, ours: Iterable[OurAlert], places: Collection[str]) -> It
             if label is not None and all(_can_hold(condition, alert) for condition in targets):
                 silenced[alert.labels["alertname"]] = label
         if silenced:
-            # The finding names one label, and only if all these alerts lack one.
+            # Name a label only if each of these alerts is inhibited because of a missing label.
             label = "" if "" in silenced.values() else next(iter(silenced.values()))
             yield Finding(rule.start_mark.line + 1, tuple(sorted(silenced)), label)
 
 
 def _lacked(alert: OurAlert, equal: list[str], conditions: tuple[Condition, ...]) -> str | None:
-    """Return the label that *alert* lacks, so that the rule applies; "" without `equal`; None if it does not apply."""
+    """Return the missing label that lets the rule inhibit *alert*.
+
+    Returns "" if the rule has no `equal`, and None if the rule does not apply.
+    """
     lacked = [name for name in equal if name not in alert.surely]
     if equal and not lacked:
         return None

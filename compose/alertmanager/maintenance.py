@@ -1,4 +1,4 @@
-"""What a maintenance silence matches, and which alerts still come while it holds.
+"""Plans maintenance silences: which alerts they match, and which alerts still notify.
 
 Pure. A silence never covers the loss of the quorum or of the leader, because these show that the maintenance has gone
 wrong. Each silence names our alerts, because other programs may use the same Alertmanager.
@@ -22,7 +22,7 @@ NEVER_SILENCED = OUTAGE
 AT_RISK = "NomadQuorumAtRisk"
 _CLIENT_ALERTS = ("NomadManyClientsDown",)
 _ABOUT_ALERTING = frozenset(spec.alert for spec in monitoring.ALERTS)
-"""Alerts of no region: a region's maintenance must not hide that Prometheus or Alertmanager fails."""
+"""Alerts about the monitoring. Maintenance of a region must not hide a failing Prometheus or Alertmanager."""
 
 
 class MaintenanceError(ValueError):
@@ -30,7 +30,7 @@ class MaintenanceError(ValueError):
 
 
 class NotListedError(MaintenanceError):
-    """The settings have no server or client with this name; *is_near* if one has a similar name."""
+    """The settings list no server or client with this name. *is_near* is true if they list a similar name."""
 
     def __init__(self, sentence: str, *, is_near: bool) -> None:
         super().__init__(sentence)
@@ -59,11 +59,11 @@ class Where:
 
 
 def plan_agent(settings: Settings, name: str, where: Where, *, with_risk: bool) -> Plan:
-    """Return the silence of one server or client; *where* says which, where several have that name.
+    """Return the silence for one server or client. *where* chooses between agents with the same name.
 
-    An operator's own Prometheus may call it by its address, so the silence matches name and address.
-    Raises NotListedError for a name that is not known, and MaintenanceError for one that is in several places, and for
-    *with_risk* where nothing would be at risk.
+    An operator's Prometheus may label the agent by address, so the silence matches both name and address. Raises
+    NotListedError for an unknown name. Raises MaintenanceError for an ambiguous name, and for *with_risk* if nothing
+    would be at risk.
     """
     found, role, address = _find(settings, name, where)
     instance = Matcher(_label(settings.rules, "instance"), alternatives(dict.fromkeys((name, address))), is_regex=True)
@@ -81,7 +81,7 @@ def plan_agent(settings: Settings, name: str, where: Where, *, with_risk: bool) 
 
 
 def plan_unlisted(settings: Settings, name: str, where: Where) -> Plan:
-    """Return the silence of an agent that Prometheus finds by itself: *name* is its label `instance`."""
+    """Return the silence for an agent that Prometheus discovers. *name* is its `instance` label."""
     regions = _regions(settings, where)
     # The matchers that all possible regions share.
     places = [set(_of_region(settings, region)) for region in regions]
@@ -173,7 +173,10 @@ def _clusters(regions: list[Region]) -> str:
 
 
 def _risk_of(region: Region, name: str, *, with_risk: bool) -> str:
-    """Return what the loss of one server does to *region*, empty for nothing; raise MaintenanceError when *with_risk* asks for nothing."""
+    """Return the risk to *region* of losing one server; empty if there is none.
+
+    Raises MaintenanceError if *with_risk* is set but has no alert to silence.
+    """
     left, quorum = region.expected_servers - 1, region.quorum
     if left < quorum:
         if with_risk:

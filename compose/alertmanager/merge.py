@@ -1,6 +1,6 @@
 """Adds our parts to an operator's Alertmanager configuration, and changes nothing else.
 
-What an earlier merge put in is taken out first, so merging again gives the same bytes.
+Parts from an earlier merge are removed first, so merging again gives the same bytes.
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -20,12 +20,12 @@ MERGED = "# Merged by `outrider build --merge-alertmanager`: Outrider added the 
 def merge(
     existing: str, parts: Mapping[str, list[Any]], *, prefix: str, mark: str, file: str, wanted: Iterable[str] = ()
 ) -> str:
-    """Return *existing*, the text of an alertmanager.yml, with *parts* in it; *file* names it in errors.
+    """Merge *parts* into *existing*, the text of an alertmanager.yml. *file* is the name to use in errors.
 
-    *parts* are those of a fragment: `routes` go first into the tree, all else to the end of its list. What is ours is
-    known by *prefix* of its name, inhibitions by the matcher *mark*, templates by their file name. Raises
-    SettingsError when *existing* is no Alertmanager configuration, hides where routes are, or lacks a receiver that is
-    *wanted* of it.
+    *parts* come from a fragment: `routes` go first in the routing tree, and other entries go last in their lists. Our
+    entries are recognised by the name *prefix*, our inhibitions by the matcher *mark*, and our templates by file name.
+    Raises SettingsError if *existing* is not an Alertmanager configuration, its routes cannot be located, or a *wanted*
+    receiver is missing.
     """
     _check(read_nodes(existing, file), wanted, file)
     ours: dict[str, Callable[[yaml.Node], bool]] = {
@@ -41,7 +41,7 @@ def merge(
 
 
 def replaced(existing: str, merged: str, *, prefix: str) -> list[str]:
-    """Return the receivers of an earlier merge in *existing*, named by *prefix*, that *merged* lacks or has otherwise."""
+    """Return our receivers in *existing*, recognised by *prefix*, that *merged* removes or changes."""
     before, after = (_receivers_of(text, prefix) for text in (existing, merged))
     return [name for name, receiver in before.items() if after.get(name) != receiver]
 
@@ -56,10 +56,11 @@ def _appended(items: list[Any], is_ours: Callable[[yaml.Node], bool], old: list[
 
 
 def _routes(ours: list[Any], prefix: str, old: list[yaml.Node]) -> list[yaml.Node]:
-    """Return *ours* before the other routes. Every merged settings file gets the alerts that name no cluster.
+    """Return *ours* followed by the other routes.
 
-    The route of each takes them all, so it passes them on where later ones of ours take them too; the last keeps them
-    from the operator's.
+    Alerts without a cluster must reach the receivers of every merged settings file. Each file's route matches all of
+    these alerts, so it sets `continue` if a later route of ours matches them too. The last such route does not, which
+    keeps the alerts out of the operator's routes.
     """
     routes = [*map(node_of, ours), *(node for node in old if text_at(node, "receiver") != prefix + NOBODY)]
     taken = [_taken_by_name(route) for route in routes]
@@ -74,7 +75,7 @@ def _routes(ours: list[Any], prefix: str, old: list[yaml.Node]) -> list[yaml.Nod
 
 
 def _taken_by_name(route: yaml.Node) -> set[tuple[str, bool]]:
-    """Return the alerts that *route*, one of ours, takes from every cluster, and whether it needs our label on them."""
+    """Return the alerts that our *route* matches in every cluster, and whether it requires our label."""
     matchers, receiver = list(map(text_at, items_at(route, "matchers"))), text_at(route, "receiver")
     others = [each for each in matchers if not each.startswith(f"{OWN_LABEL}=")]
     if len(others) != 1 or not (receiver.startswith(PREFIX) and receiver.endswith(f"/{NOBODY}")):

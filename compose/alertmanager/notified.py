@@ -1,7 +1,7 @@
-"""Whom a running Alertmanager notifies of an alert, by the configuration that it has loaded; pure.
+"""Finds the receivers that a running Alertmanager notifies of an alert, from its loaded configuration; pure.
 
-Source: Alertmanager, `status` of its API v2, whose `config.original` is that configuration without secrets, and the
-rules by which an alert finds its routes.
+Source: Alertmanager's routing rules, and `status` in its API v2, where `config.original` is the loaded configuration
+without secrets.
 """
 
 import re
@@ -16,21 +16,21 @@ _MATCHER = re.compile(r"""\s*"?(?P<name>[^"=!~\s]+)"?\s*(?P<operator>=~|!~|!=|=)
 
 @dataclass(frozen=True, slots=True)
 class Routing:
-    """The routes of an Alertmanager, and those of its receivers that send anything."""
+    """The routes of an Alertmanager, and the receivers that send notifications."""
 
     version: str
     route: Mapping[str, Any]
     notifying: tuple[str, ...]
     names: tuple[str, ...] = ()
-    """Of all its receivers and time intervals."""
+    """The names of all receivers and time intervals."""
 
     def notified(self, labels: Mapping[str, str]) -> tuple[str, ...]:
-        """Return the receivers that are sent an alert with *labels*, each once; mute times are not looked at."""
+        """Return the distinct receivers that get an alert with *labels*. Mute times are ignored."""
         return tuple(name for name in dict.fromkeys(_receivers(self.route, labels, "")) if name in self.notifying)
 
 
 def read_routing(status: Any) -> Routing:
-    """Return the routing in an answer of /api/v2/status. Raises ValueError for what is none, YamlError for its YAML."""
+    """Parse the routing in a /api/v2/status response. Raises ValueError if malformed, YamlError for invalid YAML."""
     try:
         config = load_values(status["config"]["original"])
         version = str(status["versionInfo"]["version"])
@@ -46,7 +46,7 @@ def read_routing(status: Any) -> Routing:
 
 
 def _receivers(route: Mapping[str, Any], labels: Mapping[str, str], outer: str) -> Iterator[str]:
-    """Yield who gets the alert of a route that it matches: of each child that it matches, else of the route itself."""
+    """Yield the receivers of the child routes that match the alert, or the receiver of *route* if no child matches."""
     receiver = str(route.get("receiver") or outer)
     is_taken = False
     for child in route.get("routes") or ():
@@ -60,7 +60,7 @@ def _receivers(route: Mapping[str, Any], labels: Mapping[str, str], outer: str) 
 
 
 def _matchers(route: Mapping[str, Any]) -> Iterator[tuple[str, str, str]]:
-    """Yield name, operator and value of each matcher, of the older forms too."""
+    """Yield the name, operator and value of each matcher, including `match` and `match_re`."""
     for name, value in (route.get("match") or {}).items():
         yield str(name), "=", str(value)
     for name, value in (route.get("match_re") or {}).items():

@@ -1,7 +1,7 @@
-"""Lets alerts about a job reach the route that an operator's Alertmanager has for the job's team; pure.
+"""Sends alerts about a job to the operator's existing route for the job's team; pure.
 
-Our route comes first and passes nothing on, so the operator's tree is copied below it. In the copy only the routes that
-ask for a `team` notify. They keep their receivers, times and sub-routes.
+Our route comes first and does not set `continue`, so the operator's tree is copied below it. In the copy, only routes
+that match on `team` notify. They keep their receivers, timings and child routes.
 """
 
 from collections.abc import Collection
@@ -59,7 +59,7 @@ def _notified(settings: RuleSettings, severity: Severity) -> frozenset[str]:
 def _copies(
     parent: yaml.Node | None, inherited: str, notified: Collection[str], nobody: str, *, is_of_team: bool
 ) -> list[dict[str, Any]]:
-    """Return the routes below *parent* up to the last one that leads to a team. The *notified* get nothing twice."""
+    """Copy the routes below *parent*, up to the last that leads to a team. *notified* receivers get no duplicates."""
     copies: list[dict[str, Any]] = []
     needed = 0
     for route in items_at(parent, "routes"):

@@ -1,4 +1,4 @@
-"""What an operator's routes mean for our alerts: their quiet hours, and names that both of us use; pure."""
+"""Finds the quiet hours in an operator's routes, and the alert names that they share with ours; pure."""
 
 from collections.abc import Collection, Iterator, Mapping
 from copy import deepcopy
@@ -37,7 +37,7 @@ def with_quiet_hours(ours: dict[str, Any], root: yaml.Node | None, settings: Rul
         scope = [equal(*pair) for pair in place.items()] if len(settings.regions) > 1 else []
         for number, times in enumerate(found if all(found) else (), start=1):
             both = {key: listed for key in _TIMES if (listed := [*ours.get(key, ()), *times.get(key, ())])}
-            # A route inherits no times.
+            # A child route does not inherit time intervals.
             below = [deepcopy(each | both) for each in ours["routes"]]
             matchers = [equal("severity", _WARNING), *scope]
             quiet.append({"matchers": matchers, **both, "continue": number < len(found), "routes": below})
@@ -45,7 +45,7 @@ def with_quiet_hours(ours: dict[str, Any], root: yaml.Node | None, settings: Rul
 
 
 def named_alerts(route: yaml.Node | None, names: Collection[str]) -> set[str]:
-    """Return those of *names* that one of the operator's routes below *route* asks for literally."""
+    """Return the alert *names* that an operator's route below *route* matches literally."""
     found: set[str] = set()
     for child in _children(route):
         asked = (each.value for each in conditions_of(child) if each.name == "alertname" and each.sign[0] == "=")
@@ -58,7 +58,7 @@ def _children(route: yaml.Node | None) -> list[yaml.Node]:
 
 
 def _ends(route: yaml.Node | None, labels: Mapping[str, str], outer: str) -> Iterator[tuple[str, dict[str, list[str]]]]:
-    """Yield the receiver and the times of each route at which an alert with *labels* ends."""
+    """Yield the receiver and time intervals of each route that finally handles an alert with *labels*."""
     receiver, is_taken = text_at(route, "receiver") or outer, False
     for child in _children(route):
         if all(each.holds(labels.get(each.name, "")) for each in conditions_of(child)):
