@@ -1,1 +1,1 @@
-"""The commands of `outrider`, each in the file of its name."""
+"""The `outrider` commands, one module per command."""

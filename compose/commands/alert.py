@@ -43,7 +43,7 @@ def list_command(file: Path) -> None:
     width = max(len(rule.alert) for rule in alerts) + 2
     click.echo(f"{'Alert':<{width}}{'Severity':<10}{'Hold':<8}{'Promise':<10}Receivers")
     for rule in alerts:
-        # Alerts about Prometheus may have no cluster. Receivers of certain clusters do not get them.
+        # Alerts about Prometheus may have no cluster label. Receivers that filter by cluster do not get them.
         labels = {**rule.labels, **({} if "cluster" in rule.surely_labelled else {"cluster": ""})}
         names = ", ".join(receivers_of(settings.rules, rule.alert, rule.severity.value, labels))
         promise = format_duration(rule.promised_seconds(times) + rule.stated_seconds)

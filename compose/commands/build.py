@@ -35,7 +35,7 @@ from telemetry.shared.terminal import fail, say
 from telemetry.shared.whole_files import NotWritten
 
 _SMALL, _MOST = 2, 7
-"""Servers of a region: up to the first number, the loss of one is an outage; above the second, writes become slow."""
+"""Servers per region. With _SMALL or fewer, losing one is an outage. With more than _MOST, writes become slow."""
 _THEIRS = click.Path(path_type=Path, exists=True, dir_okay=False)
 
 
@@ -113,7 +113,7 @@ def build_command(
         if reason := refusal(settings):
             raise SettingsError(f"{file}: {reason}")
         files = generate.artefacts(settings)
-        # Alertmanager first: it has our routes before the first alert arrives.
+        # Update Alertmanager first, so that it has our routes before the first alert arrives.
         merges = (
             [faithful(existing, lambda: generate.alertmanager_merge(settings, existing, to_teams=not no_team_routes))]
             if existing
@@ -156,7 +156,7 @@ def _check_current(settings: Settings, out: Path) -> int:
 
 
 def _report(checks: Sequence[generate.Check]) -> bool:
-    """Print what promtool and amtool said, and return whether they refused nothing."""
+    """Print the output of promtool and amtool, and return True if no check failed."""
     if passed := [each.name for each in checks if each.passed]:
         say(f"checked {', '.join(passed)}")
     say(*(each.output for each in checks if each.passed is None and each.output))
@@ -198,7 +198,7 @@ def _advice(settings: Settings, out: Path, merges: Sequence[Merged], *, applies:
 
 
 def _foresee(settings: Settings, merges: Sequence[Merged]) -> None:
-    """Print what applying *merges* will do to the alerts, and end the command if it would do harm."""
+    """Print how *merges* will affect the alerts, and exit if they would cause false or missed pages."""
     if any(merged.dangers for merged in merges):
         fail("Error: nothing was applied, because the merge would cause false or missed pages; see the warning above")
     say(*forecast.firing(settings))
@@ -218,7 +218,7 @@ def _foresee(settings: Settings, merges: Sequence[Merged]) -> None:
 
 
 def _undo(settings: Settings, prometheus: Path | None, alertmanager: Path | None, *, dry_run: bool) -> None:
-    # Prometheus first: Alertmanager has our routes until the last alert has arrived.
+    # Update Prometheus first, so that Alertmanager keeps our routes until the last alert has arrived.
     files = {PROMETHEUS: prometheus, ALERTMANAGER: alertmanager}
     for planned in [undo.removal(settings, program, file) for program, file in files.items() if file]:
         if dry_run:
@@ -249,7 +249,7 @@ def _apply(settings: Settings, merges: Sequence[Merged], *, verifies: bool) -> N
 
 
 def _progress(merged: Merged, *, is_loaded: bool) -> str:
-    """Return how far an `--apply` that stopped got with one file."""
+    """Describe the state of one file after `--apply` stopped early."""
     if is_loaded:
         return "merged and reloaded"
     with suppress(OSError):
@@ -311,6 +311,6 @@ def notes(settings: Settings) -> Iterator[str]:
 
 
 def _leaves(channel: Channel) -> bool:
-    """Return whether *channel* sends to another machine. Only a webhook on this host, or in a container beside it, does not."""
+    """Return whether *channel* sends to another machine: true except for a webhook on this host or in a container."""
     host = urlsplit(channel.url or "").hostname if isinstance(channel, Webhook) else None
     return host is None or ("." in host and host != LOOPBACK)

@@ -1,4 +1,4 @@
-"""`outrider check`: what would keep alerts from working, on a cluster and its Prometheus."""
+"""`outrider check`: finds problems in a cluster and its Prometheus that would keep alerts from working."""
 
 import sys
 import threading
@@ -63,7 +63,7 @@ from telemetry.shared.address import watcher
 from telemetry.shared.terminal import say
 
 SECOND_LOOK_SECONDS = 5.0
-"""Pause before missing series are looked for again: those that are updated once a minute may expire for a moment."""
+"""Delay before checking missing series again. Series that update once a minute may briefly expire."""
 
 
 @click.group("check", invoke_without_command=True)
@@ -199,7 +199,7 @@ def _notes(facts: Facts, silent: Sequence[Silent], file: Path) -> Iterator[str]:
 
 
 def _settings(file: Path | None, api: ApiSettings) -> tuple[Settings | None, ApiSettings]:
-    """Return the settings in *file*, and *api* with their TLS files and token; ends the command if they are invalid."""
+    """Return the settings in *file*, and *api* with their TLS files and token. Exit if they are invalid."""
     if file is None:
         return None, api
     with errors_as_sentences(SettingsError, code=report.COULD_NOT_LOOK):
@@ -211,7 +211,7 @@ def _settings(file: Path | None, api: ApiSettings) -> tuple[Settings | None, Api
 def gathered(
     settings: Settings | None, file: Path, api: ApiSettings, addresses: Sequence[str], prometheus: Sequence[str]
 ) -> Facts:
-    """Ask everything that is named, and return what was said."""
+    """Query all configured agents and services, and return the facts."""
     prometheus_facts = _asked_prometheus(settings, prometheus)
     wanted = _wanted(settings, file, api, addresses, prometheus_facts)
     agents = ask_agents(wanted, api)
@@ -284,7 +284,7 @@ def _wanted(
     addresses: Sequence[str],
     watchers: Sequence[PrometheusFacts],
 ) -> list[Wanted]:
-    """Return the agents to ask: those at *addresses*, else those of *settings*, else the one of *api*."""
+    """Return the agents to query: from *addresses* if given, else from *settings*, else from *api*."""
     if addresses or settings is None:
         return [Wanted(address) for address in addresses or (api.address,)]
     is_https = settings.description.access.is_https
@@ -300,7 +300,7 @@ def _wanted(
 
 
 def _regions(agents: Sequence[AgentFacts], api: ApiSettings, names: Mapping[str, str]) -> tuple[RegionFacts, ...]:
-    """Ask one agent of each region, a server if one answers. *names* has the name in the certificate by URL."""
+    """Query one agent per region, preferably a server. *names* maps each URL to its TLS server name."""
     asked: dict[str, AgentFacts] = {}
     for agent in sorted(agents, key=lambda each: Role.SERVER not in each.roles):
         if agent.answered:
@@ -361,7 +361,7 @@ def compared(
     again: Callable[[AgentFacts], AgentFacts],
     pause: Callable[[float], object] | None = None,
 ) -> list[Difference]:
-    """Return the differences between agents and the catalogue. For missing series, an agent is asked twice, by *again*."""
+    """Compare the agents with the catalogue. If series are missing, call *again* to scrape the agent once more."""
     found = {agent.place: _compare(agent) for agent in agents}
     doubtful = [agent for agent in agents if _missing(found[agent.place])]
     if doubtful:
@@ -375,7 +375,7 @@ def compared(
 
 
 def _once(differences: Iterable[Difference]) -> list[Difference]:
-    """Return each difference once, with its first agent and the number of others."""
+    """Return each difference once, with the first affected agent and a count of the others."""
     alike: dict[tuple[Problem, str, str], list[Difference]] = {}
     for each in differences:
         alike.setdefault((each.problem, each.finding.metric, each.finding.seen), []).append(each)

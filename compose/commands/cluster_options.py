@@ -1,4 +1,4 @@
-"""The options of `outrider configure`: whom to ask, and how. An outrider.yaml that it wrote has those of the last time."""
+"""The connection options of `outrider configure`. The generated outrider.yaml records them for the next run."""
 
 import contextlib
 import functools
@@ -22,7 +22,7 @@ from telemetry.cli.credentials import taken_credentials, with_credentials
 
 TIMEOUT_SECONDS = 10.0
 _NOT_OURS = frozenset({"NOMAD_REGION", "NOMAD_NAMESPACE"})
-"""Ignored: the region is that of the agent, and the namespace that of the settings, whatever shell asks."""
+"""Ignored, so that every shell gives the same result. The agent sets the region, and the settings the namespace."""
 _FILES = ("ca_cert", "client_cert", "client_key")
 _OF_NOMAD = (*_FILES, "tls_server_name")
 _WATCHERS = ("prometheus", "alertmanager", "grafana")
@@ -70,7 +70,7 @@ _OPTIONS = (
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Asked:
-    """Whom to ask, and how; an empty text for a program that was not named."""
+    """The addresses and credentials to query with. An address is empty if it was not given."""
 
     api: ApiSettings
     prometheus: str = ""
@@ -82,7 +82,7 @@ class Asked:
 
     @property
     def command(self) -> str:
-        """The command that asks the same again; without secrets."""
+        """The command line that repeats this run, without secrets."""
         words = ["outrider", "configure", "--nomad", _public(self.api.address)]
         for name in _OF_NOMAD:
             words += [f"--{name.replace('_', '-')}", text] if (text := getattr(self.api, name)) else []
@@ -96,13 +96,13 @@ class Asked:
 
 
 def asks_around(command: Callable[[Asked, Path], None]) -> Callable[..., None]:
-    """Give *command* the options, as whom to ask and the file to write."""
+    """Add the options to *command*, which receives them as an `Asked` and the output file."""
 
     @functools.wraps(command)
     def wrapped(*, file: Path, **options: Any) -> None:
         known = _remembered(file)
         if options["prometheus"] and _public(options["prometheus"]) != known.get("prometheus"):
-            # Another address must not get the login of the last one.
+            # Do not send the previous address's login to a new address.
             known = {name: text for name, text in known.items() if not name.startswith("prometheus_")}
         given = {name: text or known.get(name) for name, text in options.items()}
         api = replace(chosen_api(given, needs_address=True), timeout_seconds=TIMEOUT_SECONDS)

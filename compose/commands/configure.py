@@ -1,4 +1,4 @@
-"""`outrider configure`: from a running cluster to an outrider.yaml that builds."""
+"""`outrider configure`: generates a valid outrider.yaml from a running cluster."""
 
 from contextlib import suppress
 from dataclasses import replace
@@ -62,7 +62,7 @@ def configure_command(asked: Asked, file: Path) -> None:
 
 
 def _settings_in(text: str) -> Settings | None:
-    """Return the settings of the present file; None if there is none, or if it is invalid."""
+    """Return the settings in the existing file; None if it is missing or invalid."""
     try:
         return parse_settings(text)
     except SettingsError:

@@ -20,7 +20,7 @@ from telemetry.apis.tokens import GRAFANA_NAMES, TokenError, token_or_remedy
 
 FOLDER_UID = "outrider"
 _KEPT_BY_GRAFANA = frozenset({"id", "version", "iteration"})
-"""What Grafana adds to a dashboard that it keeps."""
+"""Fields that Grafana adds to a stored dashboard."""
 _DIFFERENCES_SHOWN = 20
 
 _F = TypeVar("_F", bound=Callable[..., Any])

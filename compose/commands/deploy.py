@@ -49,7 +49,7 @@ _SAVED = {
     "program": ("serve", "program"),
     "grafana": ("grafana", "enabled"),
 }
-"""The options that are saved, and their places below `deploy` in outrider.yaml."""
+"""The options that are saved, and their paths below `deploy` in outrider.yaml."""
 _PLACES = {"grafana": "Grafana", "prometheus": "Prometheus", "alertmanager": "Alertmanager", "serve": "Incidents"}
 
 
@@ -160,7 +160,7 @@ def prepare_command(data: Path, items: tuple[str, ...], *, follow: bool = False)
 
 
 def _configured(api: ApiSettings) -> str:
-    """Return the file that `outrider configure` would write, without the advice on what this command sets itself."""
+    """Return the file that `outrider configure` would write, without advice about settings that `deploy` manages."""
     found = Found(cluster=ask_nomad(api, MANAGEMENT_TOKEN))
     for server in found.cluster.servers:
         if server.problem:

@@ -1,4 +1,4 @@
-"""`outrider drill`: faults on a cluster of its own, and what a receiver got."""
+"""`outrider drill`: injects faults into a disposable cluster and reports which notifications arrived."""
 
 import os
 import random
@@ -55,12 +55,11 @@ PROCESSES = "processes"
 COMPOSE = "compose"
 OUT = Path(".outrider/drill")
 LANES = 5
-"""Clusters at one time: an idle one of five servers and six clients takes a twentieth of a core, and a drill is mostly
-waiting."""
+"""Concurrent clusters. Drills mostly wait, and five idle servers with six clients use a twentieth of a core."""
 LANES_MAX = 16
 PORT_BASE = 28_000
 CLIENTS = 6
-"""A third of them is more than one."""
+"""Enough that a third of the clients is more than one client."""
 CLIENTS_MAX = 8
 RANDOM_MINUTES = 30.0
 _OF_RANDOM = frozenset({"random_seed", "plan", "minutes", "nomad", "out", "port_base", "tools", "stacks"})
@@ -232,7 +231,7 @@ def drill_command(
     sizes = SIZES if options["servers"] is None else (int(options["servers"]),)
     if options["via"] == COMPOSE:
         _check_compose(sizes)
-        # compose.yaml has three servers, and one run of it at a time is enough for a machine.
+        # compose.yaml has three servers, and one copy at a time is enough load for a machine.
         sizes, options["lanes"], options["clients"] = sizes[:1], 1, len(CONTAINER_CLIENTS)
     jobs = jobs_of(faults, sizes, options["repeat"])
     if not jobs:
@@ -257,14 +256,14 @@ def drill_command(
 
 
 def exit_code(board: Scoreboard, wanted: int) -> int:
-    """Return 0 when every verdict is ok, 130 for a drill that was broken off, else 1."""
+    """Return 0 if every verdict is ok, 130 if the drill was interrupted, else 1."""
     if len(board.runs) < wanted:
         return _INTERRUPTED
     return 0 if board.verdict is Grade.OK else 1
 
 
 def listing(faults: Sequence[Fault]) -> list[str]:
-    """Return a line for each fault and each size of cluster with the shipped promises, and what cannot be made yet."""
+    """List each fault and cluster size with its default promises, then the faults that cannot be injected yet."""
     lines = []
     settings = {size: _settings(size) for size in SIZES}
     rules = {size: rule_set(settings[size]) for size in SIZES}
@@ -287,7 +286,7 @@ def _arrival(arrival: Arrival, rules: RuleSet, settings: RuleSettings) -> str:
 
 
 def _faults(names: Sequence[str], *, via: str) -> tuple[Fault, ...]:
-    """Return the faults called *names*, every one that is made that way when there are none."""
+    """Return the faults called *names*. Without names, return all faults that this kind of drill supports."""
     try:
         chosen = tuple(find(name) for name in names)
     except KeyError as error:
@@ -305,7 +304,7 @@ def _faults(names: Sequence[str], *, via: str) -> tuple[Fault, ...]:
 
 
 def _on_stacks(faults: Sequence[Fault], options: dict[str, Any], *, churn: float | None) -> tuple[Fault, ...]:
-    """Return *faults* for clusters that stacks watch. Those always have an exporter, so more faults share one."""
+    """Adapt *faults* to clusters monitored by stacks. These always run an exporter, so more faults share a cluster."""
     others = {"--churn": churn is not None, "--fast": options["fast"], "--via compose": options["via"] == COMPOSE}
     for option, is_given in others.items():
         if is_given:
@@ -314,7 +313,7 @@ def _on_stacks(faults: Sequence[Fault], options: dict[str, Any], *, churn: float
 
 
 def _version(nomad: Path | None, *, via: str) -> str:
-    """Return the version of the real Nomad that is drilled, nothing for our own agent."""
+    """Return the version of the real Nomad under test, or "" for our own agent."""
     if nomad is None:
         return ""
     if via == COMPOSE:
@@ -337,7 +336,7 @@ def _check_compose(sizes: Sequence[int]) -> None:
 def _run(
     jobs: Sequence[Job], say: Callable[[str], None], options: dict[str, Any]
 ) -> tuple[Scoreboard, BaseException | None]:
-    """Run *jobs*; an interrupt or an error ends it in order and gives what was run so far."""
+    """Run *jobs*. After an interrupt or an error, stop cleanly and return the results so far."""
     clock = SystemClock()
     pause = Pause(clock)
     stages = _Stages(pause, options)
@@ -364,7 +363,7 @@ def _run(
 
 
 def _churn(minutes: float, options: dict[str, Any]) -> int:
-    """Do healthy change for *minutes* and return the exit code."""
+    """Make harmless changes for *minutes* and return the exit code."""
     clock, seed = SystemClock(), options["seed"]
     pause = Pause(clock)
     say = _printer(to_stderr=False)
@@ -388,7 +387,7 @@ def _churn(minutes: float, options: dict[str, Any]) -> int:
 
 
 def _given() -> dict[str, str]:
-    """Return the parameters on the command line, and how each is written."""
+    """Map each parameter that the user gave to its spelling on the command line."""
     context = click.get_current_context()
     return {
         each.name: each.opts[0] if isinstance(each, click.Option) else "FAULT"
@@ -469,7 +468,7 @@ def _read_record(file: Path) -> Record:
 
 @contextmanager
 def _interruptible(pause: Pause, say: Callable[[str], None]) -> Iterator[None]:
-    """Let SIGINT and SIGTERM end the waits, so that clusters are ended in order; nothing is raised amid anything."""
+    """Make SIGINT and SIGTERM cancel the waits instead of raising mid-operation, so that clusters stop cleanly."""
 
     def interrupt(_number: int, _frame: FrameType | None) -> None:
         if not pause.is_stopped:
@@ -486,7 +485,7 @@ def _interruptible(pause: Pause, say: Callable[[str], None]) -> Iterator[None]:
 
 @contextmanager
 def _explained() -> Iterator[None]:
-    """Turn what keeps a cluster from running into one sentence."""
+    """Turn errors that keep a cluster from running into a short message."""
     try:
         yield
     except (LocalError, ToolError, SettingsError, NoPorts, Unquiet, ApiFailure) as error:
@@ -496,7 +495,7 @@ def _explained() -> Iterator[None]:
 
 
 class _Stages:
-    """Makes stages with ports and folders of their own."""
+    """Creates stages, each with separate ports and a separate folder."""
 
     def __init__(self, pause: Pause, options: dict[str, Any]) -> None:
         self.times = times_of(fast=options["fast"])
@@ -553,7 +552,7 @@ def _read(file: Path) -> Scoreboard:
 
 
 def _joined(kept: Scoreboard, board: Scoreboard, file: Path | None, *, adds: bool) -> Scoreboard:
-    """Return both in one; a drill that was made otherwise stands alone, for its runs must not be lost."""
+    """Merge the two scoreboards. If they are incompatible, return *board* alone, so that its runs are not lost."""
     try:
         return joined(kept, board, adds=adds)
     except ValueError as error:
@@ -562,7 +561,7 @@ def _joined(kept: Scoreboard, board: Scoreboard, file: Path | None, *, adds: boo
 
 
 def _write(board: Scoreboard, out: Path, page: Path | None) -> None:
-    """Write the scoreboard in every form."""
+    """Write the scoreboard in every format."""
     files = [
         File(out / "scoreboard.json", to_json(board)),
         File(out / "scoreboard.html", html.board_html(board)),

@@ -1,4 +1,4 @@
-"""`outrider exporter`: reads from Nomad's API what its metrics lack, and serves it to Prometheus."""
+"""`outrider exporter`: serves Prometheus the data that Nomad has in its API but not in its metrics."""
 
 import logging
 from dataclasses import replace

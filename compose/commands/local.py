@@ -25,7 +25,7 @@ _F = TypeVar("_F", bound=Callable[..., Any])
 _SHIPPED = LocalSettings()
 _DOES_COLUMN = 26
 EXPORTER_OFFSET = 4
-"""From the first agent's first port: an agent has ten and uses four."""
+"""Offset from the first agent's first port. Each agent reserves ten ports and uses four."""
 
 
 _folder = click.option(
@@ -113,7 +113,7 @@ def up_command(
 
 
 def _exporter_port(given: int | None, directory: Path, port_base: int) -> int | None:
-    """Return where the exporter listens, None for nowhere: a cluster that runs keeps what it has."""
+    """Return the exporter's port; None for no exporter. By default, a running cluster keeps its setting."""
     if given is not None:
         return given or None
     running = LocalCluster(recall(directory))
@@ -194,7 +194,7 @@ def screen(cluster: LocalCluster) -> str:
 
 
 def _asking(settings: LocalSettings, outrider: str) -> list[str]:
-    """Return the lines about metrics and members, with TLS also the certificates to use."""
+    """Return the hints on how to read metrics and members. With TLS, they include the certificates."""
     address = settings.url(settings.server_agents[0])
     files = settings.tls_files
     if files is None:
@@ -226,12 +226,12 @@ def _preview(settings: LocalSettings, outrider: str) -> str:
 
 
 def dir_option(directory: Path) -> str:
-    """Return the option with which further commands find the cluster in *directory*; empty for the default directory."""
+    """Return the `--dir` option that later commands need to find the cluster; empty for the default directory."""
     return "" if directory.absolute() == LOCAL_FOLDER.absolute() else f" --dir {_relative(directory)}"
 
 
 def _attempt(command: str, *does: str) -> list[str]:
-    """Return the lines for a command to try. What it does stands beside the command, or below a long one."""
+    """Format a suggested command, with its description beside it, or below it if the command is long."""
     beside = f"  {command} ".ljust(_DOES_COLUMN)
     if len(beside) > _DOES_COLUMN:
         return [beside.rstrip(), *(" " * _DOES_COLUMN + text for text in does)]

@@ -130,7 +130,7 @@ def _folder() -> Path:
 def _server(
     prometheus: Prometheus, folder: Path, port: int, start: str, end: str, scrape_seconds: float
 ) -> "PreviewServer":
-    """Return the server; ends the command if packages or dashboards are missing, or the port is in use."""
+    """Return the server. Exit if packages or dashboards are missing, or the port is in use."""
     try:
         from dashboards.preview.model import ModelError, read_folder  # noqa: PLC0415 - the extra may not be installed
         from dashboards.preview.server import Preview, PreviewServer  # noqa: PLC0415

@@ -66,7 +66,7 @@ def runbook_command(
     found = [each for each in found if all(each.get(name, value) == value for name, value in chosen.items())]
     if url and not found:
         notes.append(f"{alert} is not firing{' with these labels' if chosen else ''}.")
-    # On standard output and first: a pager or `head` hides the list of options below the page.
+    # Print the summary first, on stdout: a pager or `head` hides the list of options after the runbook.
     if len(found) > 1:
         say(_summary(alert, found), "")
     click.echo(_page(settings, alert, (found[0] if found else {}) | chosen, url or "".join(urls[:1])))
@@ -128,7 +128,7 @@ def _differing(found: list[dict[str, str]]) -> list[str]:
 
 
 def _summary(alert: str, found: list[dict[str, str]]) -> str:
-    """Return one line that names the alert of this page, and the others."""
+    """Return one line that names the alert shown in the runbook and the other firing alerts."""
     differing = _differing(found)
     first, *others = (
         " ".join(f"{name}={each[name]}" for name in differing if name in each) for each in found[:OTHERS_MAX]

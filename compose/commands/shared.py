@@ -30,7 +30,7 @@ tools_folder = click.option(
 
 
 class Duration(click.ParamType[float]):
-    """A duration as Prometheus writes it, as seconds."""
+    """A Prometheus duration, converted to seconds."""
 
     name = "duration"
 
@@ -57,7 +57,7 @@ def note(text: str) -> None:
 
 
 def given_labels(texts: tuple[str, ...]) -> dict[str, str]:
-    """Return the labels in the NAME=VALUE texts of `--label`; raises UsageError for another text."""
+    """Parse the NAME=VALUE arguments of `--label`; raises UsageError for a malformed argument."""
     for text in texts:
         if not re.fullmatch(r"[a-zA-Z_][a-zA-Z0-9_]*=.+", text):
             raise click.UsageError(f"--label {text!r} is not valid; write NAME=VALUE, such as team=platform")

@@ -47,13 +47,13 @@ class _SilenceGroup(click.Group):
     def resolve_command(
         self, ctx: click.Context, args: list[str]
     ) -> tuple[str | None, click.Command | None, list[str]]:
-        """Take `silence server-2 …` for `silence add server-2 …`."""
+        """Treat `silence server-2 …` as `silence add server-2 …`."""
         if args and args[0] not in self.commands:
             args = ["add", *args]
         return super().resolve_command(ctx, args)
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        """Take `silence --region eu …` for `silence add --region eu …`."""
+        """Treat `silence --region eu …` as `silence add --region eu …`."""
         if args and args[0].startswith("-") and args[0] not in ctx.help_option_names:
             args = ["add", *args]
         return super().parse_args(ctx, args)
@@ -73,7 +73,7 @@ def silence_group() -> None:
     outrider silence --region eu --for 2h      the warnings of a whole region
     outrider silence list
     outrider silence end ID
-    """  # noqa: D301, click's mark of lines that stay as they are
+    """  # noqa: D301, click's marker that disables rewrapping
 
 
 @silence_group.command("add")

@@ -1,4 +1,4 @@
-"""`outrider top`: who leads, how many servers stand, what waits and what fires, at a glance or again and again."""
+"""`outrider top`: shows the leader, server health, pending work and firing alerts, once or continuously."""
 
 import sys
 import threading
@@ -115,7 +115,7 @@ def _print(console: Console, facts: Facts, *, is_json: bool) -> None:
 
 
 def watch(looked: Callable[[], Facts], every_seconds: float, console: Console, *, is_json: bool) -> None:
-    """Look until Ctrl-C: on a terminal in place, else one after the other. Who does not answer may do so next time."""
+    """Refresh until Ctrl-C, even if no agent responds. Redraw in place on a terminal; otherwise append."""
     pause = threading.Event().wait
     try:
         if is_json or not console.is_terminal:

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from compose.settings.file import Settings
 
 WELL, IN_TROUBLE, COULD_NOT_LOOK = 0, 1, 2
-"""Exit codes, as those of `outrider top`."""
+"""The same exit codes as `outrider top`."""
 ASK_SECONDS = 3.0
 _DEFAULT_FILE = Path("outrider.yaml")
 
@@ -106,7 +106,7 @@ def why_command(*, job: str | None, file: Path | None, cluster: str, as_json: bo
             "a job cannot be looked up in the namespace `*`; give the job's namespace with --namespace"
         )
     notes: list[str] = []
-    # Loading the settings takes longer than all reads together, so they are loaded only where they add something.
+    # Loading the settings takes longer than all API reads together, so load them only if needed.
     settings = None if job is not None and options["history"] and not file else _settings(file, api.address, notes)
     nomad = _reader(api, settings, notes, is_named=file is not None)
     history = _history(options["history"], settings, is_named=file is not None)
@@ -145,7 +145,7 @@ def _settings(file: Path | None, address: str, notes: list[str]) -> "Settings | 
 
 
 def _reader(api: ApiSettings, settings: "Settings | None", notes: list[str], *, is_named: bool) -> Reader:
-    """Return a reader of the agent of *api*, and of the other servers of its region."""
+    """Return a reader that queries the agent at *api* and the other servers in its region."""
     api = replace(api, namespace="", timeout_seconds=TIMEOUT_SECONDS)
     # An outrider.yaml that happens to be in the directory must not decide where the token goes.
     if settings is None or (api.token and not is_named):
@@ -176,7 +176,7 @@ def _history(url: str, settings: "Settings | None", *, is_named: bool) -> Histor
 def _of_cluster(
     reader: Gatherer, settings: "Settings | None", cluster: str, alertmanager: str, prometheus: str
 ) -> Answer:
-    # These import all rules, which the answer about a job does not wait for.
+    # Import late: these modules load all rules, which would delay the answer about a job.
     from compose.alertmanager.firing import AlertSources  # noqa: PLC0415
     from compose.api_access import credentials_for  # noqa: PLC0415
     from compose.inspection.why.cluster import explain_cluster  # noqa: PLC0415
@@ -185,7 +185,7 @@ def _of_cluster(
 
     alertmanagers, urls = [alertmanager] * bool(alertmanager), [prometheus] * bool(prometheus)
     if settings is not None and not alertmanager and not prometheus:
-        # Not the default addresses: on the caller's machine, those ports may belong to any program.
+        # Skip the default addresses: on the caller's machine, those ports may belong to any program.
         named, description = settings.named_watchers, settings.description
         alertmanagers = [watcher(each).url for each in description.alertmanagers if "alertmanager" in named]
         urls = [watcher(each).url for each in description.prometheus_servers if "prometheus" in named]
