@@ -1,1 +1,1 @@
-"""Looks at a cluster and changes nothing: `check`, `top` and `why`."""
+"""Read-only inspection of a cluster: `check`, `top` and `why`."""

@@ -1,4 +1,4 @@
-"""Checks of single agents: do they answer, and does their telemetry say what rules and panels need."""
+"""Checks that each agent responds and exports the metrics that rules and panels need."""
 
 from collections.abc import Iterator, Sequence
 
@@ -14,7 +14,7 @@ from telemetry.shared.nomad_version import is_older, ordered
 from telemetry.stanza import PROMETHEUS_EXPIRY_SECONDS
 
 _CLOCK_SECONDS_MAX = 2.0
-"""A Date header says whole seconds, and an answer takes part of one."""
+"""The Date header has a resolution of one second, and the request takes a fraction of a second."""
 
 _METRICS_OFF = "415"
 
@@ -97,7 +97,7 @@ def _collection_interval(agent: AgentFacts, facts: Facts) -> Iterator[Seen]:
 
 
 def _scrape_seconds(agent: AgentFacts, facts: Facts) -> float:
-    """Return how often the agent is scraped, by the most frequent target that it is, else as the settings have it."""
+    """Return the shortest scrape interval among the agent's targets, or else the interval in the settings."""
     targets = [target_of(agent, prometheus, facts) for prometheus in facts.prometheus]
     intervals = [target.interval_seconds for target in targets if target is not None and target.interval_seconds]
     return min(intervals, default=facts.longest_scrape_interval_seconds)

@@ -1,4 +1,4 @@
-"""For every alert whether it can fire here, and if not why: from its expression and what the rules receive."""
+"""Works out whether each alert can fire, and if not why, from its expression and the available series."""
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
@@ -25,7 +25,7 @@ _EXPORTER = "the exporter "
 
 @dataclass(frozen=True, slots=True)
 class Coverage:
-    """Whether one alert can fire: *reasons* say why not, none where it works. *limits* say what it misses."""
+    """Whether one alert can fire. *reasons* explain why it cannot, and *limits* list the cases that it misses."""
 
     alert: str
     reasons: tuple[str, ...] = ()
@@ -33,14 +33,14 @@ class Coverage:
 
     @property
     def text(self) -> str:
-        """As a line of the table."""
+        """The coverage as a table row."""
         if self.reasons:
             return f"{self.alert:<32} cannot fire: {'; '.join(self.reasons)}"
         return f"{self.alert:<32} {'limited: ' + '; '.join(self.limits) if self.limits else 'works'}"
 
 
 def verdicts(facts: Facts, settings: RuleSettings) -> Iterator[Coverage]:
-    """Yield one for each alert of *settings*, with all reasons of each Prometheus and region."""
+    """Yield a Coverage for each alert of *settings*, with the reasons from every Prometheus and region."""
     asked = answering(facts)
     needs = {alert: f"needs {each.needs}" for each in silent_alerts(facts) for alert in each.alerts}
     rules = rule_set(settings)
@@ -65,13 +65,13 @@ def verdicts(facts: Facts, settings: RuleSettings) -> Iterator[Coverage]:
 
 
 def _limits(rule: AlertRule, strict: Iterable[Reach]) -> tuple[str, ...]:
-    """Return the gaps of exporters in the series without which *rule* cannot fire."""
+    """Return the exporter gaps that affect series which *rule* needs in order to fire."""
     reasons = (reason for reach in strict for reason in reach.can_fire(rule)[1])
     return tuple(dict.fromkeys(reason for reason in reasons if reason.startswith(_EXPORTER)))
 
 
 def _together(reasons: Iterable[str]) -> Iterator[str]:
-    """Yield *reasons*, with the series that lack for the same reason in one."""
+    """Yield *reasons*, merging the series that are missing for the same reason."""
     left = list(reasons)
     for words in (_NOT_RECEIVED, _NOT_EXPORTED):
         names = [reason.removeprefix(words) for reason in left if reason.startswith(words)]
@@ -90,7 +90,7 @@ def _of_rule(alert: str, prometheus: PrometheusFacts) -> Iterator[str]:
 
 
 class _Lacks:
-    """Says why a series is not there for the rules in one Prometheus and region."""
+    """Explains why the rules are missing a series, for one Prometheus and region."""
 
     def __init__(self, prometheus: PrometheusFacts, region: str, facts: Facts) -> None:
         self._prometheus = prometheus
@@ -99,20 +99,20 @@ class _Lacks:
         self._lost = lost_series(prometheus, facts)
         self._has_exporter = any(has_exporter(each, facts) for each in facts.regions if each.name == region)
         self._gaps = [each.gaps() for each in exporters_of(prometheus, facts, region) if each.target.health == "up"]
-        """Of each exporter of the region that runs."""
+        """The gaps of each running exporter in the region."""
 
     @property
     def has_gaps(self) -> bool:
-        """Whether an exporter misses anything."""
+        """Whether any exporter has a gap."""
         return any(self._gaps)
 
     def reason_or_limit(self, name: str, role: str) -> str:
-        """Return the same as `reason`, but take a series that is incomplete as missing."""
+        """Return the same as `reason`, but treat an incomplete series as missing."""
         entry = CATALOGUE.find(name)
         return self.reason(name, role) or (self._unseen(entry.metric, name, in_part=True) if entry else "")
 
     def reason(self, name: str, role: str) -> str:
-        """Return why the series *name* of targets with *role* is lacking; "" where it is there, or may come."""
+        """Return why the series *name* is missing from targets with *role*; "" if it exists or may appear later."""
         if role and not any(takes(self._facts.dialect, role, target) for target in self._prometheus.targets):
             return self._no_target(role)
         entry = CATALOGUE.find(name)
@@ -143,7 +143,7 @@ class _Lacks:
         return f"no target matches {selector_of(role, self._facts.dialect)}"
 
     def _is_exported(self, metric: Metric, name: str) -> bool:
-        """Say whether an agent or exporter exports *metric*, or will after an event."""
+        """Return whether an agent or exporter exports *metric*, or will after an event."""
         if self._has_exporter and metric.exporter & Role.EXPORTER:
             return True
         return self._is_of_an_agent(metric, name)
@@ -153,7 +153,7 @@ class _Lacks:
 
 
 def _may_export(agent: AgentFacts, metric: Metric, name: str) -> bool:
-    """Say whether *agent* exports the series *name*, or may once it leads or an event comes."""
+    """Return whether *agent* exports the series *name*, or may do so as leader or after an event."""
     state = agent.state()
     if not is_made_by(metric, state):
         return False

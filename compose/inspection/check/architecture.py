@@ -1,4 +1,4 @@
-"""`outrider check --architecture`: a live cluster against Nomad's reference architecture, the most urgent first."""
+"""`outrider check --architecture`: lists deviations from Nomad's reference architecture, most urgent first."""
 
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -26,7 +26,7 @@ def _regions(facts: Facts) -> Sequence[RegionFacts]:
 
 
 def _of_agents(weight: Weight, problem: Callable[[AgentFacts], str]) -> Callable[[RegionFacts, Facts], Iterator[Seen]]:
-    """Report the agents of a region that have the same *problem* together."""
+    """Group the agents of a region that have the same *problem* into one finding."""
 
     def look(region: RegionFacts, facts: Facts) -> Iterator[Seen]:
         names: dict[str, list[str]] = {}
@@ -75,7 +75,7 @@ def _gossip(agent: AgentFacts) -> str:
 
 
 def _ports(region: RegionFacts, facts: Facts) -> Iterator[Seen]:
-    """Judge by what the agents see of each other: a port may rightly be closed to the machine that checks."""
+    """Check ports from the agents' view of each other: a firewall may legitimately block this machine."""
     answering = {agent.name: agent for agent in facts.servers_of(region.name)}
     for member in region.servers:
         name = member.Name.rpartition(".")[0]
@@ -108,7 +108,7 @@ def _loopback(agent: AgentFacts) -> str:
 
 
 def _size_of(agent: AgentFacts) -> Mapping[str, float]:
-    """Return what a server has, in the words of `SMALL_SERVER`; 0 for what it does not say."""
+    """Return a server's resources, keyed like `SMALL_SERVER`. Unreported values are 0."""
 
     def stat(name: str) -> int:
         return int(text) if (text := agent.stat("runtime", name)).isdecimal() else 0
@@ -133,7 +133,7 @@ def _too_small(agent: AgentFacts) -> str:
 
 
 def unmeasured(facts: Facts) -> Iterator[str]:
-    """Yield what could not be compared, so that silence is not taken for a pass."""
+    """Yield the comparisons that were skipped, so that they are not mistaken for passes."""
     for region in facts.regions:
         servers = facts.servers_of(region.name)
         if (lacking := len(region.servers) - len(servers)) > 0:

@@ -1,6 +1,6 @@
-"""Finds out which back end answers at an address, and which targets its series come from.
+"""Identifies the back end at an address, and the targets that its series come from.
 
-Every back end has `up`. Only one that scrapes for itself also lists its targets, with their URLs and errors.
+Every back end has `up`. Only a back end that does the scraping also lists its targets, with their URLs and errors.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -23,7 +23,7 @@ _INTERVAL_RANGE = "10m"
 
 
 def kind_of(client: Prometheus) -> Kind | None:
-    """Return the program that answers; None if it does not say. Thanos counts as Prometheus."""
+    """Return the kind of back end; None if it is unknown. Thanos counts as Prometheus."""
     try:
         info = client.read("status/buildinfo")
     except PrometheusFailure:
@@ -91,7 +91,7 @@ def _target(up: Result, interval_seconds: float, *, is_agent: bool) -> ScrapeTar
 
 
 def _intervals(client: Prometheus, ups: Iterable[Result], now: float) -> dict[str, float]:
-    """Return the usual time between two samples by job, from one target of each. Gaps do not move the median."""
+    """Return the median sample interval of each job, measured on one target. Gaps do not affect the median."""
     chosen = {each.labels.get("job", ""): each.labels.get("instance", "") for each in ups}
     found = {}
     for job, instance in chosen.items():
@@ -103,7 +103,7 @@ def _intervals(client: Prometheus, ups: Iterable[Result], now: float) -> dict[st
 
 
 def _identity(labels: Mapping[str, str]) -> tuple[str, str]:
-    """External labels can be on the series and not on the target, so only these two are compared."""
+    """Identify a target by job and instance only, because its series may also have external labels."""
     return labels.get("job", ""), labels.get("instance", "")
 
 

@@ -1,4 +1,4 @@
-"""What a check is: what it looks at, why, and the remedy that its findings have unless they know a better one."""
+"""Defines a check: its subjects, its purpose, and the default remedy for its findings."""
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
@@ -11,7 +11,7 @@ from telemetry.shared.finding import Finding, Weight
 
 @dataclass(frozen=True, slots=True)
 class Seen:
-    """What a check saw wrong of one subject; empty *why* and *remedy* stand for the check's own."""
+    """A problem that a check found in one subject. If empty, *why* and *remedy* default to the check's values."""
 
     weight: Weight
     place: str
@@ -25,8 +25,8 @@ class Seen:
 class Check:
     """One check, a pure function over facts.
 
-    *subjects* are what is looked at one by one, *look* says what is wrong of one. *what*, *why* and *remedy* are
-    sentences of the page of checks. Raises ValueError when the name is no word or a sentence lacks its full stop.
+    *subjects* returns the items to check, and *look* yields the problems of one item. *what*, *why* and *remedy* are
+    sentences for the reference page. Raises ValueError if the name is not one word or a sentence has no full stop.
     """
 
     name: str
@@ -46,7 +46,7 @@ class Check:
                 raise ValueError(f"check {self.name!r}: {text!r} is not a sentence")
 
     def findings(self, facts: Facts) -> Iterator[Finding]:
-        """Yield what is wrong of each subject."""
+        """Yield the findings for every subject."""
         for subject in self.subjects(facts):
             for seen in self.look(subject, facts):
                 remedy = seen.remedy or self.remedy

@@ -1,4 +1,4 @@
-"""Every check there is, by what it looks at, and the page that describes them."""
+"""All checks, grouped by subject, and their reference page."""
 
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""Which agents a check asks, and how many servers there should be: from outrider.yaml and from Prometheus."""
+"""Derives the agents to check and the expected number of servers from outrider.yaml and Prometheus."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
@@ -11,22 +11,22 @@ from telemetry.catalogue.metric import Role
 from telemetry.scrape.description import SERVER_AND_CLIENT, AgentRole, ClusterDescription, Discovery
 
 _ROLES = {AgentRole.SERVER: Role.SERVER, AgentRole.CLIENT: Role.CLIENT}
-"""An exporter is no agent: it is not asked."""
+"""Exporters are not agents, so they are not queried."""
 _WORDS = {word.value: role for word, role in _ROLES.items()} | {SERVER_AND_CLIENT: Role.AGENT}
-"""What the label `role` of a target says."""
+"""The role for each value of a target's `role` label."""
 
 
 def agents_of(
     description: ClusterDescription, file: Path, watchers: Sequence[PrometheusFacts], dialect: Dialect | None = None
 ) -> tuple[Configured, ...]:
-    """Return the agents that *file* lists and, where they are found in another way, those that *watchers* found besides.
+    """Return the agents that *file* lists and, with service discovery, the agents that *watchers* discovered.
 
-    *dialect* says how the targets are labelled, None for our own labels.
+    *dialect* describes the targets' labels; None means our own labels.
     """
     listed = tuple(_listed(description, file))
     if description.discovery is Discovery.STATIC:
         return listed
-    # Once each, as both of a pair have found them; what is listed stands under its own name.
+    # Deduplicate by address: both Prometheus replicas discover each agent. A listed agent keeps its listed name.
     found = {each.address: each for each in _found(description, watchers, dialect or Dialect())} | {
         each.address: each for each in listed
     }
@@ -81,14 +81,14 @@ def _found(
 
 
 def _label_value(target: ScrapeTarget, name: str, dialect: Dialect) -> str:
-    """Return the cluster or region of *target*; where no label says it, there is only one."""
+    """Return the cluster or region of *target*. If the dialect has no label for it, return the only possible value."""
     label = dialect.label(name)
     labels: Mapping[str, str] = target.labels if label else dialect.literals
     return labels.get(label or name, "")
 
 
 def _certified(role: Role) -> str:
-    """Return the role in the certificate of an agent: that of a server where it is both."""
+    """Return the role in an agent's certificate. An agent with both roles has a server certificate."""
     return AgentRole.SERVER.value if Role.SERVER in role else AgentRole.CLIENT.value
 
 

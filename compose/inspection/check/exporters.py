@@ -42,7 +42,7 @@ VIEW_QUERY = (
     f'{{__name__=~"{"|".join(metric.name for metric in (*_OF_ITS_VIEW, *_OF_ITS_RELEASE, exporter.SOURCE_DENIED))}"}}'
     f" or ({_UNSAVED} unless {_UNSAVED} == {_UNSAVED} offset 1m)"
 )
-"""Selects what exporters say about their own view, and their failures to save the state if there are new ones."""
+"""Selects the metrics that show what each exporter can see, and any recent failures to save its state."""
 
 _OF_JOBS = tuple(metric for metric in metrics_of("workload").values() if metric not in _OF_ITS_VIEW)
 _OF_CHECKS = (workload.DOWN, workload.PAGED, workload.OUTAGE_SEEN, workload.SERVICE_FAILING)
@@ -109,7 +109,7 @@ class Gap:
 
 @dataclass(frozen=True, slots=True)
 class Watched:
-    """One exporter as one Prometheus has it. *samples* are those of `VIEW_QUERY`."""
+    """One exporter as seen by one Prometheus. *samples* is the result of `VIEW_QUERY`."""
 
     place: str
     target: ScrapeTarget
@@ -125,13 +125,13 @@ class Watched:
         return [each for each in self.samples if each.labels.get("__name__") == metric.name]
 
     def gaps(self) -> list[Gap]:
-        """Return everything that it does not see."""
+        """Return all gaps in the exporter's view."""
         looks = (_blindness, _namespaces, _skipped, _services, _round, _credentials, _state, _peers, _history)
         return [gap for look in looks for gap in look(self)]
 
 
 def exporters_of(prometheus: PrometheusFacts, facts: Facts, region: str = "") -> list[Watched]:
-    """Return the exporters among the targets, of *region* or of all. One without a region's label may be its own."""
+    """Return the exporter targets, limited to *region* if given. A target without a region label matches any region."""
     cluster, _, name = region.rpartition("/")
     wanted = {facts.dialect.label(label): value for label, value in ((CLUSTER, cluster), (REGION, name)) if value}
     identity = facts.dialect.grouping((CLUSTER, REGION, INSTANCE))
@@ -170,7 +170,7 @@ def _blindness(watched: Watched) -> Iterator[Gap]:
         if reason in _BLIND_TO_CHECKS:
             yield Gap(Weight.ERROR, f"cannot read {_BLIND_TO_CHECKS[reason]}", remedy, _OF_CHECKS)
         elif reason != "denied" or Source.WORKLOAD not in sources:
-            # With current namespaces, it is blind only to some jobs.
+            # If some namespaces are up to date, the exporter misses only some jobs.
             is_total = not watched.of(workload.NAMESPACE_SEEN)
             text = f"cannot see {'the' if is_total else 'all'} jobs ({reason})"
             yield Gap(Weight.ERROR, text, remedy, _OF_JOBS, is_total=is_total)

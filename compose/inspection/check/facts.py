@@ -1,6 +1,6 @@
-"""What was gathered of a cluster, as plain values that checks look at.
+"""The facts gathered about a cluster, as plain values for the checks.
 
-Nothing here does I/O; `compose.inspection.check.gather` fills these from the API of agents and of Prometheus.
+This module does no I/O. `compose.inspection.check.gather` fills the values from the agent and Prometheus APIs.
 """
 
 from collections.abc import Mapping, Sequence
@@ -25,18 +25,19 @@ from telemetry.shared.scraped import Scrape
 
 _OUR_SERIES = "outrider_agent_info"
 _ELECTED = "nomad_nomad_leader_establish_leadership_count"
-"""There for a minute after an election, on the server that won it."""
+"""A new leader exports this series for one minute after its election."""
 _STARTED = "process_start_time_seconds"
 _ELECTION_SHOWS_SECONDS = 60.0
 
 
 @dataclass(frozen=True, kw_only=True)
 class AgentFacts:
-    """One agent: what it says of itself, what it exports, and what it would not say.
+    """One agent's configuration and metrics, or the errors from reading them.
 
-    *place* is how findings name it, *group* the region that the settings put it in. *body* is /v1/agent/self, empty
-    when that was refused, with the reason in *self_error*; the same goes for *scrape* and *scrape_error*. *asked_at* is
-    our clock when it was asked, *served_at* its own, both Unix seconds, *took_seconds* how long the answer took.
+    *place* is its name in findings, and *group* is its region in the settings. *body* is the response from
+    /v1/agent/self. If that request failed, *body* is empty and *self_error* has the reason; likewise for *scrape* and
+    *scrape_error*. *asked_at* is the request time on our clock and *served_at* on the agent's, both in Unix seconds.
+    *took_seconds* is the request's duration.
     """
 
     place: str
@@ -50,16 +51,16 @@ class AgentFacts:
     took_seconds: float = 0.0
     served_at: float | None = None
     disks: Mapping[str, Mapping[str, int]] = field(default_factory=dict)
-    """Of a Nomad, by mount point; only asked for the architecture."""
+    """The disks of a real Nomad agent, by mount point. Read only for `--architecture`."""
 
     @property
     def answered(self) -> bool:
-        """Whether anything came from it."""
+        """Whether the agent returned any data."""
         return bool(self.body) or self.scrape is not None
 
     @property
     def config(self) -> Mapping[str, Any]:
-        """Its configuration, as it runs."""
+        """The agent's running configuration."""
         return self.body.get("config") or {}
 
     @property
@@ -73,12 +74,12 @@ class AgentFacts:
         return bool((self.config.get("ACL") or {}).get("Enabled"))
 
     def stat(self, group: str, name: str) -> str:
-        """Return one of its statistics, "" when it has none such."""
+        """Return one of the agent's statistics; "" if it is missing."""
         return str(((self.body.get("stats") or {}).get(group) or {}).get(name, ""))
 
     @cached_property
     def roles(self) -> Role:
-        """Whether it is a server, a client or both; told by its statistics, else by its series."""
+        """Whether the agent is a server, a client or both, according to its statistics or series."""
         names = self.scrape.names if self.scrape is not None else frozenset()
         found = Role(0)
         if self.stat("nomad", "server") == "true" or "nomad_raft_appliedIndex" in names:
@@ -89,23 +90,23 @@ class AgentFacts:
 
     @property
     def name(self) -> str:
-        """The node's name, or its address where it does not say."""
+        """The node's name, or its address if the name is unknown."""
         return str(self.config.get("NodeName") or (self.body.get("member") or {}).get("Name") or self.address)
 
     @property
     def region(self) -> str:
-        """The region it belongs to, as the settings call it, else as it does itself."""
+        """The agent's region from the settings, or else from its own configuration."""
         return self.group or str(self.config.get("Region", ""))
 
     @property
     def version(self) -> str:
-        """Its version, "" when it does not say."""
+        """The agent's version; "" if unknown."""
         version = self.config.get("Version") or {}
         return str(version.get("Version", "")) if isinstance(version, Mapping) else str(version)
 
     @property
     def is_leader(self) -> bool:
-        """Whether it says that it leads."""
+        """Whether the agent reports that it is the leader."""
         return self.stat("nomad", "leader") == "true"
 
     @cached_property
@@ -117,20 +118,20 @@ class AgentFacts:
 
     @property
     def servers(self) -> int:
-        """How many servers its Raft configuration has; 3 when it does not say."""
+        """The number of servers in the agent's Raft configuration; 3 if unknown."""
         peers = self.stat("raft", "num_peers")
         return int(peers) + 1 if peers.isdecimal() else 3
 
     @property
     def clock_seconds(self) -> float | None:
-        """How far its clock is ahead of ours, None when it did not say; whole seconds are all that it says."""
+        """How far the agent's clock is ahead of ours, with a resolution of one second; None if unknown."""
         if self.served_at is None:
             return None
-        # A Date header is cut to a second: its middle is the best guess.
+        # The Date header is truncated to whole seconds, so assume the middle of that second.
         return self.served_at + 0.5 - (self.asked_at + self.took_seconds / 2)
 
     def state(self) -> AgentState:
-        """Return what the catalogue has to know of it."""
+        """Return the agent's state, for comparison with the catalogue."""
         scrape = self.scrape or Scrape(())
         started = scrape.value(_STARTED)
         now = self.served_at if self.served_at is not None else self.asked_at
@@ -148,16 +149,16 @@ class AgentFacts:
 
 @dataclass(frozen=True, kw_only=True)
 class RegionFacts:
-    """What the servers of a region know together: members, autopilot's view, and the nodes.
+    """A region's gossip members, autopilot health and nodes.
 
-    Each is as the API gives it, empty when it could not be asked; *errors* say why.
+    Each field holds the API's response. It is empty if the request failed, and *errors* has the reasons.
     """
 
     name: str
     members: tuple[Mapping[str, Any], ...] = ()
     autopilot: Mapping[str, Any] = field(default_factory=dict)
     voters: tuple[Mapping[str, Any], ...] = ()
-    """Not asked for, because only a management token may read the Raft configuration."""
+    """Not requested, because only a management token may read the Raft configuration."""
     nodes: tuple[Mapping[str, Any], ...] = ()
     leader: str = ""
     errors: tuple[str, ...] = ()
@@ -184,7 +185,7 @@ class ScrapeTarget:
     error: str
     interval_seconds: float
     has_nomad_series: bool = False
-    """Whether its scrape job brings the series of Nomad agents; only looked up for a target without URL."""
+    """Whether the scrape job returns Nomad agent series. Looked up only for a target without a URL."""
 
     @property
     def is_agent(self) -> bool:
@@ -199,12 +200,12 @@ class ScrapeTarget:
 
     @property
     def shown(self) -> str:
-        """How findings name it."""
+        """The target's name in findings."""
         return self.url or f"{self.labels.get('instance', '')} of job {self.pool}"
 
     @classmethod
     def from_body(cls, body: Mapping[str, Any]) -> "ScrapeTarget":
-        """Return one entry of `activeTargets`; raises ValueError for an interval that is none."""
+        """Parse one entry of `activeTargets`; raises ValueError for an invalid interval."""
         return cls(
             url=str(body.get("scrapeUrl", "")),
             pool=str(body.get("scrapePool", "")),
@@ -217,7 +218,7 @@ class ScrapeTarget:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LoadedRule:
-    """One rule that Prometheus has loaded; *expr* is in the spelling of `alert_rules.queries.promql.canonical`."""
+    """One rule that Prometheus has loaded. *expr* is normalised by `alert_rules.queries.promql.canonical`."""
 
     name: str
     expr: str = ""
@@ -225,7 +226,7 @@ class LoadedRule:
     error: str = ""
     """Why its last evaluation failed; empty when it did not."""
     details: tuple[float, Mapping[str, str], Mapping[str, str]] | None = None
-    """Of an alert: its `for` in seconds, its labels and its annotations."""
+    """An alerting rule's `for` in seconds, its labels and its annotations."""
     group: tuple[str, str] = ("", "")
     """The file and the name of its group."""
 
@@ -245,7 +246,7 @@ class LoadedRule:
 
 
 def _canonical(query: str) -> str:
-    """Return *query* in one spelling; one of somebody else's may have what our parser does not know."""
+    """Normalise *query*. Return it unchanged if parsing fails: third-party rules may use unsupported syntax."""
     try:
         return canonical(query)
     except ValueError:
@@ -254,33 +255,33 @@ def _canonical(query: str) -> str:
 
 @dataclass(frozen=True, kw_only=True)
 class PrometheusFacts:
-    """What one Prometheus says: its targets, its rules, how many series it holds, and the time of its clock."""
+    """One Prometheus server's targets, rules, series count and clock offset."""
 
     url: str
     error: str = ""
     kind: Kind | None = None
-    """The program that answers; None if it does not say."""
+    """The kind of back end; None if unknown."""
     targets: tuple[ScrapeTarget, ...] = ()
     lists_targets: bool = True
     """Whether it answers /api/v1/targets."""
     rules: tuple[LoadedRule, ...] = ()
     rules_error: str = ""
     received: Mapping[str, int] | None = None
-    """From how many targets the rules receive each series; None when it was not asked."""
+    """For each series, the number of targets that supply it to the rules; None if not queried."""
     strays: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
-    """By name the labels of one series that belongs to no target, so that rules cannot join it with `up`."""
+    """Per metric name, the labels of one series that matches no target. Rules cannot join such series with `up`."""
     relabelling: Mapping[str, Sequence[Mapping[str, Any]]] = field(default_factory=dict)
-    """By scrape job its metric_relabel_configs."""
+    """The metric_relabel_configs of each scrape job."""
     relabelling_error: str = ""
     head_series: int | None = None
     clock_seconds: float | None = None
     """How far its clock is ahead of ours."""
     alertmanagers: int | None = None
-    """How many it sends alerts to, None when it did not say."""
+    """The number of Alertmanagers that it sends alerts to; None if unknown."""
     job_problems: tuple[tuple[str, str, str], ...] = ()
-    """Settings for alerts that cannot be understood: namespace, job, and what is wrong."""
+    """Invalid alert settings in jobs, as namespace, job and problem."""
     exporter_views: tuple[Result, ...] = ()
-    """What exporters say about their own view; empty if the query failed, with the reason in *exporter_views_error*."""
+    """Metrics that show what exporters can see. Empty if the query failed; see *exporter_views_error*."""
     exporter_views_error: str = ""
     undelivered: Mapping[str, float] = field(default_factory=dict)
     """The types of receivers whose last notification failed, with its age in seconds."""
@@ -298,18 +299,18 @@ class PrometheusFacts:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AlertmanagerFacts:
-    """What one Alertmanager has loaded; *routing* is None when it did not say, with the reason in *error*."""
+    """One Alertmanager's loaded configuration. If reading it failed, *routing* is None and *error* has the reason."""
 
     url: str
     error: str = ""
     routing: Routing | None = None
     validity_seconds: float | None = None
-    """For how long it keeps Watchdog if the ruler does not send it again; None if it does not have that alert."""
+    """How long Watchdog stays active unless the ruler resends it; None if Alertmanager does not have that alert."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Configured:
-    """An agent that outrider.yaml names or Prometheus found, where, and which name its certificate must have."""
+    """An agent listed in outrider.yaml or discovered by Prometheus, with its source and TLS server name."""
 
     name: str
     address: str
@@ -321,7 +322,7 @@ class Configured:
 
 @dataclass(frozen=True, slots=True)
 class Expected:
-    """How many servers the settings expect in a region, and where they say so."""
+    """The expected number of servers in a region, and the location of that setting."""
 
     servers: int
     place: str
@@ -329,7 +330,10 @@ class Expected:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class JobFacts:
-    """The job of `outrider deploy`. *missing* are its clients on which it does not run; None if Nomad lacks the client."""
+    """The job of `outrider deploy`.
+
+    *missing* lists the configured clients that do not run it. An entry is None if Nomad does not know the client.
+    """
 
     copies: int = 1
     missing: Mapping[str, Node | None] = field(default_factory=dict)
@@ -344,13 +348,13 @@ class Facts:
     regions: tuple[RegionFacts, ...] = ()
     prometheus: tuple[PrometheusFacts, ...] = ()
     expected: Mapping[str, Expected] = field(default_factory=dict)
-    """By region, as the settings call it."""
+    """Keyed by the region's name in the settings."""
     needed: frozenset[str] = frozenset()
     """The series that rules and panels select, by their names in the catalogue."""
     rules: frozenset[str] = frozenset()
-    """The names of our rules: those that the settings give, or all that are shipped."""
+    """The names of the rules built from the settings, or else of all shipped rules."""
     settings: RuleSettings | None = None
-    """What the rules are built from; None where no file says it."""
+    """The settings that the rules are built from; None without a settings file."""
     regions_with_exporter: tuple[str, ...] = ()
     """The regions for which the settings list an exporter, as CLUSTER/REGION."""
     has_http_discovery: bool = False
@@ -359,23 +363,23 @@ class Facts:
     pages: tuple[Mapping[str, str], ...] = ()
     """The labels of one critical alert of each region, as Alertmanager sees them."""
     fingerprint: str = ""
-    """The mark of an Alertmanager configuration that was built from the settings."""
+    """The fingerprint of an Alertmanager configuration built from these settings."""
     has_unrouted_pages: bool = False
-    """Whether the receivers in the settings leave critical alerts to nobody."""
+    """Whether the settings have receivers, but none for critical alerts."""
     token_files: Mapping[str, str] = field(default_factory=dict)
-    """The token files of Prometheus that can be read here, each with why Prometheus cannot use it; empty if it can."""
+    """Maps each Prometheus token file readable from here to the reason why it is unusable, or to "" if usable."""
     job: JobFacts | None = None
     """None unless `outrider deploy` runs the monitoring."""
     certificates: Mapping[str, Validity] = field(default_factory=dict)
     """The monitoring's own certificates, by path."""
     version: str = ""
-    """Of this command."""
+    """The version of this command."""
     shortest_window_seconds: float = 60.0
     longest_scrape_interval_seconds: float = 15.0
 
     @property
     def clusters(self) -> frozenset[str]:
-        """The clusters that the settings name; targets that say another one are somebody else's."""
+        """The clusters in the settings. Targets with another cluster label are not ours."""
         return frozenset(self.settings.clusters if self.settings is not None else ())
 
     @property
@@ -385,7 +389,7 @@ class Facts:
 
     @property
     def dialect(self) -> Dialect:
-        """How targets are labelled and selected: as the settings say, else as our own scrape jobs do it."""
+        """How targets are labelled and selected. Without settings, assumes our own scrape jobs."""
         if self.settings is not None:
             return self.settings.dialect
         return Dialect(selectors={**SHIPPED_SELECTORS, **SELECTORS_WITH_BOTH})
@@ -412,7 +416,7 @@ class Facts:
 
     @property
     def leaders(self) -> tuple[AgentFacts, ...]:
-        """The agents that say they lead, of the regions in which exactly one does."""
+        """The leader of each region in which exactly one server claims leadership."""
         leading = [agent for agent in self.servers if agent.is_leader]
         regions = [agent.region for agent in leading]
         return tuple(agent for agent in leading if regions.count(agent.region) == 1)

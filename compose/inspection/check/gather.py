@@ -1,4 +1,4 @@
-"""Asks agents and Prometheus over HTTP, and keeps what they said; judges nothing."""
+"""Collects facts from agents and Prometheus over HTTP, without evaluating them."""
 
 from collections import Counter
 from collections.abc import Callable, Sequence
@@ -48,7 +48,7 @@ _LOOKS_BACK = ((900.0, 5.0), (86_400.0, 60.0))
 def ask_agent(
     address: str, api: ApiSettings, clock: Clock | None = None, place: str = "", group: str = ""
 ) -> AgentFacts:
-    """Return what the agent at *address*, a URL, says; what it refuses is said in the facts, never raised."""
+    """Query the agent at the URL *address*. Errors are recorded in the facts, never raised."""
     clock = clock or SystemClock()
     found: dict[str, Any] = {"place": place or address, "address": address, "group": group}
     with NomadApi(with_overrides(api, {"address": address}), clock=clock) as session:
@@ -71,9 +71,9 @@ def ask_agent(
 
 @dataclass(frozen=True, slots=True)
 class Wanted:
-    """An agent that is to be asked: its URL, how findings name it, the region that the settings put it in.
+    """An agent to query: its URL, its name in findings, and its region in the settings.
 
-    *server_name* is the name that its certificate must have; empty for its address.
+    *server_name* is the name that its certificate must have. If it is empty, the address is used.
     """
 
     address: str
@@ -83,7 +83,7 @@ class Wanted:
 
 
 def ask_agents(wanted: Sequence[Wanted], api: ApiSettings, clock: Clock | None = None) -> tuple[AgentFacts, ...]:
-    """Return what each agent says, in the order given; several are asked at a time, as one that hangs costs seconds."""
+    """Return each agent's facts, in the given order. Requests are concurrent, because a hung agent costs seconds."""
     if not wanted:
         return ()
     with ThreadPoolExecutor(max_workers=min(_AT_ONCE_MAX, len(wanted)), thread_name_prefix="check") as threads:
@@ -104,7 +104,7 @@ def with_disks(agent: AgentFacts, api: ApiSettings) -> AgentFacts:
 
 
 def ask_region(name: str, address: str, api: ApiSettings) -> RegionFacts:
-    """Return what the agent at *address* says of its region, called *name*; what it refuses is left empty, with the reason."""
+    """Query the agent at *address* about its region *name*. A failed read leaves its field empty and adds an error."""
     reader = Reader(replace(api, address=address))
     leader = reader.optional("leader", "", "/v1/status/leader", str) or ""
     gossip, nodes, health = reader.agents(with_health=bool(leader))
@@ -120,7 +120,7 @@ def ask_region(name: str, address: str, api: ApiSettings) -> RegionFacts:
 
 
 def _describe_error(error: ApiFailure, api: ApiSettings, rule: str) -> str:
-    """Return what went wrong, and for a token that is not allowed it which *rule* of a policy it lacks."""
+    """Describe *error*. If permission was denied, name the policy *rule* that the token needs."""
     return f"{error}; {token_remedy(api, f'a token with {rule}')}" if is_refusal(error) else str(error)
 
 
@@ -131,9 +131,9 @@ def ask_prometheus(
     credentials: Credentials | None = None,
     ruler: str = "",
 ) -> PrometheusFacts:
-    """Return what the Prometheus at *url* says; an error is said in the facts, never raised.
+    """Query the Prometheus at *url*. Errors are recorded in the facts, never raised.
 
-    *series* ask for what the rules receive. *ruler* is the URL that lists the rules, if *url* does not.
+    *series* has the queries for the rules' input series. *ruler* is the URL that lists the rules, if *url* does not.
     """
     try:
         client = Prometheus(url, credentials=credentials)
@@ -165,7 +165,7 @@ def ask_prometheus(
 
 
 def _clock_seconds(client: Prometheus, clock: Clock) -> float:
-    """Return how far the clock of *client* is ahead of ours at least: a slow answer must not look like a wrong clock."""
+    """Return the smallest possible offset of *client*'s clock from ours, so that latency does not look like skew."""
     before = clock.wall()
     data = client.read("query", {"query": "time()"})
     # VictoriaMetrics answers with a vector. Its value is 30 s old, and its timestamp is cut to a second.
@@ -197,7 +197,7 @@ def _rules(ruler: Prometheus) -> dict[str, Any]:
 
 
 def _series(client: Prometheus, queries: SeriesQueries, now: float, ended: Callable[[Result], bool]) -> dict[str, Any]:
-    """Return the series that the rules receive; nothing where Prometheus refuses such a question."""
+    """Return the series that the rules receive; empty if the queries fail."""
     try:
         received, strays = (client.query(query, now) for query in (queries.received, queries.strays))
     except PrometheusFailure:
@@ -210,7 +210,7 @@ def _series(client: Prometheus, queries: SeriesQueries, now: float, ended: Calla
 
 
 def _ended_before_start(client: Prometheus, now: float) -> Callable[[Result], bool]:
-    """Return the test for a series that is missing in its target's last scrape. A restart marks no series as stale."""
+    """Return a predicate: is a series missing from its target's last scrape? A restart writes no stale markers."""
 
     def key(series: Result) -> frozenset[tuple[str, str]]:
         return frozenset(pair for pair in series.labels.items() if pair[0] != "__name__")
@@ -253,7 +253,7 @@ def _exporter_views(client: Prometheus, now: float, ended: Callable[[Result], bo
 
 
 def _job_problems(client: Prometheus, now: float, ended: Callable[[Result], bool]) -> tuple[tuple[str, str, str], ...]:
-    """Return what exporters say of settings in the `meta` of jobs, each once."""
+    """Return the distinct problems that exporters report in the `meta` settings of jobs."""
     names = ("namespace", "exported_job", "problem")
     found = {
         tuple(each.labels.get(name, "") for name in names)
@@ -264,7 +264,7 @@ def _job_problems(client: Prometheus, now: float, ended: Callable[[Result], bool
 
 
 def _relabelling(ask: Callable[..., Any]) -> dict[str, Any]:
-    """Return the metric_relabel_configs of each scrape job, or why they are unknown; nothing where they are not shown."""
+    """Return each scrape job's metric_relabel_configs, or the error; empty if the back end does not expose them."""
     try:
         jobs = load_values(ask("status/config")["yaml"])["scrape_configs"] or ()
         return {"relabelling": {job["job_name"]: job.get("metric_relabel_configs") or () for job in jobs}}
@@ -275,7 +275,7 @@ def _relabelling(ask: Callable[..., Any]) -> dict[str, Any]:
 
 
 def ask_alertmanager(url: str, credentials: Credentials | None = None) -> AlertmanagerFacts:
-    """Return what the Alertmanager at *url* has loaded; an error is said in the facts, never raised."""
+    """Read the loaded configuration of the Alertmanager at *url*. Errors are recorded in the facts, never raised."""
     try:
         facts = AlertmanagerFacts(url=url, routing=read_routing(Alertmanagers([url], credentials).status()))
     except YamlError as error:
@@ -288,5 +288,5 @@ def ask_alertmanager(url: str, credentials: Credentials | None = None) -> Alertm
 
 
 def validities(*paths: str) -> dict[str, Validity]:
-    """Return for how long each certificate is valid. One that cannot be read may be on Prometheus's machine."""
+    """Return the validity of each certificate. Skip unreadable files, which may be on Prometheus's machine."""
     return {path: found for path in filter(None, paths) if (found := of_certificate(path, SystemClock().wall()))}

@@ -1,4 +1,4 @@
-"""Checks of the installation itself: its job, its certificate, and whether notifications leave it."""
+"""Checks of the installation itself: its job, its certificate, and the delivery of notifications."""
 
 from collections.abc import Iterator, Sequence
 

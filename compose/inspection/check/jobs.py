@@ -1,4 +1,4 @@
-"""Checks of what the owners of jobs say about their alerts."""
+"""Checks of the alert settings that job owners put in their jobs."""
 
 from collections.abc import Iterator, Sequence
 

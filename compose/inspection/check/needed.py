@@ -1,4 +1,4 @@
-"""What rules and dashboards need of agents and of Prometheus, read out of them."""
+"""Derives from the rules and dashboards what they need from agents and Prometheus."""
 
 from dataclasses import dataclass
 from functools import lru_cache
@@ -26,17 +26,17 @@ def needed_series(settings: RuleSettings) -> frozenset[str]:
 
 
 def rule_names(settings: RuleSettings) -> frozenset[str]:
-    """Return the names of all rules of *settings*, recording rules by the series they write."""
+    """Return the names of all rules of *settings*. A recording rule is named after the series that it writes."""
     rules = rule_set(settings)
     return frozenset([rule.record.name for rule in rules.recording] + [rule.alert for rule in rules.alerts])
 
 
 @dataclass(frozen=True, slots=True)
 class SeriesQueries:
-    """What Prometheus is asked about the series that rules need.
+    """The Prometheus queries about the series that rules need.
 
-    *received* counts for each name the targets that are up and whose series the rules can join with `up`; *strays*
-    gives for each name one series that belongs to no target.
+    For each metric name, *received* counts the targets that are up and whose series the rules can join with `up`, and
+    *strays* returns one series that matches no target.
     """
 
     received: str
@@ -44,10 +44,10 @@ class SeriesQueries:
 
 
 def series_queries(settings: RuleSettings) -> SeriesQueries:
-    """Return what to ask about the series of agents that the rules of *settings* select."""
+    """Return the queries about the agent series that the rules of *settings* select."""
     dialect = settings.dialect
     labels = ", ".join(dialect.grouping((CLUSTER, REGION, INSTANCE)))
-    # What comes with an event alone has many series, and that it is lacking says nothing.
+    # Skip event-driven metrics: they have many series, and their absence is normal.
     names = sorted(name for name in series_of_agents(settings) if not _comes_with_an_event(name))
     series = f'{{__name__=~"{"|".join(names)}"}}'
     received = f"{series} and on ({labels}) ({dialect.expression('up')} == 1)"
@@ -64,7 +64,7 @@ def _comes_with_an_event(name: str) -> bool:
 
 @lru_cache(maxsize=1)
 def series_of_agents(settings: RuleSettings) -> frozenset[str]:
-    """Return the names of the series of agents that the rules of *settings* select, directly or by way of others."""
+    """Return the names of the agent series that the rules of *settings* select, directly or through recording rules."""
     rules = rule_set(settings)
     queries = [rule.expr for rule in rules.recording] + [rule.expr for rule in rules.alerts]
     names = {name for query in queries for name in resolve(query).metrics}
@@ -74,7 +74,7 @@ def series_of_agents(settings: RuleSettings) -> frozenset[str]:
 
 @lru_cache(maxsize=1)
 def written_rules(settings: RuleSettings) -> frozenset[tuple[str, str]]:
-    """Return name and expression of each rule that *settings* give, as Prometheus has them when they are loaded."""
+    """Return the name and normalised expression of each rule of *settings*, for comparison with the loaded rules."""
     groups = rule_files(settings)[NOMAD_FILE]["groups"]
     rules = (rule for group in groups for rule in group["rules"])
     return frozenset((rule.get("record") or rule["alert"], canonical(rule["expr"])) for rule in rules)
@@ -98,7 +98,7 @@ def pages_of(settings: RuleSettings) -> tuple[dict[str, str], ...]:
 
 
 def shortest_window_seconds(settings: RuleSettings) -> float:
-    """Return the shortest time that rules look back over: a window of scrapes, or a chosen one."""
+    """Return the shortest range window of the rules, whether configured or derived from the scrape interval."""
     windows = settings.windows
     of_scrapes = WINDOW_SCRAPES * settings.times.scrape_interval_seconds
     return min(of_scrapes, windows.mean_seconds, windows.recent_seconds, windows.events_seconds)

@@ -23,12 +23,12 @@ def _answering(facts: Facts) -> Sequence[AlertmanagerFacts]:
 
 
 def _subjects(facts: Facts) -> Sequence[Facts]:
-    """Return *facts* themselves, once, where a file of settings was read."""
+    """Return *facts* as the only subject, or no subject if there is no settings file."""
     return [facts] if facts.settings is not None else []
 
 
 def _receivers(_: Facts, facts: Facts) -> Iterator[Seen]:
-    """Yield the critical alerts that nobody gets: by the loaded configuration, else by what the settings would give."""
+    """Report critical alerts that reach no receiver. Use the loaded configuration if known, or else the settings."""
     loaded = _answering(facts)
     for labels in facts.pages:
         where = ", ".join(f"{name}={value}" for name, value in labels.items() if name not in {"alertname", "severity"})

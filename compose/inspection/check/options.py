@@ -1,4 +1,4 @@
-"""The options that say where agents are and how to speak to them, as Nomad's own command line calls them."""
+"""The options for connecting to agents, named as in Nomad's CLI."""
 
 import functools
 from collections.abc import Callable
@@ -16,11 +16,11 @@ _ADDRESS = click.option(
 _JSON = click.option("-json", "--json", "as_json", is_flag=True, help="Print JSON.")
 
 TIMEOUT_SECONDS = 10.0
-"""For one response. Short, so that agents that hang do not hold up the report."""
+"""Timeout per request. It is short, so that hung agents do not delay the report."""
 
 
 def asks_agents(command: Callable[..., None]) -> Callable[..., None]:
-    """Give *command* those options, as `api`, how to speak to agents, `addresses` and `as_json`."""
+    """Add the options to *command*, which receives them as `api` (connection settings), `addresses` and `as_json`."""
 
     @functools.wraps(command)
     def wrapped(*args: Any, **options: Any) -> None:

@@ -1,6 +1,6 @@
-"""Checks that Prometheus and Alertmanager have loaded what outrider.yaml gives today.
+"""Checks that the configuration loaded by Prometheus and Alertmanager matches the current outrider.yaml.
 
-Contents are compared, not times: a reload of an old file is newer than outrider.yaml, and a new comment changes nothing.
+It compares contents, not timestamps. A recent reload may have read an old file, and a new comment changes nothing.
 """
 
 from collections.abc import Iterator, Sequence
@@ -17,7 +17,7 @@ from telemetry.shared.finding import Weight
 
 
 def _alerts(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
-    """Yield alerts with our expression but another `for`, labels or texts, and those that are switched off by now."""
+    """Report loaded alerts that are now disabled, or have our expression but another `for`, labels or annotations."""
     assert facts.settings is not None
     groups = rule_files(facts.settings)[NOMAD_FILE]["groups"]
     written = {

@@ -1,4 +1,4 @@
-"""Checks of Prometheus itself: does it answer, scrape often enough, and have the rules."""
+"""Checks that Prometheus responds, scrapes often enough, and has loaded the rules."""
 
 from collections.abc import Iterator, Sequence
 
@@ -16,15 +16,15 @@ from telemetry.shared.finding import Weight
 from telemetry.stanza import PROMETHEUS_EXPIRY_SECONDS
 
 SCRAPES_OF_AN_EVENT = 2
-"""A counter is born at its first event and gone 60 s later: two scrapes in that time tell it from a gap."""
+"""A counter appears at its first event and expires 60 s later. It takes two scrapes to distinguish that from a gap."""
 AGENT_SAMPLES_MAX = 25_000
-"""Samples of one agent, about 2.5 MB a scrape; a real Nomad's leader takes 0.1 s for it, and 8 MB made `up` flap."""
+"""Samples per agent, about 2.5 MB per scrape. A real Nomad leader serves that in 0.1 s; 8 MB made `up` flap."""
 HEAD_SERIES_MAX = 2_000_000
 """Series that a Prometheus with some 8 GB of memory holds; about 4 kB each."""
 _LOAD = "Then run `outrider build` and load the new rules."
 _CLOCK_SECONDS_MAX = 1.0
 _SIGNS_OF_RULES = ("outrider:servers_expected", "Watchdog")
-"""What every build of the rules has."""
+"""Rules that every build contains."""
 _RULERS: dict[Kind | None, tuple[str, str]] = {
     Kind.VICTORIAMETRICS: (
         "vmalert",
@@ -50,7 +50,7 @@ def _answers(prometheus: PrometheusFacts, _: Facts) -> Iterator[Seen]:
 
 def _backend(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
     built, found = facts.backend, prometheus.kind
-    # Grafana-managed alerting queries any of the others.
+    # Grafana-managed alerting can query any of the other back ends.
     if found is not None and found is not Kind.PROMETHEUS and built.kind not in {found, Kind.GRAFANA}:
         seen = f"the back end is {found.title}, but the rules were built for {built.kind.title}"
         yield Seen(Weight.ERROR, prometheus.url, seen, remedy=f"Set `backend: {found.value}` in outrider.yaml. {_LOAD}")
@@ -125,7 +125,7 @@ def _rules(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
         )
         yield Seen(Weight.ERROR, prometheus.url, seen, why="The rules were not checked.", remedy=remedy)
         return
-    # Without the settings nobody knows which alerts are switched off.
+    # Without the settings, we cannot know which alerts are disabled.
     wanted = facts.rules if facts.settings is not None else frozenset(_SIGNS_OF_RULES)
     lacking = sorted(wanted - {rule.name for rule in prometheus.rules})
     if lacking:
@@ -147,7 +147,7 @@ def _rules(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
 
 
 def _as_built(prometheus: PrometheusFacts, settings: RuleSettings, lacking: Sequence[str]) -> Iterator[Seen]:
-    """Yield that loaded rules are not those that *settings* give, or are evaluated at another interval."""
+    """Report loaded rules whose expression or evaluation interval differs from *settings*."""
     written = written_rules(settings)
     loaded = {(rule.name, rule.expr): rule.interval_seconds for rule in prometheus.rules}
     old = sorted({name for name, _ in written - loaded.keys()} - set(lacking))

@@ -1,4 +1,4 @@
-"""Checks of the series that rules receive: what the agents export and metric relabelling or other labels keep from them."""
+"""Finds series that agents export but rules do not receive, because of metric relabelling or mismatched labels."""
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
@@ -17,7 +17,7 @@ from telemetry.catalogue.comparison import required
 from telemetry.shared.finding import Weight
 
 _SETTLED_SECONDS = 60.0
-"""Prometheus has scraped an agent several times by then, also one that it finds late."""
+"""After this time, Prometheus has scraped an agent several times, even if discovery was slow."""
 
 
 def lost_series(prometheus: PrometheusFacts, facts: Facts) -> frozenset[str]:
@@ -46,7 +46,7 @@ def _relabelled(prometheus: PrometheusFacts, facts: Facts) -> dict[str, dict[str
 
 
 def _missing(prometheus: PrometheusFacts, facts: Facts) -> dict[str, list[ScrapeTarget]]:
-    """Return the needed series that agents export and that reach the rules from fewer targets, with these targets."""
+    """Return the needed series that reach the rules from too few targets, each with the targets that export it."""
     if prometheus.received is None or facts.settings is None:
         return {}
     exporting: dict[str, list[ScrapeTarget]] = {}
@@ -60,13 +60,13 @@ def _missing(prometheus: PrometheusFacts, facts: Facts) -> dict[str, list[Scrape
 
 
 def _is_watched(target: ScrapeTarget, facts: Facts) -> bool:
-    """Say whether *target* has the label of a cluster of ours; that it lacks it is another finding."""
+    """Return whether *target* is labelled with one of our clusters. Another check reports a missing label."""
     label = facts.dialect.label(CLUSTER)
     return not label or target.labels.get(label) in facts.clusters
 
 
 def _surely_exported(agent: AgentFacts) -> frozenset[str]:
-    """Return the series that *agent* has had for long enough to be in Prometheus, those of single events left out."""
+    """Return the series that *agent* has exported long enough to be in Prometheus, except event-driven series."""
     state = agent.state()
     if agent.scrape is None or state.seconds < _SETTLED_SECONDS:
         return frozenset()
@@ -122,7 +122,7 @@ def _received(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
 
 
 def _seen(place: str, seen: str, lost: Iterable[str], facts: Facts, remedy: str) -> Seen:
-    """Return a finding about series of which *lost* do not arrive at all: an error where alerts cannot fire without them."""
+    """Return a finding about missing series. It is an error if alerts need the entirely missing series in *lost*."""
     silent = _silenced(frozenset(lost), facts)
     why = (
         f"Without these series, {some(silent)} cannot fire."
@@ -151,7 +151,7 @@ def _pools(targets: Iterable[Iterable[ScrapeTarget]]) -> str:
 
 
 def _labels(stray: Mapping[str, str], prometheus: PrometheusFacts, facts: Facts) -> str:
-    """Return which labels of the series *stray* no target has."""
+    """Describe the labels of the series *stray* that match no target."""
     targets = agents_among(prometheus, facts.clusters, facts.dialect)
     labels = facts.dialect.grouping((CLUSTER, REGION, INSTANCE))
     wrong = [each for each in labels if stray.get(each, "") not in {target.labels.get(each, "") for target in targets}]

@@ -1,4 +1,4 @@
-"""Checks of a region's servers together: how many there are, what they survive, and how fast they agree."""
+"""Checks of a region's servers as a group: their number, failure tolerance and Raft latency."""
 
 import math
 from collections.abc import Iterator, Mapping, Sequence
@@ -13,27 +13,27 @@ from telemetry.shared.finding import Weight
 from telemetry.shared.scraped import Scrape
 
 ROUND_TRIP_MILLISECONDS_MAX = 10.0
-"""Between servers of a region. Source: Nomad's reference architecture."""
+"""Limit for the round trip between servers of a region. Source: Nomad's reference architecture."""
 DISK_MILLISECONDS_MAX = 25.0
-"""A leader's own write of a batch; an SSD's takes about 1 ms, a quarter of what NomadCommitSlow tells is 25."""
+"""Limit for writing one batch to the Raft log: a quarter of NomadCommitSlow's threshold. An SSD takes about 1 ms."""
 DISK_TIMERS = (raft.LEADER_DISPATCH_LOG, raft.BOLTDB_STORE_LOGS, raft.RPC_APPEND_ENTRIES_STORE_LOGS)
 COMMIT_MILLISECONDS_MAX = 50.0
-"""Half of what NomadCommitSlow tells, which is late for a cluster at rest."""
+"""Half of NomadCommitSlow's threshold, which is already slow for an idle cluster."""
 ENTRIES_MAX = 25_000
-"""Entries since the last snapshot: a Nomad takes one after 8,192 and keeps 10,240 more for followers that lag."""
+"""Limit for log entries since the last snapshot. Nomad snapshots after 8,192 and keeps 10,240 for slow followers."""
 SNAPSHOT_ENTRIES = 8_192
-"""Entries after which a server makes a snapshot, unless raft_snapshot_threshold says another number."""
+"""The default of raft_snapshot_threshold: a server takes a snapshot after this many entries."""
 SNAPSHOT_LATE = 1.25
-"""So many times as many have come, and there is none: it cannot be one that is just being made."""
+"""A snapshot is overdue at this multiple of the threshold. The margin allows for a snapshot in progress."""
 SNAPSHOT_SECONDS_MAX = 3_600.0
-"""Of a snapshot that is due. One that is not may be as old as it likes: an idle cluster needs no other."""
+"""Limit for the last snapshot's age. It applies only if a new snapshot is due, because an idle cluster needs none."""
 CATCH_UP_SECONDS_MIN = 60.0
-"""How far back the leader's log has to reach: a follower that restarts has to read it within that time."""
+"""The leader's log must cover at least this much time, so that a restarted follower can catch up from it."""
 
 
 @dataclass(frozen=True, slots=True)
 class Size:
-    """What so many servers are good for."""
+    """An assessment of one number of servers."""
 
     servers: int
     remark: str
@@ -41,12 +41,12 @@ class Size:
 
     @property
     def quorum(self) -> int:
-        """Servers that must live."""
+        """The number of servers that must be up."""
         return self.servers // 2 + 1
 
     @property
     def tolerance(self) -> int:
-        """Servers that may be lost."""
+        """The number of server failures tolerated."""
         return self.servers - self.quorum
 
 
@@ -69,7 +69,7 @@ SIZES = (
         7, "Seven servers are the recommended maximum. Each write must reach four of the seven servers.", is_sound=True
     ),
 )
-"""How many servers a region may have, and what that means."""
+"""The possible numbers of servers in a region, each with its assessment."""
 
 
 def _regions(facts: Facts) -> Sequence[RegionFacts]:
@@ -183,7 +183,7 @@ def _commit(agent: AgentFacts, _: Facts) -> Iterator[Seen]:
 
 
 def _disk(agent: AgentFacts, _: Facts) -> Iterator[Seen]:
-    # They measure the same writes: one finding is enough.
+    # These timers measure the same writes, so one finding is enough.
     for metric in DISK_TIMERS:
         found = list(_slow(agent, metric, DISK_MILLISECONDS_MAX, "a write to the Raft log takes"))
         if found:
@@ -199,7 +199,7 @@ def _slow(agent: AgentFacts, metric: Metric, most: float, what: str) -> Iterator
 
 
 def typical(scrape: Scrape | None, metric: Metric) -> list[tuple[Mapping[str, str], float]]:
-    """Return for each series of a sample its median of the last 10 s, or where there is none its mean since birth."""
+    """Return the median over the last 10 s for each series of a summary, or its lifetime mean if it has no median."""
     if scrape is None:
         return []
     counts = {_key(sample.labels): sample for sample in scrape.of(f"{metric.name}_count")}
@@ -234,7 +234,7 @@ def _log(agent: AgentFacts, _: Facts) -> Iterator[Seen]:
         )
     else:
         yield from _snapshot(agent, entries)
-    # Before the first snapshot the log begins at the cluster's birth, which may have been a minute ago.
+    # Before the first snapshot, the log is as old as the cluster, which may have started a minute ago.
     age = agent.scrape.value(raft.LEADER_OLDEST_LOG_AGE.name) if agent.scrape is not None else None
     if agent.is_leader and int(snapshot) and age is not None and age < CATCH_UP_SECONDS_MIN * 1000:
         yield Seen(
@@ -250,7 +250,7 @@ def _log(agent: AgentFacts, _: Facts) -> Iterator[Seen]:
 
 
 def _snapshot(agent: AgentFacts, entries: int) -> Iterator[Seen]:
-    """Yield that the last snapshot is old though *entries* have come since; a Nomad does not say how old its is."""
+    """Report a snapshot that is old despite *entries* newer entries. A real Nomad does not export the age."""
     due = (agent.config.get("Server") or {}).get("RaftSnapshotThreshold") or SNAPSHOT_ENTRIES
     age = agent.scrape.value(outrider.RAFT_SNAPSHOT_AGE_SECONDS.name) if agent.scrape is not None else None
     if age is not None and age > SNAPSHOT_SECONDS_MAX and entries > SNAPSHOT_LATE * due:

@@ -1,4 +1,4 @@
-"""What metric_relabel_configs make of a series' name, as far as they look at nothing but the name; pure."""
+"""Applies metric_relabel_configs to a metric name, using only the rules that read just `__name__`; pure."""
 
 import re
 from collections.abc import Iterable, Mapping
@@ -8,9 +8,9 @@ _REFERENCE = re.compile(r"\$(?:\{(\w+)\}|(\w+))")
 
 
 def name_after(name: str, configs: Iterable[Mapping[str, Any]]) -> str:
-    """Return what the series *name* is called after *configs*; empty when they drop it.
+    """Return the metric *name* after applying *configs*; empty if they drop it.
 
-    Configurations that look at other labels are left out, and so are patterns that only Prometheus reads.
+    Rules that read other labels are skipped, and so are patterns that Python cannot compile.
     """
     for config in configs:
         if list(config.get("source_labels") or ()) != ["__name__"]:
@@ -28,7 +28,7 @@ def name_after(name: str, configs: Iterable[Mapping[str, Any]]) -> str:
 
 
 def _expand_groups(replacement: str, found: re.Match[str]) -> str:
-    """Return *replacement* with the groups of *found*, as Go writes them: $1 or ${name}."""
+    """Expand Go's group references, $1 or ${name}, in *replacement* from the match *found*."""
 
     def group(reference: re.Match[str]) -> str:
         word = reference[1] or reference[2]

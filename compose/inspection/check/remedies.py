@@ -1,4 +1,4 @@
-"""Fits a remedy to the job of `outrider deploy`, whose operator builds, loads and starts nothing by hand; pure."""
+"""Adapts remedies to `outrider deploy`, where the operator does not build, load or start anything by hand; pure."""
 
 import re
 
@@ -14,7 +14,7 @@ _IN_A_JOB = {
 
 
 def in_a_job(remedy: str) -> str:
-    """Return *remedy*, which is written for an operator's own programs, as it applies to the job."""
+    """Rewrite *remedy*, which assumes self-managed programs, for the deployed job."""
     for pattern, text in _IN_A_JOB.items():
         remedy = re.sub(pattern, text, remedy)
     return remedy

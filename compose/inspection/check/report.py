@@ -1,4 +1,4 @@
-"""What a person or a program reads of findings: lines of text, or JSON."""
+"""Formats findings as text or JSON."""
 
 import json
 import re
@@ -13,7 +13,7 @@ FOUND_NOTHING, FOUND, COULD_NOT_LOOK = 0, 1, 2
 """Exit codes."""
 
 ALIKE_MAX = 3
-"""Findings that are printed one by one, although they differ only in place, numbers and addresses."""
+"""Up to this many similar findings are printed separately. They differ only in place, numbers and addresses."""
 _NUMBERS = re.compile(r"[\w.:-]*\d[\w.:-]*")
 _ORDER = (Weight.ERROR, Weight.WARNING)
 _WORST = (
@@ -27,11 +27,11 @@ _WORST = (
     "leader",
     "exporter",
 )
-"""The checks whose findings cost most pages, or stop the cluster. A cause comes before its consequences."""
+"""The most urgent checks: their findings mean missed pages or a stopped cluster. Causes precede consequences."""
 
 
 def lines(findings: Sequence[Finding], checked: int, agents: int) -> Iterator[str]:
-    """Yield the report: errors first, then a line that counts. A finding that many places share is printed once."""
+    """Yield the report, with errors first and totals last. A finding that many places share is printed once."""
     alike: dict[object, list[Finding]] = {}
     for each in _sorted(findings):
         texts = (_NUMBERS.sub("", text) for text in (each.seen, each.why, each.remedy))
@@ -56,7 +56,7 @@ def first_change(findings: Sequence[Finding]) -> list[str]:
 
 
 def as_json(findings: Sequence[Finding], checked: int, agents: int, **further: Any) -> str:
-    """Return the same as JSON."""
+    """Return the report as JSON."""
     body = {"findings": [each.as_json() for each in _sorted(findings)], "checked": checked, "agents": agents, **further}
     return json.dumps(body, indent=2)
 

@@ -1,4 +1,4 @@
-"""Alerts that cannot fire on the cluster that was looked at, because its Nomad does not export what they need."""
+"""Finds alerts that cannot fire because the cluster's Nomad does not export the metrics that they need."""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
@@ -13,7 +13,7 @@ from telemetry.shared.nomad_version import ordered
 
 @dataclass(frozen=True, slots=True)
 class Silent:
-    """What cannot fire in a region: alerts that all lack the same, and what that is."""
+    """Alerts that cannot fire in a region, and the missing requirement that they share."""
 
     region: str
     version: str
@@ -22,12 +22,12 @@ class Silent:
 
     @property
     def text(self) -> str:
-        """As a note."""
+        """The note for the report."""
         return f"region {self.region}, Nomad {self.version}: {', '.join(self.alerts)} cannot fire without {self.needs}"
 
 
 def silent_alerts(facts: Facts) -> Iterator[Silent]:
-    """Yield the alerts that cannot fire, by region; one new server is enough for an alert to work."""
+    """Yield the alerts that cannot fire, by region. One server with a recent enough version lets an alert work."""
     for region in facts.regions:
         versions = [agent.version for agent in facts.servers_of(region.name) if not agent.is_outrider]
         version = max(versions, key=ordered, default="")
@@ -53,7 +53,7 @@ def silent_as_json(silent: Sequence[Silent]) -> list[dict[str, str]]:
 
 
 def has_exporter(region: RegionFacts, facts: Facts) -> bool:
-    """Tell whether a Prometheus scrapes an exporter of *region*; one that does not say whose it is may be."""
+    """Return whether a Prometheus scrapes an exporter of *region*. An exporter without a region label counts."""
     name = region.name.rpartition("/")[2]
     return any(
         target.labels.get("role") == AgentRole.EXPORTER.value

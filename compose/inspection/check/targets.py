@@ -1,4 +1,4 @@
-"""Checks of the targets of Prometheus: are they the cluster's agents, and do the rules take each for what it is."""
+"""Checks that Prometheus's targets are the cluster's agents, and that the rules give each the right role."""
 
 import re
 from collections.abc import Collection, Iterable, Iterator, Sequence
@@ -36,7 +36,7 @@ def answering(facts: Facts) -> Sequence[PrometheusFacts]:
 
 
 def with_settings(facts: Facts) -> Sequence[PrometheusFacts]:
-    """Return the same where a file says what the rules select, else none."""
+    """Return each Prometheus that answered, or none if no settings file defines the rules' selectors."""
     return answering(facts) if facts.settings is not None else []
 
 
@@ -53,7 +53,7 @@ def selector_of(role: str, dialect: Dialect) -> str:
 
 
 def takes(dialect: Dialect, role: str, target: ScrapeTarget) -> bool:
-    """Say whether the rules take *target* for one of *role*."""
+    """Return whether the rules' selector for *role* matches *target*."""
     return all(_holds(matcher, target) for matcher in _matchers(selector_of(role, dialect)))
 
 
@@ -65,11 +65,11 @@ def _holds(matcher: tuple[str, str, str], target: ScrapeTarget) -> bool:
     try:
         return holds(operator, pattern, target.labels.get(name, ""))
     except re.error:
-        return True  # a pattern that only Prometheus reads
+        return True  # Python cannot compile this Prometheus pattern
 
 
 def roles_of(target: ScrapeTarget, dialect: Dialect) -> Role:
-    """Return for what the rules take *target*: a server, a client, both or neither."""
+    """Return the roles that the rules give *target*: server, client, both or neither."""
     found = Role(0)
     for name, role in _ROLES.items():
         if takes(dialect, name, target):
@@ -80,18 +80,18 @@ def roles_of(target: ScrapeTarget, dialect: Dialect) -> Role:
 def agents_among(
     prometheus: PrometheusFacts, clusters: Collection[str], dialect: Dialect | None = None
 ) -> list[ScrapeTarget]:
-    """Return the targets that are agents, but for those that say they belong to a cluster that is not ours."""
+    """Return the agent targets, except those labelled with a cluster that is not ours."""
     return of_clusters(chain.from_iterable(prometheus.agents.values()), clusters, dialect or Dialect())
 
 
 def of_clusters(targets: Iterable[ScrapeTarget], clusters: Collection[str], dialect: Dialect) -> list[ScrapeTarget]:
-    """Return the *targets* without those that say they belong to a cluster that is not among *clusters*."""
+    """Return the *targets*, except those labelled with a cluster outside *clusters*."""
     label, ours = dialect.label(CLUSTER), {"", *clusters}
     return [target for target in targets if not clusters or target.labels.get(label, "") in ours]
 
 
 def _agents(prometheus: PrometheusFacts, facts: Facts) -> list[ScrapeTarget]:
-    """Return the targets that are our agents: by the label of the cluster, or because they were asked there."""
+    """Return our agents' targets: those with our cluster label, and those that match an agent that we queried."""
     ours = agents_among(prometheus, facts.clusters, facts.dialect)
     names = {target.shown for target in ours}
     asked = (target_of(agent, prometheus, facts) for agent in facts.agents)
@@ -99,7 +99,7 @@ def _agents(prometheus: PrometheusFacts, facts: Facts) -> list[ScrapeTarget]:
 
 
 def target_of(agent: AgentFacts, prometheus: PrometheusFacts, facts: Facts) -> ScrapeTarget | None:
-    """Return the target that is *agent*, known by its address, else by its name."""
+    """Return the target of *agent*, matched by address or else by name."""
     where = urlsplit(agent.address).netloc
     if where in prometheus.agents:
         by_address = prometheus.agents[where]
@@ -122,7 +122,7 @@ def unmatched(prometheus: PrometheusFacts, facts: Facts) -> Role:
 
 
 def _clients(facts: Facts) -> int:
-    """Return how many clients Nomad has, by its own word or by that of the agents that answer."""
+    """Return the number of ready clients in Nomad's node list, or else the number of clients that responded."""
     ready = sum(len(region.ready) for region in facts.regions)
     return ready or len(facts.clients)
 
@@ -145,7 +145,7 @@ def _selectors(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
 
 
 def unscraped_watchers(facts: Facts) -> Iterator[str]:
-    """Yield a note for each Prometheus that does not scrape itself or Alertmanager, which no setting says it does."""
+    """Yield a note for each Prometheus that does not scrape itself or Alertmanager, unless a custom selector is set."""
     for prometheus in with_settings(facts):
         for role, shipped in SHIPPED_SELECTORS.items():
             is_scraped = any(takes(facts.dialect, role, target) for target in prometheus.targets)
@@ -160,7 +160,7 @@ _SETTINGS = {SERVER_ROLE: "servers", CLIENT_ROLE: "clients", **{role: role for r
 
 
 def _matches_nothing(roles: Sequence[str], silent: str, prometheus: PrometheusFacts, facts: Facts) -> Seen:
-    """Return that no target is of the first of *roles*, nor of the others."""
+    """Return the finding that no target matches the selector of any of *roles*."""
     settings = {f"selectors.{_SETTINGS[role]}": selector_of(role, facts.dialect) for role in roles}
     first = next(iter(settings))
     unmatched_settings = " or ".join(f"{setting} ({selector})" for setting, selector in settings.items())
@@ -184,7 +184,7 @@ def _matches_nothing(roles: Sequence[str], silent: str, prometheus: PrometheusFa
 
 
 def _remedy(role: str, of_agents: Sequence[ScrapeTarget], facts: Facts) -> str:
-    """Return what to write: the one job that there is, for both roles where it is one for all agents."""
+    """Return the remedy for an unmatched selector. If one scrape job covers all agents, suggest it for both roles."""
     if role in _ROLES and not of_agents:
         return f"Add the scrape jobs {from_build(facts)}."
     if role == CLIENT_ROLE and facts.has_http_discovery:
@@ -210,7 +210,7 @@ def _remedy(role: str, of_agents: Sequence[ScrapeTarget], facts: Facts) -> str:
 
 
 def _same_targets(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
-    """Yield that agents which are not both are taken for servers and for clients."""
+    """Report single-role agents that match both the server selector and the client selector."""
     halves = [
         agent
         for agent in facts.agents
@@ -231,7 +231,7 @@ def _same_targets(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
 
 
 def _labels(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
-    """Yield, once for each job and value, that targets are not labelled as the region that the settings put them in."""
+    """Report targets whose cluster or region label differs from the settings, once per job and value."""
     wrong: dict[tuple[str, str, str, str], list[str]] = {}
     for agent in facts.agents:
         target = target_of(agent, prometheus, facts)
@@ -241,7 +241,7 @@ def _labels(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
         for name, value in ((CLUSTER, cluster), (REGION, region)):
             label = facts.dialect.label(name)
             actual = target.labels.get(label, "")
-            # A target that Prometheus found is known by its labels alone.
+            # For a discovered target, only its labels identify the cluster and region.
             wanted = value or facts.dialect.literals.get(name, "")
             if label and actual != wanted:
                 wrong.setdefault((target.pool, name, wanted, actual), []).append(agent.name)
@@ -260,7 +260,7 @@ def _labels(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
 
 def _targets(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
     found: list[ScrapeTarget] = []
-    # What no selector matches is said once, and not again for each agent.
+    # Report an unmatched selector once, not again for each agent.
     silent = unmatched(prometheus, facts)
     lacking = [
         agent
@@ -284,11 +284,11 @@ def _targets(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
 
 
 def _numbers(prometheus: PrometheusFacts, facts: Facts, reported: Role) -> Iterator[Seen]:
-    """Yield that fewer servers or clients are scraped than the cluster has, except for the roles already *reported*."""
+    """Report if fewer servers or clients are scraped than the cluster has. Skip the roles already *reported*."""
     targets = _agents(prometheus, facts)
     roles = [roles_of(target, facts.dialect) for target in targets]
     if not any(roles):
-        # Targets of an operator's own may lack the label, and then nobody can tell.
+        # An operator's targets may have no role label, and then they cannot be counted by role.
         return
     members = [(each.Name, each.Addr) for region in facts.regions for each in region.servers if each.Status == "alive"]
     nodes = [(each.Name, each.Address) for region in facts.regions for each in region.ready]
@@ -302,10 +302,10 @@ def _numbers(prometheus: PrometheusFacts, facts: Facts, reported: Role) -> Itera
 
 
 def _unscraped(live: Iterable[tuple[str, str]], targets: Iterable[ScrapeTarget], dialect: Dialect) -> list[str]:
-    """Return the names of those of *live* that no target has as its name or address."""
+    """Return the names of the *live* agents that match no target by name or address."""
     known = {target.labels.get(dialect.label(INSTANCE), "").partition(":")[0] for target in targets}
     known |= {urlsplit(f"//{target.address}").hostname or "" for target in targets}
-    # A member is called by its region, too: s1.global.
+    # A member's name includes its region: s1.global.
     return [name for name, address in live if known.isdisjoint({name, name.rpartition(".")[0] or name, address})]
 
 
@@ -324,7 +324,7 @@ def _target(
 
 
 def _role(target: ScrapeTarget, agent: AgentFacts, place: str, facts: Facts, reported: Role) -> Iterator[Seen]:
-    """Yield that the rules give a target another role than its agent has, except for the roles already *reported*."""
+    """Report if the rules give a target the wrong role. Skip the roles already *reported*."""
     taken = roles_of(target, facts.dialect)
     if not taken or not agent.roles or taken in {agent.roles, Role.AGENT} or agent.roles & ~taken & reported:
         return
@@ -348,7 +348,7 @@ def _role(target: ScrapeTarget, agent: AgentFacts, place: str, facts: Facts, rep
 
 
 def _not_asked(prometheus: PrometheusFacts, facts: Facts, asked: Sequence[ScrapeTarget]) -> Iterator[Seen]:
-    """Yield what is down among the targets that were not asked directly: agents, Prometheus, Alertmanager."""
+    """Report agent, Prometheus and Alertmanager targets that are down and were not queried directly."""
     agents = _agents(prometheus, facts)
     for target in of_clusters(prometheus.targets, facts.clusters, facts.dialect):
         is_watched = target.health == "down" and (target in agents or target.labels.get("job") in _WATCHERS)

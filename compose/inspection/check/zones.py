@@ -1,4 +1,4 @@
-"""The check that the label `datacenter` of the targets tells Nomad's zones apart."""
+"""Checks that the targets' `datacenter` label distinguishes Nomad's datacenters."""
 
 from collections import Counter
 from collections.abc import Iterator

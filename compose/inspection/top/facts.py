@@ -1,7 +1,7 @@
-"""What is known of a region at one moment, made of the bodies that agents and Prometheus answered with. Pure.
+"""A snapshot of a region, built from agent and Prometheus responses. Pure.
 
-Only a leader can say how far its followers are: without one, servers are told by gossip and by the last configuration
-of Raft. Source: bodies of a Nomad 2.0.5, healthy and without a leader.
+Only a leader knows how far its followers lag. Without a leader, the servers come from gossip and the last Raft
+configuration. Source: responses of Nomad 2.0.5, both healthy and without a leader.
 """
 
 from collections import Counter
@@ -12,26 +12,26 @@ from typing import Any
 from telemetry.nomad.bodies import Gossip, Health, Node, RaftConfiguration, go_seconds, typed
 
 ALIVE = "alive"
-"""Gossip's word for a member that answers."""
+"""The gossip status of a reachable member."""
 UNKNOWN = "unknown"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Server:
-    """A server of the region. What only a leader knows is None where none said it."""
+    """A server of the region. Fields that only a leader knows are None if no leader reported them."""
 
     name: str
     address: str
-    """Of its RPC."""
+    """The RPC address."""
     status: str
-    """Of gossip: alive, leaving, left or failed; "unknown" for a voter that gossip does not know."""
+    """The gossip status: alive, leaving, left or failed. "unknown" for a voter that is not a gossip member."""
     is_leader: bool = False
     is_voter: bool = False
     is_healthy: bool | None = None
     contact_seconds: float | None = None
-    """Since the leader last heard it."""
+    """Time since the leader's last contact with this server."""
     entries_behind: int | None = None
-    """Of the leader's log, that it has not acknowledged."""
+    """Log entries that this server has not acknowledged."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -55,7 +55,7 @@ class Alert:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Facts:
-    """A region at one moment. None stands for what nobody said; *notes* say why."""
+    """A snapshot of a region. Unknown values are None, and *notes* explain why."""
 
     region: str
     asked: str
@@ -65,14 +65,14 @@ class Facts:
     leader: str
     """Name of the leader, else its address; "" when there is none."""
     leader_since: float | None = None
-    """Unix seconds, as Prometheus saw it."""
+    """When the leader was elected according to Prometheus, in Unix seconds."""
     is_since_sure: bool = True
-    """False when it led already at the first moment that was looked at."""
+    """False if the server was already leader at the start of the observed period."""
     servers: tuple[Server, ...] = ()
     needed: int | None = None
     expected: int | None = None
     tolerance: int | None = None
-    """How many more servers may be lost, says the leader."""
+    """How many more server failures the region tolerates, according to the leader."""
     nodes: Nodes | None = None
     waiting: int | None = None
     """Evaluations that no scheduler has finished."""
@@ -80,12 +80,12 @@ class Facts:
     """Evaluations that wait for capacity."""
     alerts: tuple[Alert, ...] | None = None
     has_prometheus: bool = False
-    """Whether one was asked, answer or not."""
+    """Whether Prometheus was queried, even if it did not respond."""
     notes: tuple[str, ...] = ()
 
     @property
     def alive(self) -> int | None:
-        """How many voters gossip calls alive; of all servers, where no configuration is known. None without gossip."""
+        """The number of voters alive in gossip, or of servers if the voters are unknown. None without gossip data."""
         if all(server.status == UNKNOWN for server in self.servers):
             return None
         voters = [server for server in self.servers if server.is_voter] or list(self.servers)
@@ -94,7 +94,7 @@ class Facts:
 
 @dataclass(slots=True)
 class Bodies:
-    """What was answered; None where it was not asked for, or refused."""
+    """The API responses. A field is None if its request was skipped or denied."""
 
     members: Gossip | None = None
     raft: RaftConfiguration | None = None
@@ -103,7 +103,7 @@ class Bodies:
     evaluations: Sequence[Mapping[str, Any]] | None = None
     notes: list[str] = field(default_factory=list)
     peers: Sequence[str] | None = None
-    """The addresses in the Raft configuration, if the token may not read *raft*. They do not say who votes."""
+    """The Raft peer addresses, used if the token may not read *raft*. They do not show which peers are voters."""
 
     def __post_init__(self) -> None:
         # Callers may also give decoded JSON.
@@ -113,7 +113,7 @@ class Bodies:
 
 
 def servers_of(bodies: Bodies, region: str, leader_address: str) -> tuple[Server, ...]:
-    """Return the servers of *region* by name: those that gossip knows, and voters that it does not."""
+    """Return the servers of *region* by name: the gossip members, plus voters that are missing from gossip."""
     health = {each.ID: each for each in (bodies.autopilot and bodies.autopilot.Servers) or ()}
     voters = {each.ID: each for each in (bodies.raft and bodies.raft.Servers) or ()}
     last = max((each.LastIndex for each in health.values()), default=0)
@@ -133,7 +133,7 @@ def servers_of(bodies: Bodies, region: str, leader_address: str) -> tuple[Server
             is_voter=voter.Voter if voter else not health and address in (bodies.peers or ()),
             is_healthy=reported.Healthy if reported else None,
             contact_seconds=go_seconds(reported.LastContact) if reported else None,
-            # Of a server that is gone the leader keeps nothing.
+            # The leader reports no index for a server that is gone.
             entries_behind=last - reported.LastIndex if reported and reported.LastIndex else None,
         )
 
@@ -148,12 +148,12 @@ def needed_of(bodies: Bodies) -> int | None:
 
 
 def expected_of(bodies: Bodies, region: str) -> int | None:
-    """Return the `bootstrap_expect` that the servers of *region* were started with, None when none says one."""
+    """Return the `bootstrap_expect` of the servers of *region*; None if no server reports it."""
     return max((each.expect for each in (bodies.members or Gossip()).servers(region)), default=0) or None
 
 
 def nodes_of(bodies: Bodies) -> Nodes | None:
-    """Return the clients by status, None when nobody said."""
+    """Return the clients by status; None if unknown."""
     if bodies.nodes is None:
         return None
     up = [node for node in bodies.nodes if node.Status != "down"]
@@ -165,16 +165,16 @@ def nodes_of(bodies: Bodies) -> Nodes | None:
 
 
 def count_of(bodies: Bodies, status: str) -> int | None:
-    """Return how many evaluations have *status*, None when nobody said."""
+    """Return how many evaluations have *status*; None if unknown."""
     if bodies.evaluations is None:
         return None
     return len({each["ID"] for each in bodies.evaluations if each["Status"] == status})
 
 
 def leads_since(points: Iterable[tuple[float, float]], step_seconds: float) -> float | None:
-    """Return when the last unbroken run of *points* (Unix seconds, value) began, None when there is none.
+    """Return when the last unbroken run of *points* (Unix seconds, value) began; None if there are no points.
 
-    Two that are further apart than one and a half steps are two runs.
+    A gap of more than one and a half steps starts a new run.
     """
     began = before = None
     for at, _ in points:

@@ -1,4 +1,4 @@
-"""Asks one agent, and Prometheus where one is named, for the facts of a region."""
+"""Collects the facts about a region from one agent, and from Prometheus if it is configured."""
 
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -30,10 +30,10 @@ from telemetry.scrape.lookup import escape_regex
 from telemetry.shared.clock import Clock
 
 TIMEOUT_SECONDS = 3.0
-"""Deadline of one answer of an agent."""
+"""Timeout for one request to an agent."""
 
 SINCE_SECONDS, SINCE_STEP_SECONDS = 86_400.0, 60.0
-"""How far back Prometheus is asked for the leader, and at which step."""
+"""The range and step of the Prometheus query for the leader's history."""
 
 SETTLED_SECONDS = 60.0
 """How long Prometheus needs to monitor a region before it surely knows the leader."""
@@ -53,9 +53,9 @@ def look(
     clock: Clock,
     rules: RuleSettings | None = None,
 ) -> Facts:
-    """Return the facts of the region that the first answering agent of *addresses* is in. Raises NobodyAnswered.
+    """Return the facts about the region of the first agent in *addresses* that responds. Raises NobodyAnswered.
 
-    *cluster*, "" for any, chooses among several that one Prometheus watches.
+    *cluster* selects a cluster if Prometheus monitors several; "" means any.
     """
     reader = Reader(*(replace(api, address=address) for address in addresses))
     try:
@@ -121,8 +121,8 @@ def _with_prometheus(facts: Facts, sources: AlertSources) -> Facts:
 
 
 def _since(facts: Facts, where: str, prometheus: Prometheus, instance: str) -> tuple[float | None, bool]:
-    """Return since when the leader leads, to the second, and whether that is sure; None if Prometheus does not know."""
-    # Targets are named as their operator likes; a server of Nomad is called NAME.REGION.
+    """Return the leader's election time to the second (None if unknown), and whether that time is certain."""
+    # Operators name targets freely, while Nomad names a server NAME.REGION.
     names = {facts.leader, facts.leader.removesuffix(f".{facts.region}")}
 
     def unbroken_since(start: float, until: float, step: float) -> float | None:
@@ -137,8 +137,8 @@ def _since(facts: Facts, where: str, prometheus: Prometheus, instance: str) -> t
         return None, True
     if began - start < SINCE_STEP_SECONDS:
         return began, False
-    # Somewhere in the step before the first point that has it.
+    # The election happened during the step before the first sample, so search that step.
     since = unbroken_since(began - SINCE_STEP_SECONDS, began, 1.0) or began
-    # A Prometheus that was started after the election sees its leader from its own first minute on.
+    # If Prometheus started after the election, the series begins at its start, not at the election.
     watched = f"present_over_time(outrider:servers_expected{{{where}}}[1m])"
     return since, bool(prometheus.query(watched, since - SETTLED_SECONDS))

@@ -1,4 +1,4 @@
-"""What a person or a program sees of the facts: a terminal's screen 80 columns wide, or JSON."""
+"""Renders the facts for an 80-column terminal, or as JSON."""
 
 import json
 from collections.abc import Iterator
@@ -17,16 +17,16 @@ from telemetry.shared.terminal import printable
 
 _GOOD, _CAUTION, _BAD, _DIM = "green", "yellow", "bold red", "dim"
 ALERTS_MAX = 10
-"""Alerts that are listed, each once however many servers or clients it fires for; the rest is counted."""
+"""How many alerts are listed; the rest are counted. An alert that fires for many agents is listed once."""
 NAMED_MAX = 3
-"""Of those that one alert fires for so many are named, the rest is counted: a lost rack leaves the screen readable."""
+"""How many subjects are named per alert; the rest are counted. This keeps the screen readable if a rack fails."""
 
 _COLUMNS = ("server", "address", "state", "contact", "behind")
 _LEFT_OUT = ("address", "behind", "contact")
-"""Columns that a narrow terminal goes without, the first to go first."""
+"""Columns to drop on a narrow terminal, in this order."""
 
 LAGGING_ENTRIES = 100
-"""A server that is further behind has its figure in color: a healthy one is a few entries behind at most."""
+"""A lag above this is highlighted. A healthy server is at most a few entries behind."""
 
 
 class _Widest:
@@ -45,7 +45,7 @@ class _Widest:
 
 
 def screen(facts: Facts) -> RenderableType:
-    """Return what `outrider top` shows of *facts*."""
+    """Render *facts* as the screen of `outrider top`."""
     facts = _printable(facts)
     parts: list[RenderableType] = [_head(facts), _summary(facts), Text(), _servers(facts)]
     if facts.alerts:
@@ -56,7 +56,7 @@ def screen(facts: Facts) -> RenderableType:
 
 
 def as_json(facts: Facts) -> str:
-    """Return *facts* as one line of JSON; null where nobody said."""
+    """Return *facts* as one line of JSON; unknown values are null."""
     body: dict[str, Any] = asdict(facts) | {"alive": facts.alive}
     return json.dumps(body, ensure_ascii=False)
 
@@ -159,7 +159,7 @@ def _servers(facts: Facts) -> RenderableType:
 
 
 def _server_table(facts: Facts, without: frozenset[str]) -> Table:
-    """Return a line for each server, with all columns but those *without*."""
+    """Return a table with one row per server, omitting the columns in *without*."""
     table = Table(box=box.SIMPLE_HEAD, pad_edge=False, padding=(0, 1), header_style=_DIM, show_edge=False)
     columns = [name for name in _COLUMNS if name not in without]
     for name in columns:
@@ -218,7 +218,7 @@ def _alerts(alerts: tuple[Alert, ...]) -> Table:
 
 
 def _named(subjects: list[str]) -> str:
-    """Return the names that an alert fires for, the first of many with how many more there are."""
+    """List the subjects of an alert. For a long list, name the first few and count the rest."""
     rest = len(subjects) - NAMED_MAX
     return ", ".join(subjects) if rest <= 0 else f"{', '.join(subjects[:NAMED_MAX])} and {rest} more"
 

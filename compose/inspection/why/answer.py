@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 from telemetry.shared.terminal import printable
 
 LETTERS_MAX = 200
-"""Of a line that quotes Nomad or a log. Causes, notes and commands are never cut."""
+"""Maximum length of a line that quotes Nomad or a log. Causes, notes and commands are never truncated."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -21,7 +21,7 @@ class Answer:
     """The name of the cause; empty if no failure is known."""
     cause: str = ""
     is_over: bool = False
-    """Whether *cause* is that of an earlier failure."""
+    """Whether *cause* describes a failure that has ended."""
     also: tuple[str, ...] = ()
     changed: tuple[str, ...] = ()
     events: tuple[str, ...] = ()

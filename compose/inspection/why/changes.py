@@ -27,7 +27,7 @@ class Change:
         return f"{' > '.join(self.path)}: {value}"
 
     def can_break(self, group: str) -> bool:
-        """Tell whether the change can make tasks of *group* fail. Scaling cannot."""
+        """Return whether the change can make tasks of *group* fail. Scaling cannot."""
         return self.group in {"", group} and self.path[1:] != ("Count",)
 
 
@@ -66,7 +66,7 @@ def _fields(group: str, path: tuple[str, ...], diff: Mapping[str, Any]) -> Itera
 
 
 def _differing(old: str, new: str) -> tuple[str, str]:
-    """Return both values in quotes. Of long ones, such as templates, return the part where they first differ."""
+    """Return both values in quotes. For long values, such as templates, return the part where they first differ."""
     start = 0
     if max(len(old), len(new)) > _VALUE_LETTERS_MAX:
         same = next((at for at, (one, other) in enumerate(zip(old, new, strict=False)) if one != other), None)

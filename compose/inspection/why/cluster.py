@@ -20,12 +20,12 @@ from telemetry.nomad.job_bodies import NANOSECONDS, JobStub
 from telemetry.nomad.reader import Reader
 
 JOBS_MAX = 4
-"""Jobs that are explained."""
+"""The maximum number of jobs to explain."""
 LINES_MAX = 8
 NAMES_MAX = 5
 RECENT_SECONDS = 3_600.0
 OLDER_SECONDS = 300.0
-"""An alert that began this long before the newest incident is not taken for its cause."""
+"""An alert that began this long before the newest incident is not considered its cause."""
 LIST_SECONDS = 45.0
 """An overloaded server has needed more than 10 s to list 5,000 jobs."""
 
@@ -119,7 +119,7 @@ def _newest_first(alerts: Sequence[Firing]) -> list[Firing]:
 
 
 def _suspects(stubs: Sequence[JobStub]) -> Iterator[_Key]:
-    """Yield the jobs whose summary shows trouble: first those with nothing running, and among them the last to change."""
+    """Yield the jobs whose summary shows trouble. Jobs with nothing running come first, most recently changed first."""
     found = []
     for stub in stubs:
         groups = ((stub.JobSummary and stub.JobSummary.Summary) or {}).values()
@@ -204,7 +204,7 @@ def _ranked(
     if firing and not any(each.is_critical and each.job is None for each in alerts):
         return [*leaderless, *firing.values(), *seen[len(leaderless) :], *others]
     if not firing and others and others[0].kind not in _OF_CLIENTS:
-        # Nomad's list does not say when a client was lost, and this job failed for another reason.
+        # Rank this job above lost clients: it failed for another reason, and Nomad does not list when they were lost.
         return [*leaderless, others[0], *seen[len(leaderless) :], *others[1:]]
     return [*firing.values(), *seen, *others]
 

@@ -1,4 +1,4 @@
-"""What was read about one job. Pure."""
+"""The evidence collected about one job. Pure."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -26,7 +26,7 @@ class Evidence:
     versions: tuple[Job, ...] = ()
     """Newest first. Empty if Nomad does not have the job."""
     diffs: tuple[Mapping[str, Any], ...] = ()
-    """Between each version and the next in *versions*, as Nomad computes them."""
+    """Nomad's diff between each version and the next in *versions*."""
     run: str = ""
     """For a periodic or parameterized job, the run that the allocations and evaluations belong to."""
     later_runs: int = 0
@@ -41,15 +41,15 @@ class Evidence:
     was_placed: bool = True
     """Whether the job has ever had an allocation."""
     planned: Mapping[str, PlacementFailure | None] = field(default_factory=dict)
-    """For each waiting group that a plan has just tried to place, why it fits nowhere; None if it fits."""
+    """A fresh plan's result for each waiting group: the placement failure, or None if the group fits."""
     nodes: Mapping[str, Node] | None = None
     """By ID; None if they were not read."""
     checks: Mapping[str, tuple[CheckResult, ...]] = field(default_factory=dict)
-    """For each allocation whose checks were read."""
+    """Check results by allocation, for the allocations that were read."""
     catalog: tuple[Registration, ...] | None = None
     """The job's entries in Nomad's catalog; None if they were not read."""
     logs: Mapping[tuple[str, str], str] = field(default_factory=dict)
-    """What the history has of stderr, by allocation and task."""
+    """The stderr saved in the history, by allocation and task."""
     notes: tuple[str, ...] = ()
 
     @property
@@ -58,7 +58,7 @@ class Evidence:
         return self.versions[0] if self.versions else None
 
     def follows_a_gap(self, allocation: Allocation) -> bool:
-        """Tell whether *allocation* replaced a failed one that neither Nomad nor the history has."""
+        """Return whether *allocation* replaced a failed one that neither Nomad nor the history has."""
         earlier = (each for each in self.allocations if each.CreateIndex < allocation.CreateIndex)
         return allocation.RescheduleTracker is not None and not any(
             each.Name == allocation.Name and each.ClientStatus in {"failed", "lost"} for each in earlier

@@ -38,18 +38,18 @@ from telemetry.shared.terminal import printable
 
 TIMEOUT_SECONDS = 10.0
 CLIENT_SECONDS = 3.0
-"""For logs and checks, which a server fetches from a client that may hang."""
+"""Timeout for logs and checks, which a server fetches from a client that may hang."""
 PLAN_SECONDS = 1.0
 """A plan needs the leader. Without one, Nomad would hold the request for 5 s."""
 CHECKED_MAX = 8
-"""Allocations of one group whose checks are read."""
+"""Checks are read for at most this many allocations per group."""
 THREADS = 8
 
 T = TypeVar("T")
 
 
 class CannotExplain(Exception):
-    """There is nothing to explain from; the message says why, with the remedy."""
+    """No evidence could be read. The message has the reason and the remedy."""
 
 
 class Gatherer:
@@ -91,7 +91,7 @@ class Gatherer:
         return self.nomad.find(f"/v1/job/{quote(job, safe='')}/{part}", kind, {"namespace": namespace, **params})
 
     def _evidence(self, namespace: str, name: str, threads: ThreadPoolExecutor) -> Evidence:
-        # First, so that a token that Nomad refuses goes nowhere else.
+        # Query Nomad first, so that a token that it rejects is not sent anywhere else.
         found = self._of_job(namespace, name, "versions", JobVersions, diffs="true") or JobVersions()
         asked = threads.submit(self._kept, namespace, name)
         job = found.Versions[0] if found.Versions else None
@@ -187,7 +187,7 @@ class Gatherer:
         )
 
     def _nodes(self, evidence: Evidence, notes: list[str]) -> dict[str, Node] | None:
-        """Return the clients, if the state of one can explain the job."""
+        """Return the clients if their state may explain the job's problem."""
         faults = (fault for each in evidence.allocations for fault in faults_of(each))
         is_system = evidence.job is not None and evidence.job.Type in {"system", "sysbatch"}
         runs_nowhere = is_system and not any(each.is_wanted for each in evidence.allocations)
@@ -276,7 +276,7 @@ def _has_failed(run: JobStub) -> bool:
 
 
 def _has_lost_evidence(summary: Summaries, evidence: Evidence) -> bool:
-    """Tell whether the job has had failed allocations, of which Nomad has none left, or only the later ones."""
+    """Return whether Nomad has already removed all of the job's failed allocations, or the earlier ones."""
     had_some = any(each.Failed or each.Lost for each in (summary.Summary or {}).values())
     left = [each for each in evidence.allocations if each.ClientStatus in {"failed", "lost"}]
     return had_some and (not left or evidence.follows_a_gap(min(left, key=lambda each: each.CreateIndex)))

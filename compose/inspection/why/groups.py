@@ -22,7 +22,7 @@ from telemetry.nomad.job_bodies import (
 )
 
 WAIT_SECONDS = 15.0
-"""A task that has waited this long for its start is worth a mention."""
+"""Report a task that has waited this long to start."""
 SOON_SECONDS = 900.0
 """Without deployments, a version is blamed only for failures this soon after its submission."""
 STREAK_GAP_SECONDS = 3_900.0
@@ -33,7 +33,7 @@ _EVICTIONS = frozenset({Kind.LOST_CLIENT, Kind.DRAIN, Kind.PREEMPTED})
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GroupReport:
-    """A group's state. *fault* is its best explanation, or its last failure if that is not *is_current*."""
+    """A group's state. *fault* is the best explanation if *is_current*, and otherwise the last failure."""
 
     group: str
     wanted: int
@@ -51,7 +51,7 @@ class GroupReport:
 
     @property
     def rank(self) -> tuple[bool, bool, bool, float]:
-        """Higher for the group that a person should hear of first."""
+        """The sort key: higher for a more urgent group."""
         is_urgent = self.is_current or self.state.is_paged
         return is_urgent, self.working < self.wanted, self.working == 0, self.fault.at if self.fault else 0.0
 
@@ -88,7 +88,7 @@ class GroupCase:
         past = [fault for fault in past if fault.kind is not Kind.DRAIN]
         current = [*(fault for fault in past if self._is_in_loop(fault) or self._goes_on(fault)), *self._waits()]
         if placement and is_waiting:
-            # The placement names a lost client itself, unless that client is back.
+            # The placement failure already names a lost client, unless that client is back.
             current = [placement, *(fault for fault in current if fault.task)]
         earlier = [*past, *([placement] if placement else [])]
         # Checks come second: a task that keeps failing also fails its checks.
@@ -117,7 +117,7 @@ class GroupCase:
         )
 
     def _is_routine(self, fault: Fault) -> bool:
-        """Tell whether *fault* is a requested restart that neither cut a run short nor is part of an outage."""
+        """Return whether *fault* is a requested restart that neither cut a run short nor is part of an outage."""
         judged = self._judged.verdict
         is_in_outage = (judged.state.is_paged and fault.at >= judged.since) or self._is_in_loop(fault)
         return fault.kind is Kind.RESTART and not is_in_outage and not 0 < fault.ran < RECOVERED_SECONDS
@@ -144,7 +144,7 @@ class GroupCase:
         return max(sum(each.DesiredStatus == "run" for each in last.values()) + is_waiting, 1)
 
     def _works(self, allocation: Allocation) -> bool:
-        """Tell whether all main tasks of *allocation* run, or have finished the work of a batch job."""
+        """Return whether all main tasks of *allocation* run, or have finished the work of a batch job."""
         if allocation.ID in self._evidence.collected or allocation.DesiredStatus != "run":
             return False
         if allocation.ClientStatus == "complete":
@@ -159,7 +159,7 @@ class GroupCase:
         return [each for each in self._places[self._place(allocation)] if each.CreateIndex > allocation.CreateIndex]
 
     def _goes_on(self, fault: Fault) -> bool:
-        """Tell whether the group has not got over *fault* yet."""
+        """Return whether *fault* still affects the group."""
         allocation = fault.allocation
         assert allocation is not None
         if fault.task and allocation.is_wanted and allocation.ID not in self._evidence.collected:
@@ -191,7 +191,7 @@ class GroupCase:
                 yield replace(wait, text=text)
 
     def _results(self) -> dict[str, list[tuple[Allocation, CheckResult | None]]]:
-        """Return for each service the allocations whose checks were read, each with a check that fails there."""
+        """Map each service to the allocations whose checks were read, each with a failing check or None."""
         found: dict[str, list[tuple[Allocation, CheckResult | None]]] = {}
         for allocation in filter(self._works, self._live):
             results = self._evidence.checks.get(allocation.ID, ())
@@ -201,7 +201,7 @@ class GroupCase:
         return found
 
     def _failing_checks(self) -> Iterator[Fault]:
-        """Yield the checks that fail everywhere, or where Nomad expects them to pass. Replicas may fail a check by design."""
+        """Yield checks that fail on all allocations, or where they must pass. Replicas may fail a check by design."""
         for service, results in sorted(self._results().items()):
             for allocation, result in results:
                 is_everywhere = all(each is not None for _, each in results)
@@ -224,7 +224,7 @@ class GroupCase:
         )
         is_waiting = self._evidence.queued.get(name, 0) > 0
         recorded = (evaluations[-1].FailedTGAllocs or {})[name] if evaluations else None
-        # Nomad does not update the reason in an evaluation while the group waits, so a plan has the last word.
+        # Nomad does not update an evaluation's reason while the group waits, so prefer the result of a fresh plan.
         failure = self._evidence.planned.get(name, recorded)
         if failure is None:
             if not self._has_no_client():
@@ -246,7 +246,7 @@ class GroupCase:
         return fault, is_waiting
 
     def _has_no_client(self) -> bool:
-        """Tell whether a system job has nowhere to run. The scheduler records no failure for that."""
+        """Return whether a system job has nowhere to run. The scheduler records no failure for that."""
         evidence, job = self._evidence, self._job
         if not self._on_every_client or self._live or any(map(self._works, self._all)):
             return False
@@ -259,7 +259,7 @@ class GroupCase:
         )
 
     def _is_away(self, fault: Fault) -> bool:
-        """Tell whether the client of a lost or drained allocation is still away, and nothing has taken over."""
+        """Return whether a lost or drained allocation has no replacement and its client is still unavailable."""
         allocation, nodes = fault.allocation, self._evidence.nodes
         assert allocation is not None
         if self._successors(allocation):
@@ -291,12 +291,12 @@ class GroupCase:
             return False
         if old is None or new is None or old is new:
             return old is new
-        # A new version that was submitted during the failures, and fails alike, is an attempt to fix them.
+        # A version that was submitted during the failures and fails the same way is an attempted fix.
         is_during = new.SubmitTime / NANOSECONDS - earlier.at < 4 * RECOVERED_SECONDS
         return new.Version - old.Version == 1 and is_during and earlier.text == later.text
 
     def _blamed(self, first: Fault) -> Job | None:
-        """Return the version that brought *first*, the first of consecutive failures, if that version has never worked."""
+        """Return the version that caused *first*, the start of a failure streak, if that version has never worked."""
         evidence = self._evidence
         if evidence.run or first.kind in _EVICTIONS or first.ran >= RECOVERED_SECONDS:
             return None
@@ -318,7 +318,8 @@ class GroupCase:
             and any(each.Stable for each in evidence.versions)
         ):
             return version
-        # Nomad has no verdict, or one after only ten seconds. The events must reach back to the version's first start.
+        # Nomad's health verdict is missing or based on only ten seconds. Use the events if they include the version's
+        # first start.
         state = (own[0].TaskStates or {}).get(first.task)
         is_from_start = state is not None and [each.Type for each in state.Events or ()][:1] == ["Received"]
         is_first = own[0].CreateTime / NANOSECONDS - submitted <= RECOVERED_SECONDS

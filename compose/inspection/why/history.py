@@ -14,7 +14,7 @@ TIMEOUT_SECONDS = 5.0
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HistorySource:
-    """Where `outrider serve` is. *is_named* says that the caller gave *url*, or the file that has it."""
+    """The address of `outrider serve`. *is_named* is true if the user explicitly gave *url* or its settings file."""
 
     url: str
     cluster: str = ""
@@ -37,7 +37,7 @@ class HistorySource:
             return noted(objection)
         place = {"cluster": self.cluster, "region": region, "namespace": namespace, "job": job}
         try:
-            # Only the token: the login and the certificates are for Nomad.
+            # Send only the token: the login and the certificates are for Nomad.
             with NomadApi(
                 ApiSettings(address=self.url, token=nomad.token, ca_cert=self.ca_file, timeout_seconds=TIMEOUT_SECONDS)
             ) as api:

@@ -17,7 +17,7 @@ from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, Job, TaskGroup
 EVENTS_MAX = STDERR_LINES_MAX = 5
 CHANGES_MAX = 4
 GROUPS_MAX = 2
-"""Beside the group that is explained. With these limits, an answer fits into about 24 lines."""
+"""How many other groups to show besides the explained group. These limits keep an answer to about 24 lines."""
 
 _HAS_NOT_RUN = frozenset(
     {Kind.MISSING, Kind.TEMPLATE, Kind.PULL, Kind.ARTIFACT, Kind.START, Kind.LOST_CLIENT, Kind.DRAIN, Kind.PREEMPTED}
@@ -202,7 +202,7 @@ def _with_cause(answer: Answer, evidence: Evidence, verdict: GroupReport) -> Ans
 
 
 def _is_short(evidence: Evidence, verdict: GroupReport) -> bool:
-    """Tell whether the job is in trouble now for a reason that its earlier failure does not explain."""
+    """Return whether the job is in trouble now for a reason that its earlier failure does not explain."""
     return evidence.job is not None and verdict.working < verdict.wanted
 
 
@@ -267,7 +267,7 @@ def _stderr(
         )
     else:
         text, note = read(allocation, task)
-    # After a restart that worked, the end of stderr is about the present run.
+    # After a successful restart, the end of stderr belongs to the current run.
     text = (text or kept) if verdict.is_current else (kept or text)
     lines = [line.rstrip("\r").expandtabs(4) for line in text.split("\n") if line.strip()][-STDERR_LINES_MAX:]
     if lines:
@@ -301,7 +301,7 @@ def _next(
         is_listed = evidence.nodes is None or allocation.NodeID in evidence.nodes
         return command("nomad", "node", "status", *place[2:], *([allocation.NodeID] if is_listed else []))
     if allocation.ID in evidence.collected:
-        # Nothing is left to look at until the task fails again.
+        # The allocation was garbage collected, so there is nothing to inspect until the task fails again.
         return status if evidence.run else command("nomad", "job", "eval", "-force-reschedule", *place, "--", name)
     if fault.kind in {Kind.CHECK, Kind.UNREGISTERED} and not fault.task:
         return command("nomad", "alloc", "checks" if fault.kind is Kind.CHECK else "stop", *place, allocation.ID)
