@@ -1,1 +1,1 @@
-"""What `outrider build` writes."""
+"""Generates the files of `outrider build`."""

@@ -1,6 +1,6 @@
-"""Puts a merged configuration in the place of the operator's, and has the running program load it.
+"""Replaces the operator's configuration with the merged version, and reloads the running program.
 
-A file that the program refuses would also keep it from starting, so the old files are then put back.
+If the program rejects the new files, the old files are restored. Otherwise its next start would fail.
 """
 
 import hashlib
@@ -26,7 +26,7 @@ RELOAD_SECONDS = 180.0
 """Alertmanager answers a reload only after its start delay, for which the manual recommends 70 s."""
 ANSWER_SECONDS = 60.0
 SLOW_SECONDS = 3.0
-"""A reload that takes longer is announced."""
+"""Notify the user if a reload takes longer than this."""
 SCRAPED_SECONDS = 30.0
 """Prometheus takes up new targets within 5 s, and scrapes them within an interval of 15 s at most."""
 _POLL_SECONDS = 0.25
@@ -34,7 +34,7 @@ _SAID_MAX = 400
 _RELOADED = re.compile(r"^prometheus_config_last_reload_(successful|success_timestamp_seconds) (\S+)", re.MULTILINE)
 _CONFIG_FLAG = re.compile(r"\0--config\.file[=\0]([^\0]+)")
 _PROCESSES = {"prometheus": PROMETHEUS, "alertmanager": ALERTMANAGER, "prometheus-aler": ALERTMANAGER}
-"""The last is Debian's name, as the kernel shortens it."""
+"""The last entry is Debian's process name, truncated by the kernel."""
 
 
 class NotApplied(Exception):
@@ -42,7 +42,7 @@ class NotApplied(Exception):
 
 
 class _Refused(Exception):
-    """The program read the configuration, and keeps its old one."""
+    """The program rejected the new configuration and keeps the old one."""
 
 
 def apply(
@@ -106,7 +106,7 @@ def apply(
 
 
 def loaded_text(merged: Merged, url: str, login: Credentials) -> str:
-    """Return what the program at *url* says about its configuration. Raises NotApplied."""
+    """Return the loaded configuration as reported by the program at *url*. Raises NotApplied."""
     status = "/api/v1/status/config" if merged.program == PROMETHEUS else "/api/v2/status"
     return _ask(merged, "GET", url, status, login).text
 
@@ -142,12 +142,12 @@ def _backups(merged: Merged, old: Mapping[Path, bytes]) -> Iterator[File]:
 
 
 def _needed(merged: Merged) -> Mapping[str, str]:
-    """Return the files beside *merged* without which pages are lost."""
+    """Return the companion files of *merged* that are required for paging."""
     return merged.beside if merged.program == PROMETHEUS or '"outrider.' in merged.text else {}
 
 
 def _missing_mount(merged: Merged) -> str:
-    """Return the mount without which a local process does not see our files. Both programs ignore a missing file."""
+    """Return the mount that a local process needs to see our files. Both programs silently ignore a missing file."""
     for inside, seen in _readers(merged).values():
         for name, text in _needed(merged).items():
             if not (seen.parent / name).is_file() or (seen.parent / name).read_bytes() != text.encode():
@@ -199,9 +199,9 @@ def _reload(merged: Merged, url: str, login: Credentials) -> None:
 
 
 def _readers(merged: Merged) -> dict[int, tuple[Path, Path]]:
-    """Return the processes that run with the operator's file and that this user may inspect, also in a container.
+    """Return the processes, including containers, that use the operator's file and that this user may inspect.
 
-    Each has the path by which it reads the file, and the path by which this process gets the same view.
+    Each has two paths: the file's path inside that process, and the path at which we can see the same file.
     """
     found, usual = {}, Path(merged.name).name
     for process in Path("/proc").glob("[0-9]*"):

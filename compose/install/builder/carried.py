@@ -1,6 +1,6 @@
-"""The settings that a Nomad job carries: outrider.yaml, without what depends on where the job runs; pure.
+"""The settings embedded in a Nomad job: outrider.yaml without the values that depend on placement; pure.
 
-The job has no generated file. Its first task builds them from these settings, which keeps the job at a few kilobytes.
+The job has no generated files. Its first task builds them from these settings, which keeps the job at a few kilobytes.
 Every file that the settings name becomes an item of a Nomad variable.
 """
 
@@ -17,7 +17,7 @@ from compose.settings.deploy import ALERTMANAGER, FILES, GRAFANA, PROMETHEUS, SE
 from telemetry.shared.address import join_host_port, split_address
 
 SECRETS = "/alloc/secrets"
-"""Where every task finds the items, each as a file."""
+"""The folder in which tasks find the variable's items, one file per item."""
 TOKEN_ITEM = "nomad_token"  # noqa: S105, a name
 """The token of `serve`, where it cannot use its workload identity."""
 UPDATE_ITEM = "outrider_update"
@@ -40,22 +40,22 @@ _DASHBOARD = "/d/outrider-cluster"
 
 @dataclass(frozen=True, slots=True)
 class Carried:
-    """The *text* of the settings, and for each item that they need the path that outrider.yaml has for it."""
+    """The *text* of the settings, and the original outrider.yaml path of each variable item that they need."""
 
     text: str
     items: Mapping[str, str]
 
     def item_of(self, path: str) -> str:
-        """Return the item of the file that outrider.yaml calls *path*."""
+        """Return the variable item for the file at *path* in outrider.yaml."""
         return next(name for name, each in self.items.items() if each == path)
 
 
 @dataclass(frozen=True, slots=True)
 class Update:
-    """Settings that a running job loads in the place of those that it carries.
+    """Settings that a running job loads instead of its embedded settings.
 
-    They apply to one *revision* of the job. So a job to which Nomad reverts has the settings with which it last worked.
-    The first task logs the *name* with the outcome.
+    They apply to one *revision* of the job, so a job that Nomad reverts gets its last working settings. The first task
+    logs the *name* with the outcome.
     """
 
     revision: str
@@ -74,7 +74,7 @@ def update_in(items: Mapping[str, str], revision: str) -> Update | None:
 
 
 def for_monitoring(source: str, deploy: DeploySettings) -> Carried:
-    """Return what the job with all programs carries. It is the same wherever the job runs."""
+    """Return the settings to embed in the full monitoring job. They do not depend on placement."""
     document = Document(source)
     place(document, {each.name: f"127.0.0.1:{each.port}" for each in deploy.programs})
     kept = {name: path for name in FILES if (path := getattr(deploy, name))}
@@ -83,7 +83,7 @@ def for_monitoring(source: str, deploy: DeploySettings) -> Carried:
 
 
 def for_serve(source: str, deploy: DeploySettings) -> Carried:
-    """Return what the job with `serve` alone carries."""
+    """Return the settings to embed in the job that runs only `serve`."""
     document = Document(source)
     document.drop("deploy")
     document.drop("receivers")
@@ -92,7 +92,7 @@ def for_serve(source: str, deploy: DeploySettings) -> Carried:
 
 
 def place(document: Document, addresses: Mapping[str, str]) -> None:
-    """Write where the programs of all copies listen; *addresses* has host:port of one copy by their names."""
+    """Write the program addresses of all copies. *addresses* maps each program to its host:port in one copy."""
     link, hosts = document.text_at("links", "dashboard"), document.texts_at("deploy", "addresses")
     host = "".join(document.texts_at(PROMETHEUS.name)[:1]).removeprefix("https://").rpartition(":")[0]
     is_ours = not link or re.fullmatch(rf"https?://{re.escape(host)}:\d+{_DASHBOARD}", link)
@@ -114,7 +114,7 @@ def place(document: Document, addresses: Mapping[str, str]) -> None:
 
 
 def use_items(document: Document) -> None:
-    """Replace the path of each file with that of its item."""
+    """Replace each file path with the path of its variable item."""
     nodes = document.files(_WITH_FILES)
     names = _item_names([node.value for node in nodes])
     for node in nodes:
@@ -127,7 +127,7 @@ def _carried(document: Document, deploy: DeploySettings) -> Carried:
 
 
 def _item_names(paths: list[str]) -> dict[str, str]:
-    """Return the item of each path: its file's name, and a hash of the path where two would have the same."""
+    """Map each path to an item name: the file name, plus a hash of the path if names collide."""
     short = {path: re.sub(r"[^A-Za-z0-9]", "_", PurePosixPath(path).name) for path in paths}
     uses = Counter([*short.values(), TOKEN_ITEM, UPDATE_ITEM, ""])
     return {

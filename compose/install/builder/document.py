@@ -68,7 +68,7 @@ class Document:
         return _dumped(self._top)
 
     def edited(self) -> str:
-        """Return the first text with each changed top-level key written again. Comments between keys stay."""
+        """Return the original text with each changed top-level key rewritten. Comments between keys are kept."""
         lines, blocks = self._text.splitlines(), self._blocks()
         starts = sorted(self._lines.values())
         ends = {start: _end(lines, limit) for start, limit in zip(starts, [*starts[1:], len(lines)], strict=True)}
@@ -107,7 +107,7 @@ def _end(lines: list[str], limit: int) -> int:
 
 
 def _copied(node: Any) -> Any:
-    """Return *node* with aliases and merge keys written out, so that a change reaches one place."""
+    """Return *node* with aliases and merge keys expanded, so that a change affects only one place."""
     match node:
         case yaml.MappingNode():
             pairs = [(_copied(key), _copied(value)) for key, value in pairs_of(node)]

@@ -18,7 +18,7 @@ _NO_RULES = "groups: []\n"
 
 
 def urls_of(settings: Settings, program: str) -> list[str]:
-    """Return where the copies of *program* are."""
+    """Return the URLs of all instances of *program*."""
     description = settings.description
     return [
         watcher(each).url
@@ -37,7 +37,8 @@ def load(settings: Settings, merged: Merged, on_wait: Callable[[str], object], *
     original, rules = merged.original or b"", merged.theirs.parent / merged.sign
     has_rules = merged.sign.encode() in original and rules.exists() and rules.read_bytes() != _NO_RULES.encode()
     if verifies and not has_rules:
-        # The targets come first: with servers that cannot be scraped, the rules would page for a healthy cluster.
+        # Load the targets before the rules: if the servers cannot be scraped, the rules would page for a healthy
+        # cluster.
         yield from apply(replace(merged, beside={**merged.beside, merged.sign: _NO_RULES}), urls, on_wait, login)
         merged = replace(merged, original=merged.text.encode())
         try:

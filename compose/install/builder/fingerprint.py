@@ -1,7 +1,7 @@
-"""Marks an Alertmanager configuration with the settings that it was built from, so that `check` can tell an old one.
+"""Adds a settings fingerprint to an Alertmanager configuration, so that `check` can detect an outdated one.
 
-Alertmanager reports its configuration without secrets and templates, so that cannot be compared. The mark is a time
-interval that no route uses.
+Alertmanager reports its configuration without secrets and templates, so a direct comparison is impossible. The
+fingerprint is the name of an unused time interval.
 """
 
 import hashlib
@@ -14,11 +14,11 @@ from alert_rules.alertmanager.fragment import prefix_of
 from alert_rules.choices.settings import RuleSettings
 
 _PASSWORD = re.compile(r'"\w*password": "(?:[^"\\]|\\.)*"')
-"""Left out: anybody can read the mark, and could test guesses against it."""
+"""Passwords are not hashed: anybody can read the fingerprint, and could test guesses against it."""
 
 
 def fingerprint(settings: RuleSettings, parts: Mapping[str, Any], templates: str) -> str:
-    """Return the mark for the *parts* and *templates* that *settings* give."""
+    """Return the fingerprint of the *parts* and *templates* built from *settings*."""
     content = _PASSWORD.sub("", json.dumps(parts)) + templates
     return f"{prefix_of(settings)}built-{hashlib.sha256(content.encode()).hexdigest()[:8]}"
 

@@ -1,4 +1,4 @@
-"""Whether the rules can be right on the back end and at the intervals of the settings."""
+"""Checks whether the rules work correctly with the configured back end and intervals."""
 
 from collections.abc import Iterator
 
@@ -69,7 +69,7 @@ def _interval(rules: RuleSettings) -> str:
 
 
 def _slow_evaluations(rules: RuleSettings) -> str:
-    """Return what slow evaluations cost without `serve`, and both remedies."""
+    """Describe the effect of slow evaluations without `serve`, and both remedies."""
     is_expired = rules.times.evaluation_interval_seconds > SLOWEST_SECONDS
     expired = " Series can expire between two evaluations, so some alerts may never fire." if is_expired else ""
     return (
@@ -81,7 +81,7 @@ def _slow_evaluations(rules: RuleSettings) -> str:
 
 
 def _reason(rules: RuleSettings) -> tuple[str, str]:
-    """Return the setting that calls for verdicts, and the remedy without `serve` if there is one."""
+    """Return the setting that requires verdicts from `serve`, and an alternative to `serve` if there is one."""
     backend = rules.backend
     if backend.remote_write:
         return f"{backend.kind.title} receives the metrics by remote write", ""

@@ -1,4 +1,4 @@
-"""Says before a merge is applied which alerts will fire, and which rules of the operator get new series."""
+"""Predicts which alerts will fire after a merge, and which of the operator's rules will get new series."""
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
@@ -90,7 +90,7 @@ def _selects(selector: Selector, job: TheirJob) -> bool:
         condition = Condition(*matcher)
         values = job.values(matcher.label)
         if matcher.label not in _TARGET_LABELS:
-            # Our discovery adds no other label, but a metric can have any.
+            # Our discovery adds only the target labels, but the metric itself can have any label.
             values = values - {None} if is_common else {None}
         if not any(value is None or condition.holds(value) for value in values):
             return False

@@ -1,4 +1,4 @@
-"""From settings to every file that Prometheus, Alertmanager and Grafana read."""
+"""Generates all Prometheus, Alertmanager and Grafana files from the settings."""
 
 import json
 import re
@@ -58,7 +58,7 @@ from telemetry.shared.address import watcher
 from telemetry.shared.whole_files import File, write_files
 
 TEST_ALERT = "OutriderTest"
-"""The alert that `outrider alert test` sends, which no rule gives."""
+"""The alert that `outrider alert test` sends. No rule produces it."""
 MERGED_FILE = "merged/alertmanager.yml"
 MERGED_PROMETHEUS_FILE = "merged/prometheus.yml"
 TEMPLATE_CALL = re.compile(r'\{\{\s*template\s+"outrider\.[\w.]+"\s+\.\s*\}\}')
@@ -74,7 +74,7 @@ _JOBS_COMMENT = (
 
 @dataclass(frozen=True, slots=True)
 class Check:
-    """What one outside checker said of the generated files; *passed* is None when the checker is absent."""
+    """The result of an external checker on the generated files. *passed* is None if the checker is unavailable."""
 
     name: str
     passed: bool | None
@@ -82,7 +82,7 @@ class Check:
 
 
 def artefacts(settings: Settings) -> dict[str, str]:
-    """Return every file as name relative to the output folder, to content; the same settings give the same bytes."""
+    """Map each file name, relative to the output folder, to its content. The same settings give the same bytes."""
     parts = alertmanager_fragment(settings)
     files = {
         "prometheus.yml": to_yaml(_prometheus(settings)),
@@ -97,12 +97,12 @@ def artefacts(settings: Settings) -> dict[str, str]:
     for name, content in rule_files(settings.rules).items():
         files[name] = commented(to_yaml(content), comments)
     files |= nomad_templates(files)
-    # For a Prometheus that its Operator runs, and for one whose configuration is somebody else's.
+    # These files are for the Prometheus Operator, and for a Prometheus whose configuration is managed elsewhere.
     files["kubernetes/prometheusrule.yml"] = commented(
         to_yaml(prometheus_rule(settings.rules, settings.manifest)), comments
     )
     scrapes = relabelled(fragment_scrape_configs(settings.description), settings.description, settings.rules.dialect)
-    # Most configurations have jobs with these two names, and Prometheus refuses a name that stands twice.
+    # Most configurations already have jobs with these two names, and Prometheus rejects duplicate job names.
     common = (JOB_PROMETHEUS, JOB_ALERTMANAGER)
     scrapes = [renamed(job, f"outrider-{job['job_name']}") if job["job_name"] in common else job for job in scrapes]
     files["fragments/scrape_configs.yml"] = to_yaml(
@@ -124,7 +124,7 @@ def _prometheus(settings: Settings) -> dict[str, Any]:
 
 
 def alertmanager_fragment(settings: Settings) -> dict[str, Any]:
-    """Return the parts for an Alertmanager that is there already."""
+    """Return the parts to add to an existing Alertmanager configuration."""
     alerts = {rule.alert: "cluster" in rule.surely_labelled for rule in rule_set(settings.rules).alerts}
     parts = fragment(settings.rules, {**alerts, TEST_ALERT: True})
     return marked(parts, fingerprint(settings.rules, parts, message_templates(settings.rules)))
@@ -136,10 +136,10 @@ def mark_in(parts: Mapping[str, Any]) -> str:
 
 
 def merged_alertmanager(settings: Settings, existing: Path, *, to_teams: bool = True) -> dict[str, str]:
-    """Return an operator's own Alertmanager configuration with ours merged in, and the templates to put beside it.
+    """Return the operator's Alertmanager configuration with ours merged in, and the templates to put beside it.
 
-    With *to_teams*, alerts about jobs also take its routes for their teams. Raises SettingsError when *existing* cannot
-    be read or merged with.
+    With *to_teams*, alerts about jobs also use the operator's team routes. Raises SettingsError if *existing* cannot be
+    read or merged.
     """
     text = read_text(existing)
     rules = settings.rules
@@ -150,21 +150,21 @@ def merged_alertmanager(settings: Settings, existing: Path, *, to_teams: bool = 
     for route in parts.get("routes", []):
         route["routes"] = [with_quiet_hours(each, root, rules) for each in route["routes"]]
     of_teams = team_routes(root, rules) if to_teams else []
-    for route in parts.get("routes", [])[:1]:  # The first takes the alerts that name their cluster.
+    for route in parts.get("routes", [])[:1]:  # The first route matches the alerts with a cluster label.
         route["routes"] += of_teams
     merged = merge(text, parts, prefix=prefix_of(rules), mark=mark_of(rules), file=str(existing), wanted=wanted)
     return {MERGED_FILE: merged, f"{Path(MERGED_FILE).parent}/{templates}": message_templates(rules)}
 
 
 def templates_name(existing: Path) -> str:
-    """Return the name of our templates beside *existing*: another one if the operator has a file of the usual name."""
+    """Return the name for our template file beside *existing*. Avoid the usual name if the operator already uses it."""
     usual, other = existing.with_name(TEMPLATES_FILE), "outrider-generated.tmpl"
     is_taken = usual.exists() and not read_text(usual).startswith("{{/* Generated by `outrider build`")
     return other if is_taken or existing.with_name(other).exists() else TEMPLATES_FILE
 
 
 def same_names(settings: Settings, place: object, names: Collection[str]) -> tuple[str, ...]:
-    """Return a sentence if our routes cannot tell the operator's alerts with these *names*, seen at *place*, from ours."""
+    """Return a warning if our routes would also match the operator's alerts called *names*, found at *place*."""
     if not names or own_matchers(settings.rules) or not settings.rules.receivers:
         return ()
     sentence = (
@@ -176,7 +176,7 @@ def same_names(settings: Settings, place: object, names: Collection[str]) -> tup
 
 
 def alertmanager_merge(settings: Settings, existing: Path, *, to_teams: bool = True) -> Merged:
-    """Return the same with what the operator should know about it."""
+    """Return the merged Alertmanager configuration, with warnings for the operator."""
     files = merged_alertmanager(settings, existing, to_teams=to_teams)
     text, ours = read_text(existing), [rule.alert for rule in rule_set(settings.rules).alerts]
     shared = same_names(settings, existing, named_alerts(node_at(read_nodes(text, str(existing)), "route"), ours))
@@ -197,7 +197,7 @@ def alertmanager_merge(settings: Settings, existing: Path, *, to_teams: bool = T
 
 
 def replaced_receivers(settings: Settings, existing: Path, merged: Mapping[str, str]) -> Iterator[str]:
-    """Yield a sentence if *merged* lost or changed receivers of an earlier merge, maybe that of another settings file."""
+    """Warn if *merged* removes or changes receivers from an earlier merge, possibly of another settings file."""
     rules = settings.rules
     prefix = prefix_of(rules)
     if names := replaced(read_text(existing), merged[MERGED_FILE], prefix=prefix):
@@ -210,7 +210,7 @@ def replaced_receivers(settings: Settings, existing: Path, merged: Mapping[str, 
 
 
 def foreign_inhibitions(settings: Settings, existing: Path) -> Iterator[str]:
-    """Yield a sentence for each inhibition rule in *existing*, an operator's own, that would silence our alerts."""
+    """Yield a warning for each of the operator's rules in *existing* that would inhibit our alerts."""
     rules = settings.rules
     ours = [
         OurAlert(
@@ -263,14 +263,14 @@ def stale(settings: Settings, out: Path) -> list[Path]:
 
 
 def check(settings: Settings, out: Path, *, has_merged: bool = False) -> list[Check]:
-    """Run promtool and amtool over the files below *out*, where they are found; *has_merged* says that one is there."""
+    """Run promtool and amtool, if installed, on the files below *out*. *has_merged* includes the merged file."""
     configs = [] if settings.rules.has_existing_receivers else ["alertmanager.yml"]
     configs += [MERGED_FILE] if has_merged else []
     too_old = _too_old(settings) if configs else None
     rules = [str(out / name) for name in rule_files(settings.rules)]
     return [
-        # The certificates and tokens it names are where Prometheus runs, which need not be here. What else a check of
-        # the syntax alone leaves out are the rules.
+        # Check only the syntax, because certificates and tokens may exist only on Prometheus's machine. That also skips
+        # the rules, so they are checked separately.
         _explained(
             _run(Tool.PROMTOOL, "prometheus.yml", "check", "config", "--syntax-only", str(out / "prometheus.yml"))
         ),
@@ -280,12 +280,12 @@ def check(settings: Settings, out: Path, *, has_merged: bool = False) -> list[Ch
 
 
 def check_rules(file: Path) -> Check:
-    """Run promtool over one rule file, where it is found."""
+    """Run promtool, if installed, on one rule file."""
     return _run(Tool.PROMTOOL, file.name, "check", "rules", str(file))
 
 
 def check_merged_prometheus(out: Path, theirs: Path) -> Check:
-    """Run promtool over the merged prometheus.yml below *out*. One that refuses *theirs* too cannot judge it."""
+    """Run promtool on the merged prometheus.yml below *out*. Inconclusive if promtool also rejects *theirs*."""
     try:
         find_tool(Tool.PROMTOOL)
     except ToolError:
@@ -298,7 +298,7 @@ def check_merged_prometheus(out: Path, theirs: Path) -> Check:
 
 
 def check_merged_alertmanager(settings: Settings, out: Path, theirs: Path) -> Check:
-    """Run amtool over the merged alertmanager.yml below *out*. One that refuses *theirs* too cannot judge it."""
+    """Run amtool on the merged alertmanager.yml below *out*. Inconclusive if amtool also rejects *theirs*."""
 
     def checked(file: Path) -> Check:
         return _run(Tool.AMTOOL, MERGED_FILE, "check-config", str(file))
@@ -329,7 +329,7 @@ def _of_the_merge(tool: Tool, checked: Callable[[Path], Check], merged: Path, th
 
 
 def _explained(result: Check) -> Check:
-    """Return what promtool said, and why, where it does not know a discovery that Prometheus has."""
+    """Return promtool's result, with an explanation if this promtool does not support a service discovery."""
     missing = re.search(r"field (\w+_sd_configs) not found", result.output)
     if missing is None:
         return result
@@ -341,7 +341,7 @@ def _explained(result: Check) -> Check:
 
 
 def _too_old(settings: Settings) -> Check | None:
-    """Return why nothing can be checked where amtool is older than the Alertmanager that will read it, else None."""
+    """Return a skipped check if amtool is older than the target Alertmanager; otherwise None."""
     wanted = settings.rules.alertmanager_version
     try:
         program = find_tool(Tool.AMTOOL)
@@ -361,7 +361,7 @@ def _too_old(settings: Settings) -> Check | None:
 
 
 def _pair_comment(settings: Settings) -> str:
-    """Return what the head of alertmanager.yml says where there are several, empty for a single one."""
+    """Return the header comment of alertmanager.yml about clustering; empty for a single Alertmanager."""
     addresses = settings.description.alertmanagers
     if len(addresses) < 2:
         return ""
@@ -380,7 +380,7 @@ def _pair_comment(settings: Settings) -> str:
 
 
 def _run(tool: Tool, subject: str, *arguments: str) -> Check:
-    """Return what *tool* says; without it, what we know ourselves of the files among its *arguments*."""
+    """Run *tool*. If it is not installed, run our built-in checks on the files among its *arguments*."""
     try:
         program = find_tool(tool)
     except ToolError:

@@ -1,4 +1,4 @@
-"""Writes HCL as `nomad fmt` would; pure. A Python text always arrives as that text, and only `Code` is evaluated."""
+"""Writes HCL as `nomad fmt` would; pure. Python strings are always escaped, and only `Code` is evaluated."""
 
 import re
 from collections.abc import Iterator, Mapping
@@ -53,7 +53,7 @@ class Block:
 
 
 def interpolated(text: str) -> Code:
-    """Return a text of our own whose `${...}` are filled in, by HCL or by the client."""
+    """Quote a trusted string without escaping, so that HCL or the client interpolates its `${...}`."""
     return Code(f'"{text}"')
 
 

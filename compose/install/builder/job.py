@@ -26,28 +26,28 @@ from telemetry.shared.address import join_host_port
 JOB, SERVE_JOB = "outrider", "outrider-serve"
 GROUP, PREPARE = "monitoring", "prepare"
 MARK = {"managed_by": "outrider"}
-"""In the job's meta: `outrider deploy` changes no job without it."""
+"""Marks our job in its `meta`. `outrider deploy` never changes a job without this mark."""
 CONFIG = "/alloc/config"
 """Where the first task writes the generated files."""
 GRAFANA_PASSWORD = ".grafana-admin"  # noqa: S105, a file's name
 RENDERED = "variables"
-"""The file in the first task's `secrets` with the items, on Outrider's agent."""
+"""On Outrider's agent, the variable items are rendered to this file in the first task's `secrets`."""
 WEB_FILE = ".web.yml"
-"""Among the secrets: the login and the TLS files of Prometheus and Alertmanager."""
+"""A file in the secrets folder that configures login and TLS for Prometheus and Alertmanager."""
 FOLLOW = "OUTRIDER_FOLLOW"
 STAMP = "reload"
-"""Among the generated files. Prometheus and Alertmanager reload when it changes; `serve` follows its own files."""
+"""Prometheus and Alertmanager reload when this generated file changes. `serve` watches its own files."""
 
 _PRIORITY = 80
 """Above the default of 50, so that ordinary jobs cannot preempt it."""
 _HELPER_RESOURCES = {"cpu": 200, "memory": 192}
 _SETTLED = "90s"
-"""After this, a new copy pages: Alertmanager's start delay is 70 s. Only then may the other copy stop."""
+"""Time until a new copy can page, given Alertmanager's start delay of 70 s. Only then may the other copy stop."""
 _RELOADING = (
     f"seen=$(cat {CONFIG}/{STAMP}); while sleep 1 && kill -0 $$; do now=$(cat {CONFIG}/{STAMP});"
     ' test "$now" = "$seen" || kill -HUP $$; seen=$now; done & exec "$0" "$@"'
 )
-"""No task can signal another one, and Prometheus's reload endpoint comes with one that stops it."""
+"""Tasks cannot signal each other, and enabling Prometheus's reload endpoint also enables its quit endpoint."""
 _START_DELAY = "--dispatch.start-delay"
 _ALERTMANAGER_SCRIPT = (
     f'{_RELOADING} $(test -s "$NFLOG" && "$0" --help 2>&1 | grep -q -e {_START_DELAY} && echo {_START_DELAY}=70s)'
@@ -56,7 +56,7 @@ _GRAFANA_SCRIPT = 'exec "$0" server --homepath "$(dirname "$(readlink -f "$(comm
 
 
 def variable_paths(job: str) -> tuple[str, str]:
-    """Return the variable that `outrider deploy` writes, and the operator's, whose items win."""
+    """Return the paths of the variable that `outrider deploy` writes and the operator's variable, which overrides it."""
     return f"nomad/jobs/{job}/{GROUP}/{PREPARE}", f"nomad/jobs/{job}"
 
 
@@ -315,8 +315,8 @@ def _gossip(deploy: DeploySettings) -> Iterator[object]:
         return
     yield from (interpolated(f"--cluster.{use}-address=${{NOMAD_ADDR_gossip}}") for use in ("listen", "advertise"))
     yield from (f"--cluster.peer={join_host_port(each, deploy.gossip_port)}" for each in deploy.addresses)
-    # The second Alertmanager waits this long, and then sends what it saw before the wait. If the first one has sent
-    # "resolved" meanwhile, that is a new page. With 5 s, it happened to three of 14 pages on a busy machine.
+    # The second Alertmanager waits this long, and then sends the state from before the wait. If the first has sent
+    # "resolved" meanwhile, that pages again. With 5 s, it happened to three of 14 pages on a busy machine.
     yield "--cluster.peer-timeout=2s"
 
 

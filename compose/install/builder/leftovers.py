@@ -1,7 +1,7 @@
-"""Silences the alerts that Alertmanager still holds when our routes stop taking them.
+"""Silences the alerts that are still active in Alertmanager when our routes stop matching them.
 
-Prometheus does not end the alerts of a removed rule. They expire after some minutes, and until then
-they would go to the operator's receivers: Watchdog as a page, and an open page as "resolved".
+Prometheus does not resolve the alerts of a removed rule. They expire after some minutes, and until then they would go
+to the operator's receivers: Watchdog as a page, and an open page as "resolved".
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -30,7 +30,7 @@ _MARGIN = timedelta(minutes=2)
 def silence_leftovers(
     settings: Settings, merged: Merged, urls: Sequence[str], say: Callable[[str], object]
 ) -> Iterator[None]:
-    """Silence the alerts that our loaded routes take and those of *merged* do not. End the silences if the block fails."""
+    """Silence alerts that our routes match now but not in *merged*. Expire the silences if the block fails."""
     prefix, api, made = prefix_of(settings.rules), Alertmanagers(urls), []
     before, after = (_our_routes(text, prefix) for text in (read_text(merged.theirs), merged.text))
     try:
@@ -56,7 +56,7 @@ def silence_leftovers(
 
 
 def end_silences(settings: Settings, merged: Merged, urls: Sequence[str]) -> None:
-    """End such silences for the alerts that the routes of *merged* take again. Raises AlertmanagerError."""
+    """Expire those silences for alerts that the routes of *merged* match again. Raises AlertmanagerError."""
     prefix, api = prefix_of(settings.rules), Alertmanagers(urls)
     routes = _our_routes(merged.text, prefix)
     for silence in api.silences():

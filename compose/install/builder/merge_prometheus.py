@@ -1,7 +1,7 @@
 """Adds our rules and scrape jobs to an operator's prometheus.yml, and changes nothing else.
 
 Our job names and the folder of our files begin with `outrider/CLUSTER/`, so they collide with nothing, and merging
-again replaces them. A job is left out where the operator's own already give the rules those targets.
+again replaces them. A job is omitted if the operator's jobs already supply its targets to the rules.
 """
 
 import glob
@@ -118,7 +118,7 @@ def _configuration(text: str, file: Path) -> yaml.MappingNode:
 
 
 def _folder(prefix: str) -> str:
-    """Return the folder of our files, relative to prometheus.yml: no pattern for Prometheus, and never a way up."""
+    """Return our folder, relative to prometheus.yml. The name is escaped, so it has no glob characters and no `..`."""
     return PREFIX + quote(prefix.removeprefix(PREFIX).removesuffix("/"), safe="").replace(".", "%2E") + "/"
 
 
@@ -173,7 +173,7 @@ def _job(config: dict[str, Any], prefix: str) -> dict[str, Any]:
 
 
 def _put(text: str, path: Sequence[str], items: Sequence[Any], is_ours: Callable[[yaml.Node], bool]) -> str:
-    """Return *text* with *items* in the place of what is ours in the list at *path*, or else at its end."""
+    """Return *text* with our entries in the list at *path* replaced by *items*. If there are none, append *items*."""
 
     def edit(old: list[yaml.Node]) -> list[yaml.Node]:
         place = next((number for number, node in enumerate(old) if is_ours(node)), len(old))

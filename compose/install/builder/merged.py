@@ -14,7 +14,7 @@ PROMETHEUS, ALERTMANAGER = "Prometheus", "Alertmanager"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Merged:
-    """What replaces *theirs*, the configuration of *program*."""
+    """The replacement for *theirs*, the configuration file of *program*."""
 
     program: str
     theirs: Path
@@ -26,7 +26,7 @@ class Merged:
     notes: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
     dangers: tuple[str, ...] = ()
-    """What would cause false pages. Such a file is written for review, but not applied."""
+    """Problems that would cause false pages. If there are any, the file is written for review but not applied."""
     original: bytes | None = None
     """The content of *theirs* from which *text* was made."""
 
@@ -37,7 +37,7 @@ class Merged:
 
     @property
     def backup(self) -> Path:
-        """Where *theirs* is kept as it was before the first merge."""
+        """The path of the backup of *theirs* from before the first merge."""
         return self.theirs.with_name(self.theirs.name + BACKUP)
 
     @property

@@ -1,6 +1,6 @@
-"""What must hold in the files that `outrider build` writes, for the machine that has no promtool or amtool to say so.
+"""Fallback checks of the generated files, for machines without promtool or amtool.
 
-Less than those two know: what the settings can bring in wrong, such as an address, a pattern or a selector.
+They cover less than those tools: only errors that settings can cause, such as a bad address, pattern or selector.
 """
 
 import re

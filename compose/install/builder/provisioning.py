@@ -1,4 +1,4 @@
-"""What a Grafana reads at its start to have the dashboards and their data source: two files, each for its own folder.
+"""Grafana's provisioning files for the dashboards and the data source. Each goes into a separate folder.
 
 Source: Grafana's provisioning of dashboards and data sources.
 """
@@ -12,7 +12,7 @@ from telemetry.scrape.duration import format_duration
 from telemetry.shared.address import watcher
 
 TITLE, UID = "Outrider", "outrider"
-"""Of the folder and of the data source: an operator's own, mostly called Prometheus, is left as it is."""
+"""Names our folder and data source. The operator's data source, usually called Prometheus, stays untouched."""
 DASHBOARDS_PATH = f"/etc/outrider/{FOLDER}"
 """Where Grafana finds the dashboards on its machine."""
 
@@ -26,7 +26,7 @@ _SOURCE_COMMENT = """\
 
 
 def provisioning_files(description: ClusterDescription) -> dict[str, str]:
-    """Return both files, as names relative to the output folder, to content."""
+    """Map the names of both files, relative to the output folder, to their content."""
     provider: dict[str, Any] = {
         "name": UID,
         "folder": TITLE,

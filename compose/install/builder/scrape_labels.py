@@ -1,6 +1,6 @@
-"""Scrape jobs of ours for a Prometheus whose targets have other labels: each target gets those that the rules ask for.
+"""Adapts our scrape jobs to a Prometheus with custom labels, so that each target matches the rules' selectors.
 
-Pure. It is done by relabelling, after everything else, so that it holds for listed and for discovered targets alike.
+Pure. The relabelling runs last, so it applies to both static and discovered targets.
 """
 
 from collections.abc import Iterator, Mapping
@@ -64,7 +64,7 @@ def renamed(config: dict[str, Any], name: str) -> dict[str, Any]:
 
 
 def unmet(description: ClusterDescription, dialect: Dialect) -> str:
-    """Return the lines of a comment that name the selectors which no label can be written for; empty for none."""
+    """Return comment lines that name the selectors which relabelling cannot satisfy; empty if there are none."""
     missing = {
         role: f'{name}{operator}"{value}"'
         for role in roles_of_jobs(description).values()
@@ -83,7 +83,7 @@ def unmet(description: ClusterDescription, dialect: Dialect) -> str:
 
 
 def _contradiction(description: ClusterDescription, dialect: Dialect) -> str:
-    """Return a comment where agents are both server and client, and no target can have the labels of both."""
+    """Return a comment if some agents are both server and client, but the two selectors contradict each other."""
     of_servers = _written(_SERVER, dialect)
     for name, value in _also_of_clients(description, dialect).items():
         if of_servers.get(name, value) != value:
@@ -112,7 +112,7 @@ def _job(config: dict[str, Any], role: str, dialect: Dialect, also: Mapping[str,
 
 
 def _renaming(dialect: Dialect) -> Iterator[dict[str, Any]]:
-    """Yield rules that give the labels their names there: by way of others, for one may have the name of another."""
+    """Yield rules that rename labels to the dialect's names. Temporary labels keep old and new names from clashing."""
     names = {name: dialect.label(name) for name in _RENAMED if dialect.label(name) != name}
     kept = {name: new for name, new in names.items() if new}
     yield from ({"source_labels": [name], "target_label": f"__tmp_{name}"} for name in kept)
@@ -140,7 +140,7 @@ def _labels_of(name: str, role: str, description: ClusterDescription, dialect: D
 
 
 def _also_of_clients(description: ClusterDescription, dialect: Dialect) -> dict[str, str]:
-    """Return the labels by which the rules pick clients, for servers that are clients too; empty where none is."""
+    """Return the client selector's labels, for servers that are also clients; empty if there are no such servers."""
     if not description.has_servers_and_clients:
         return {}
     asked = matchers_of(dialect.selectors.get(AgentRole.CLIENT.value, ""))
@@ -148,6 +148,6 @@ def _also_of_clients(description: ClusterDescription, dialect: Dialect) -> dict[
 
 
 def _written(role: str, dialect: Dialect) -> dict[str, str]:
-    """Return the labels of a target of *role* that are the same for all of them."""
+    """Return the labels that all targets of *role* share."""
     asked = matchers_of(dialect.selectors.get(role, ""))
     return _HAS[role] | {name: value for name, operator, value in asked if operator == "="}

@@ -1,4 +1,4 @@
-"""Which scrape jobs of an operator's prometheus.yml already give the rules their targets; pure.
+"""Finds the scrape jobs in an operator's prometheus.yml that already supply targets to the rules; pure.
 
 The file shows the labels of static targets and those that relabelling sets to a constant. Other labels are unknown.
 """
@@ -35,12 +35,12 @@ class TheirJob:
 
     @property
     def scrapes_nomad(self) -> bool:
-        """Whether it asks for the path of Nomad's metrics."""
+        """Whether the job scrapes Nomad's metrics path."""
         paths = (text_at(self.node, "metrics_path"), *self.values("__metrics_path__"))
         return any(path and path.partition("?")[0].rstrip("/").endswith(_NOMADS_PATH) for path in paths)
 
     def values(self, label: str) -> set[str | None]:
-        """Return the values that its targets can have for *label*; None stands for one that the file does not show."""
+        """Return the possible values of *label* on the job's targets. None means a value that the file does not show."""
         default = self.name if label == "job" else ""
         found: set[str | None] = {
             text_at(group, "labels", label) or default for group in items_at(self.node, "static_configs")
@@ -60,14 +60,14 @@ class TheirJob:
 
 
 def selected(jobs: Sequence[TheirJob], role: str, settings: Settings) -> list[TheirJob]:
-    """Return the *jobs* with targets that the rules take for *role*: an agent, an exporter or a watcher."""
+    """Return the *jobs* whose targets the rules select for *role*: agent, exporter, Prometheus or Alertmanager."""
     dialect = settings.rules.dialect
     matchers = matchers_of(dialect.selectors.get(role, f'role="{role}"'))
     matchers = [each for each in matchers if each[0] != dialect.label(INSTANCE)]
     if role not in {"prometheus", "alertmanager"} and dialect.label(CLUSTER):
         matchers.append((dialect.label(CLUSTER), "=~", "|".join(map(re.escape, settings.rules.clusters))))
     is_agent = role in {SERVER_ROLE, CLIENT_ROLE}
-    # With another `discovery`, the settings say that our jobs have to find the agents.
+    # If `discovery` is not static, the operator wants our jobs to find the agents.
     takes_unknown = is_agent and settings.description.discovery is Discovery.STATIC
 
     def is_met(job: TheirJob, label: str, operator: str, pattern: str) -> bool:
@@ -80,5 +80,5 @@ def selected(jobs: Sequence[TheirJob], role: str, settings: Settings) -> list[Th
 def _holds(operator: str, pattern: str, value: str) -> bool:
     try:
         return holds(operator, pattern, value)
-    except re.error:  # Go has expressions that Python has not
+    except re.error:  # Python does not support all of Go's regex syntax
         return False

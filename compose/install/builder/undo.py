@@ -1,4 +1,4 @@
-"""Takes out of an operator's files what a merge added, and keeps the operator's later edits."""
+"""Removes our merged parts from an operator's files, and keeps the operator's later edits."""
 
 import os
 from collections.abc import Callable, Iterator
@@ -42,7 +42,7 @@ class Removal:
 
 
 def removal(settings: Settings, program: str, theirs: Path) -> Removal:
-    """Return what is left of *theirs*, the configuration of *program*. Changes nothing. Raises SettingsError."""
+    """Plan the removal of our parts from *theirs*, the configuration of *program*. Raises SettingsError."""
     before, original = read_text(theirs), theirs.read_bytes()
     text, files = (unmerged_prometheus if program == PROMETHEUS else _unmerged_alertmanager)(settings, theirs)
     text = with_comments(before, text)
@@ -50,7 +50,7 @@ def removal(settings: Settings, program: str, theirs: Path) -> Removal:
         text = without_head(text, HEAD if program == PROMETHEUS else MERGED)
     rest = Merged(program=program, theirs=theirs, text=as_saved(original, text), beside={}, sign="", original=original)
     if rest.backup.exists() and _content(read_text(rest.backup), rest.backup) == _content(text, theirs):
-        # Only the backup knows how the lists were written that the merge turned into blocks.
+        # The merge converted some lists to block style, and only the backup has their original formatting.
         saved = as_saved(rest.backup.read_bytes(), read_text(rest.backup))
         rest, files = replace(rest, text=saved), [*files, rest.backup]
     return Removal(rest, [file for file in files if file.exists()])
@@ -96,7 +96,7 @@ def _content(text: str, file: Path) -> tuple[Any, list[str]]:
 
 
 def _filled(value: Any) -> Any:
-    """Return *value* without empty sections: a list goes with our last entry."""
+    """Return *value* without empty sections, because removing our last entry also removes its list."""
     if not isinstance(value, dict):
         return value
     return {name: rest for name, each in value.items() if (rest := _filled(each)) and rest not in ("~", "null")}

@@ -1,1 +1,1 @@
-"""`outrider configure`: asks a running cluster and what watches it, and writes outrider.yaml."""
+"""`outrider configure`: queries a running cluster and its monitoring, and writes outrider.yaml."""

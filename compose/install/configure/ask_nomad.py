@@ -1,7 +1,7 @@
-"""Asks a running Nomad who is there and how it is reached.
+"""Queries a running Nomad for its agents and how to reach them.
 
-The token and the login go to the address that was given and nowhere else; the servers that it names are asked for their metrics,
-which need neither.
+The token and the login are sent only to the given address. Discovered servers are asked only for their metrics, which
+need neither.
 """
 
 from collections.abc import Mapping
@@ -19,18 +19,18 @@ from telemetry.nomad.refusals import READING_TOKEN, explained, is_refusal
 from telemetry.scrape.access import REGION, ROLE, Access
 
 PROBE_SECONDS = 3.0
-"""For the metrics of one server: several may be down."""
+"""Timeout for one server's metrics. It is short because several servers may be down."""
 SERIES_OF_SERVERS = "nomad_raft_"
 """Every server has series with this prefix from its start, and no client has any. Raft's gauges appear only after 10 s."""
 _USUAL_NAME = f"{ROLE}.{REGION}.nomad"
-"""What `nomad tls cert create` makes certificates for."""
+"""The name in certificates from `nomad tls cert create`."""
 _NAMES_OF_GLOBAL = ("server.global.nomad", "client.global.nomad")
 _SELF = "/v1/agent/self"
 _OTHER_NAME = "certificate is not valid for"
 
 
 def ask_nomad(api: ApiSettings, needed: str = READING_TOKEN) -> FoundCluster:
-    """Return the cluster of the agent that *api* names. Raises ConfigureError, which after a 403 asks for the token *needed*."""
+    """Return the cluster of the agent at *api*. Raises ConfigureError; after a 403, it names the token *needed*."""
     try:
         return _cluster(api)
     except ApiFailure as error:
@@ -62,7 +62,7 @@ def _cluster(api: ApiSettings) -> FoundCluster:
 
 
 def _asked_agent(api: ApiSettings) -> tuple[Reader, AgentFacts]:
-    """Return what the agent says of itself, and a reader with the name that its certificate has."""
+    """Return the agent's self-description, and a reader that uses the right TLS server name."""
     reader = Reader(api)
     try:
         body = reader.get(_SELF, object)
@@ -78,7 +78,7 @@ def _asked_agent(api: ApiSettings) -> tuple[Reader, AgentFacts]:
 
 
 def _access(api: ApiSettings, agent: AgentFacts) -> Access:
-    """Return how Prometheus reaches the agents, as this command reached the first one."""
+    """Return Prometheus's connection settings for the agents, derived from those that this command used."""
     if not api.address.startswith("https:"):
         return Access()
     if api.tls_skip_verify or api.ca_path:
@@ -105,7 +105,7 @@ def _region(reader: Reader, name: str, members: list[Member], agent: AgentFacts,
     servers = []
     for member in servers_among(members, name):
         node, beside = clients.get(member.agent), ""
-        # An agent that is both has one name for both; its client says where its HTTP API is.
+        # A server that is also a client has the same name in both roles, and its node entry has the HTTP address.
         if node is not None and node.Address == member.Addr:
             beside = reader.get(f"/v1/node/{node.ID}", NodeDetails, {"region": name}).HTTPAddr
         servers.append(_server(member, list(http_addresses(member, agent.config, beside)), beside, api))
@@ -114,14 +114,14 @@ def _region(reader: Reader, name: str, members: list[Member], agent: AgentFacts,
 
 
 def _server(member: Member, addresses: list[str], client: str, api: ApiSettings) -> Server:
-    """Return the server at the first of *addresses* where one answers, else at the likeliest; *client* is a client's."""
+    """Return the server at the first of *addresses* that works. *client* is the HTTP address of a matching client."""
     scheme = api.address.partition("://")[0]
     problems = {}
     for address in addresses:
         problems[address] = _problem(replace(api, address=f"{scheme}://{address}"))
         if not problems[address]:
             break
-    # What answers and is no server, or gives no metrics, is likelier than where nobody listens.
+    # If no address can be scraped, use the first, which is the most likely.
     address = next((each for each, problem in problems.items() if not problem), addresses[0])
     return Server(
         name=member.agent,

@@ -1,4 +1,4 @@
-"""Asks the Prometheus, the Alertmanager and the Grafana that are there already; changes nothing."""
+"""Queries an existing Prometheus, Alertmanager and Grafana; changes nothing."""
 
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
@@ -29,15 +29,15 @@ _WATCHERS = ("prometheus", "alertmanager")
 _MIMIR_PREFIX = "/prometheus"
 _TIMEOUT_SECONDS = 10.0
 ALERT = "NomadQuorumLost"
-"""The alert that whoever is notified of anything is notified of."""
+"""The alert used to probe routes: anyone who gets any of our alerts should get this one."""
 
 
 def ask_prometheus(
     url: str, cluster: FoundCluster, login: Login | None = None, *, has_our_discovery: bool = False
 ) -> FoundPrometheus:
-    """Return what the back end at *url* says, and how *cluster* is scraped. Raises ConfigureError.
+    """Query the back end at *url*, and find out how it scrapes *cluster*. Raises ConfigureError.
 
-    *has_our_discovery* says that the present settings let the scraper ask `outrider serve` for its targets.
+    *has_our_discovery* is true if the current settings have the scraper get its targets from `outrider serve`.
     """
     login = login or Login()
     try:
@@ -68,7 +68,7 @@ def ask_prometheus(
 
 
 def _query_api(url: str, login: Login) -> tuple[Prometheus, Kind]:
-    """Return a client for the queries, and the back end. Mimir names itself at its root, but takes no queries there."""
+    """Return a query client and the back end's kind. Mimir identifies itself at its root, but serves no queries there."""
     client = Prometheus(url, credentials=login.credentials())
     kind = kind_of(client) or Kind.PROMETHEUS
     if kind is Kind.MIMIR and not urlsplit(url).path.strip("/"):
@@ -90,7 +90,7 @@ def _backend(client: Prometheus, kind: Kind, targets: Sequence[ScrapeTarget]) ->
 
 
 def _is_written_to(targets: Sequence[ScrapeTarget]) -> bool:
-    """Tell whether other programs scrape the agents. Where there are none yet, the other targets decide."""
+    """Return whether another program scrapes the agents. If no agent is scraped yet, judge by the other targets."""
     deciding = [target for target in targets if target.is_agent] or targets
     return bool(deciding) and not any(target.url for target in deciding)
 
@@ -107,7 +107,7 @@ def _delay_seconds(client: Prometheus, kind: Kind) -> float | None:
 
 
 def _asks_us(bodies: Sequence[Mapping[str, Any]]) -> bool:
-    """Tell whether any of the listed targets came from our service discovery."""
+    """Return whether any of the listed targets came from our service discovery."""
     urls = (str((body.get("discoveredLabels") or {}).get("__meta_url", "")) for body in bodies)
     return any("/targets?" in url and "role=" in url for url in urls)
 
@@ -118,9 +118,9 @@ def _jobs(client: Prometheus, series: str) -> list[str]:
 
 
 def ask_alertmanager(url: str, cluster: str, regions: Sequence[str], receiver: str = "") -> FoundAlertmanager:
-    """Return the receivers of the Alertmanager at *url*, and who is to get alerts of *cluster*. Raises ConfigureError.
+    """Return the receivers of the Alertmanager at *url*, and which should get the alerts of *cluster*.
 
-    That is *receiver*, or else those that the operator's own routes choose.
+    That is *receiver*, or else the receivers that the operator's routes choose. Raises ConfigureError.
     """
     _check_url("--alertmanager", url, "http://127.0.0.1:9093")
     try:
@@ -147,7 +147,7 @@ def ask_alertmanager(url: str, cluster: str, regions: Sequence[str], receiver: s
 def _notified(
     routing: Routing, receivers: Sequence[str], cluster: str, regions: Sequence[str]
 ) -> dict[str, tuple[str, ...]]:
-    """Return the severities that each of *receivers* is sent by the routes that are there."""
+    """Return the severities that the existing routes send to each of *receivers*."""
     found: dict[str, tuple[str, ...]] = {}
     for severity in NOTIFYING:
         labels = {"alertname": ALERT, "severity": severity.value, "cluster": cluster, "region": regions[0]}
@@ -158,7 +158,7 @@ def _notified(
 
 
 def ask_grafana(url: str) -> str:
-    """Return the address of the Grafana at *url*, once it says that it is one. Raises ConfigureError."""
+    """Verify that *url* is a Grafana, and return its address. Raises ConfigureError."""
     _check_url("--grafana", url, "http://127.0.0.1:3000")
     place = url.rstrip("/")
     with new_session() as session:

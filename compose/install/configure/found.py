@@ -1,4 +1,4 @@
-"""What a running cluster and the programs around it said: plain values, from which outrider.yaml is written."""
+"""Plain values that describe a running cluster and its monitoring. outrider.yaml is generated from them."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -7,7 +7,7 @@ from telemetry.scrape.access import Access
 
 
 class ConfigureError(Exception):
-    """Something cannot be found out; the message is one sentence with place, value and remedy."""
+    """A setting cannot be detected. The message is one sentence with the place, value and remedy."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -25,7 +25,7 @@ class Server:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FoundRegion:
-    """A region: its servers in the order of their names, and the hosts of its clients by their names."""
+    """A region: its servers sorted by name, and a map from client name to host."""
 
     name: str
     servers: tuple[Server, ...]
@@ -35,7 +35,7 @@ class FoundRegion:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FoundCluster:
-    """What Nomad says. *access* is how its agents are reached, with files named as they are on this machine."""
+    """The cluster as Nomad reports it. *access* has the connection settings, with this machine's file paths."""
 
     version: str
     has_acl: bool
@@ -56,7 +56,7 @@ class FoundCluster:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Scraping:
-    """How a Prometheus that scrapes this cluster already calls its targets, in the words of outrider.yaml."""
+    """How an existing Prometheus labels this cluster's targets, expressed as outrider.yaml settings."""
 
     jobs: tuple[str, ...]
     cluster: str
@@ -65,21 +65,21 @@ class Scraping:
     selectors: Mapping[str, str] = field(default_factory=dict)
     interval_seconds: float
     names: Mapping[str, tuple[str, str]] = field(default_factory=dict)
-    """Name and address of each server as its target has them, by the address that Nomad names."""
+    """Maps each server's address in Nomad to the name and address of its target."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FoundPrometheus:
-    """What Prometheus says; *scraping* is None when it does not scrape this cluster."""
+    """The facts about Prometheus. *scraping* is None if it does not scrape this cluster."""
 
     url: str
     backend: Mapping[str, object] = field(default_factory=dict)
     """The section `backend` of outrider.yaml; empty for a Prometheus that scrapes by itself and needs no login."""
     scraping: Scraping | None = None
     selectors: Mapping[str, str] = field(default_factory=dict)
-    """What picks Prometheus and Alertmanager out of its targets, where their jobs have other names than ours."""
+    """Selectors for the Prometheus and Alertmanager targets, if their job names differ from ours."""
     alertmanagers: tuple[str, ...] = ()
-    """host:port of those that it sends alerts to."""
+    """The host:port of each Alertmanager that it sends alerts to."""
     unscraped: tuple[str, ...] = ()
     """Those of `prometheus` and `alertmanager` that it does not scrape."""
 
@@ -91,18 +91,18 @@ class FoundPrometheus:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FoundAlertmanager:
-    """What Alertmanager says: its version, and which of its receivers notify somebody."""
+    """An Alertmanager's version, and the receivers that send notifications."""
 
     url: str
     version: str
     receivers: tuple[str, ...] = ()
     notified: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
-    """Receivers that alerts of ours reach by its own routes, each with the severities that it gets."""
+    """The receivers that the existing routes send our alerts to, each with its severities."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Found:
-    """Everything that was asked for; None for a program that was not named."""
+    """All results. A field is None if that program's address was not given."""
 
     cluster: FoundCluster
     prometheus: FoundPrometheus | None = None

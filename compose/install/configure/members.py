@@ -1,6 +1,6 @@
-"""Where the HTTP API of a server may be, from what the other agents say of it; pure.
+"""Guesses a server's HTTP address from its gossip data; pure.
 
-A member of the cluster tells its address and its port for RPC, and not that for HTTP.
+A member advertises its address and RPC port, but not its HTTP port.
 """
 
 from collections.abc import Iterator, Mapping
@@ -15,7 +15,7 @@ _Given = TypeVar("_Given", Member, Mapping[str, Any])
 
 
 def servers_among(members: list[_Given], region: str) -> list[_Given]:
-    """Return the servers of *region* by their names; without those that left, and with those that failed."""
+    """Return the servers of *region* by name, including failed servers but not those that left."""
     found: dict[str, _Given] = {}
     for given, member in zip(members, typed(members, list[Member]), strict=True):
         if member.serves(region) and member.Status != LEFT and (member.agent not in found or member.Status == ALIVE):
@@ -24,19 +24,20 @@ def servers_among(members: list[_Given], region: str) -> list[_Given]:
 
 
 def name_of(member: Member | Mapping[str, Any]) -> str:
-    """Return the name of the agent, which members have with its region behind it."""
+    """Return the agent's name without the region suffix of the member name."""
     return typed(member, Member).agent
 
 
 def http_addresses(member: Member | Mapping[str, Any], asked: Mapping[str, Any], node: str) -> Iterator[str]:
-    """Yield where the HTTP API of *member* may be, the likeliest first, each once.
+    """Yield the distinct candidates for the HTTP address of *member*, most likely first.
 
-    *asked* is the configuration of the agent that named it: most clusters have the same ports everywhere, and several
-    agents of one machine have the same distance between them. *node* is the address of a client of its name and host.
+    *asked* is the queried agent's configuration. Most clusters use the same ports everywhere, and agents that share a
+    machine use the same offset between RPC and HTTP ports. *node* is the address of a client with the same name and
+    host.
     """
     ports = asked.get("Ports") or {}
     http = int(ports.get("HTTP") or _HTTP_PORT)
-    # A client has a port for RPC in its configuration, too, and does not listen there.
+    # A client's configuration also has an RPC port, but the client does not listen on it.
     is_server = bool((asked.get("Server") or {}).get("Enabled"))
     distance = http - int(ports.get("RPC") or _RPC_PORT) if is_server else _HTTP_PORT - _RPC_PORT
     member = typed(member, Member)

@@ -1,7 +1,7 @@
-"""Writes what was found into an outrider.yaml that people may have edited; pure.
+"""Updates an outrider.yaml that people may have edited; pure.
 
-The last line of the file has a fingerprint of each block as it was written. A block that is still the same is renewed;
-one that differs was edited, and stays. So does one that somebody added, and one that was deleted stays away.
+The file's last line has a fingerprint of each generated block. Unchanged blocks are regenerated. Edited and added
+blocks are kept, and deleted blocks stay deleted.
 """
 
 import hashlib
@@ -29,26 +29,26 @@ class NotOurs(ValueError):
 
 @dataclass(frozen=True, slots=True)
 class Renewal:
-    """The new text of the file, and what was found for blocks that were kept and says something new."""
+    """The file's new text, and the newly detected blocks that were not written because of the user's edits."""
 
     text: str
     kept: Mapping[str, str]
 
 
 def first(found: Mapping[str, str], command: str) -> str:
-    """Return the text of a new file with the blocks *found*, by key, which *command* gave."""
+    """Return the text of a new file with the blocks *found*, and with *command* in its header."""
     head = _HEAD.format(command=command)
     return _written(head, found.values(), {key: _fingerprint(text) for key, text in found.items()})
 
 
 def command_in(text: str) -> str:
-    """Return the command that wrote a file with *text*; empty when it does not say."""
+    """Return the command recorded in the file's *text*; empty if there is none."""
     found = _COMMAND.search(text)
     return found[0] if found else ""
 
 
 def renewed(old: str, found: Mapping[str, str], command: str) -> Renewal:
-    """Return *old* with the blocks *found* in the places of those that nobody edited. Raises NotOurs."""
+    """Return *old* with its unedited blocks replaced by those in *found*. Raises NotOurs."""
     line = _LINE.search(old)
     if line is None:
         raise NotOurs("was not written by `outrider configure`")
@@ -73,12 +73,12 @@ def renewed(old: str, found: Mapping[str, str], command: str) -> Renewal:
 
 
 def without_fingerprints(text: str) -> str:
-    """Return *text* as people compare it."""
+    """Return *text* without the fingerprint line, for a diff."""
     return _LINE.sub("", text)
 
 
 def _inserted(blocks: Mapping[str, str], key: str, text: str, order: list[str]) -> dict[str, str]:
-    """Return *blocks* with a new one behind the last of those that come before it in *order*."""
+    """Return *blocks* with a new block inserted after its last predecessor in *order*."""
     earlier = order[: order.index(key)]
     place = max((number for number, name in enumerate(blocks, 1) if name in earlier), default=0)
     items = list(blocks.items())
@@ -96,7 +96,7 @@ def _parts(text: str) -> tuple[str, dict[str, str]]:
     lines = text.splitlines()
     keys = {str(key.value): key.start_mark.line for key, _ in node.value}
     starts = [_first_line(lines, line) for line in keys.values()]
-    # What stands above the first comment, with an empty line between, is about the whole file.
+    # A leading comment that is followed by a blank line is the file's header.
     head = next((number for number, line in enumerate(lines[: min(keys.values())]) if not line.strip()), 0)
     starts[0] = max(starts[0], head)
     ends = [*starts[1:], len(lines)]

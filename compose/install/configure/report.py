@@ -1,4 +1,4 @@
-"""What `outrider configure` says: what changed in the file, what to know of the cluster, and what to do next; pure."""
+"""The output of `outrider configure`: changes to the file, notes about the cluster, and next steps; pure."""
 
 import difflib
 import shlex
@@ -12,11 +12,11 @@ from compose.install.configure.text import LONGEST_INTERVAL_SECONDS
 from telemetry.scrape.duration import format_duration
 
 OLDEST_NOMAD = (1, 3)
-"""The oldest on which the alerts were tried."""
+"""The oldest Nomad version that the alerts were tested on."""
 
 
 def changes(file: Path, old: str, new: Renewal) -> Iterator[str]:
-    """Yield the lines of *file* that changed, and what was found in place of what somebody edited."""
+    """Yield the diff of *file*, and the detected values that were not written because of the user's edits."""
     if not old.strip():
         yield f"wrote {file}"
         return
@@ -30,7 +30,7 @@ def changes(file: Path, old: str, new: Renewal) -> Iterator[str]:
 
 
 def notes(found: Found, *, has_receivers: bool = False) -> Iterator[str]:
-    """Yield what would keep alerts from working; *has_receivers* says that the file names some."""
+    """Yield the problems that would keep alerts from working. *has_receivers* is true if the file lists receivers."""
     version = found.cluster.version
     numbers = tuple(int(part) for part in version.split(".")[:2] if part.isdecimal())
     if numbers < OLDEST_NOMAD and not found.cluster.is_outrider:
@@ -105,7 +105,7 @@ def _about_prometheus(found: Found) -> Iterator[str]:
 
 
 def next_steps(found: Found, file: Path, *, is_deployed: bool = False) -> Iterator[str]:
-    """Yield the commands that lead from the file to alerts."""
+    """Yield the commands to run next to get working alerts."""
     by_hand = found.prometheus is not None and not found.prometheus.takes_merged_file
     merges = " --merge-prometheus YOUR_prometheus.yml" if found.prometheus and not by_hand else ""
     merges += " --merge-alertmanager YOUR_alertmanager.yml" if found.alertmanager else ""

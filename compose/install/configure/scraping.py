@@ -1,6 +1,6 @@
-"""How a Prometheus scrapes the agents of a cluster already, in the words of outrider.yaml; pure.
+"""Describes how an existing Prometheus scrapes a cluster's agents, as outrider.yaml settings; pure.
 
-Targets are known as the cluster's by the address of their agent, or by its name where Prometheus asks for it by DNS.
+Targets are matched to agents by address, or by name if Prometheus uses DNS names.
 """
 
 import json
@@ -20,7 +20,7 @@ _METRICS = "/v1/metrics"
 
 @dataclass(frozen=True, slots=True)
 class _Agent:
-    """A target of the cluster; *server* is None for one that is a client alone."""
+    """A target of the cluster. *server* is None for an agent that is only a client."""
 
     target: ScrapeTarget
     region: str
@@ -31,9 +31,9 @@ class _Agent:
 
 
 def scraping_of(cluster: FoundCluster, targets: Sequence[ScrapeTarget]) -> Scraping | None:
-    """Return how *targets* call the agents of *cluster*; None when none of them is one.
+    """Return how *targets* label the agents of *cluster*; None if no target is one of its agents.
 
-    Raises ConfigureError when no label tells regions, or this cluster and another one, apart.
+    Raises ConfigureError if no label distinguishes the regions, or this cluster from another.
     """
     nomads = [target for target in targets if target.is_agent or urlsplit(target.url).path.endswith(_METRICS)]
     nomads = [each for each in nomads if not any(each.labels.get(name) in cluster.denied for name in _REGION_LABELS)]
@@ -88,7 +88,7 @@ def _named(server: Server, target: ScrapeTarget) -> tuple[str, str]:
 
 
 def _cluster_label(agents: Sequence[_Agent], others: Sequence[ScrapeTarget]) -> str:
-    """Return the label that all *agents* have with one value, and none of *others*; empty when they need none."""
+    """Return a label whose value all *agents* share and no target in *others* has; empty if none is needed."""
     for label in _CLUSTER_LABELS:
         values = {agent.label(label) for agent in agents}
         if len(values) == 1 and "" not in values and not any(other.labels.get(label) in values for other in others):
@@ -122,13 +122,13 @@ def _jobs(agents: Iterable[_Agent]) -> tuple[str, ...]:
 
 
 def _selectors(agents: Sequence[_Agent]) -> dict[str, str]:
-    """Return what picks servers and clients; nothing where the label `role` does it as our rules expect."""
+    """Return the selectors for servers and clients; empty if the `role` label already matches our rules."""
     servers = [agent for agent in agents if agent.server is not None]
     clients = [agent for agent in agents if agent.server is None]
     roles = {agent.label("role") for agent in servers}, {agent.label("role") for agent in clients}
     if roles[0] <= {"server"} and roles[1] <= {"client"}:
         return {}
-    # Who is a client only today has the jobs of all others: Prometheus may not scrape any yet.
+    # Prometheus may have no targets for one role yet. Then assume that it uses the other role's scrape jobs.
     jobs = {"servers": _jobs(servers or clients), "clients": _jobs(clients or servers)}
     chosen = {name: selector("job", found) for name, found in jobs.items()}
     if set(jobs["servers"]).isdisjoint(jobs["clients"]):
@@ -142,7 +142,7 @@ def _selectors(agents: Sequence[_Agent]) -> dict[str, str]:
 
 
 def _distinguishing_labels(servers: Sequence[_Agent], clients: Sequence[_Agent]) -> Iterator[tuple[str, str, str]]:
-    """Yield each label that has one value on all servers and another one on all clients, with both."""
+    """Yield each label that has one value on all servers and another on all clients, with both values."""
     for label in _ROLE_LABELS:
         of_servers, of_clients = ({agent.label(label) for agent in agents} for agents in (servers, clients))
         if len(of_servers) == len(of_clients) == 1 and of_servers != of_clients:

@@ -1,4 +1,4 @@
-"""From what was found to the blocks of outrider.yaml, each a key with its value and a comment; pure."""
+"""Turns the detected facts into the blocks of outrider.yaml. A block is a key, its value and a comment; pure."""
 
 import textwrap
 from collections.abc import Iterator, Mapping
@@ -27,12 +27,12 @@ TOKEN_FILE = "/etc/outrider/nomad-token"  # noqa: S105, a path
 _WIDTH = 110
 _PORTS = {"http": 80, "https": 443}
 _LINES_KEPT = 10_000
-"""No value is wrapped."""
+"""A line width so large that no value is wrapped."""
 
 
 @dataclass(frozen=True, slots=True)
 class Block:
-    """One key of outrider.yaml; *others* stand below it as comments, ready to be used."""
+    """One key of outrider.yaml. *others* are written below it, commented out and ready to use."""
 
     key: str
     value: Any
@@ -83,7 +83,7 @@ def blocks(found: Found) -> Iterator[Block]:
 
 
 def cluster_name(found: Found) -> str:
-    """Return what the targets call the cluster, else a name that an operator may change."""
+    """Return the cluster name from the targets' labels, or else a default that the operator may change."""
     scraping = found.prometheus.scraping if found.prometheus else None
     regions = (*(region.name for region in found.cluster.regions), *found.cluster.denied)
     names = [name for name in regions if name != DEFAULT_REGION]
@@ -237,7 +237,7 @@ def _watcher(key: str, url: str, about: str) -> Block:
 
 
 def _minor(version: str) -> str:
-    """Return major and minor version, and the oldest that is supported for one that cannot be read or is older."""
+    """Return the major and minor version. If it is unreadable or too old, return the oldest supported version."""
     try:
         return str(max(parse_version(version.partition("-")[0].partition("+")[0]), OLDEST))
     except ValueError:
@@ -265,7 +265,7 @@ def _receivers(alertmanager: FoundAlertmanager | None) -> Block:
 
 
 def _existing(name: str, severities: tuple[str, ...] = ()) -> dict[str, Any]:
-    """Return the entry of a receiver that is there already; one of the reserved name is called otherwise here."""
+    """Return the entry for an existing receiver. If its name is reserved in outrider.yaml, the entry gets another."""
     own = f"{name} of mine" if name == NOBODY else name
     some = {"severities": list(severities)} if 0 < len(severities) < len(NOTIFYING) else {}
     return {"name": own, Existing.kind: {"receiver": name}, **some}
@@ -274,7 +274,7 @@ def _existing(name: str, severities: tuple[str, ...] = ()) -> dict[str, Any]:
 class _Dumper(yaml.SafeDumper):
     """Indents the entries of a list, as people do."""
 
-    def increase_indent(self, flow: bool = False, indentless: bool = False) -> None:  # noqa: ARG002 - the name is the base's
+    def increase_indent(self, flow: bool = False, indentless: bool = False) -> None:  # noqa: ARG002 - inherited signature
         super().increase_indent(flow, False)
 
 
@@ -287,5 +287,5 @@ def _dumped(value: Any, *, is_flat: bool | None = None) -> str:
 
 
 def _printable(text: str) -> str:
-    """Return *text* without what could end a comment."""
+    """Replace unprintable characters, such as line breaks that would end a comment, with spaces."""
     return "".join(letter if letter.isprintable() else " " for letter in text)

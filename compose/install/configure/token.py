@@ -18,7 +18,7 @@ _POLICY_PATH = f"/v1/acl/policy/{POLICY_NAME}"
 
 
 def create_token(api: ApiSettings, file: Path, serve: ServeSettings | None = None) -> str:
-    """Make sure that *file* holds a token with today's policy, and return what was done. Raises ConfigureError, NotWritten."""
+    """Ensure that *file* holds a token with the current policy; return a summary. Raises ConfigureError, NotWritten."""
     try:
         with NomadApi(api) as session:
             if file.exists():
@@ -26,7 +26,7 @@ def create_token(api: ApiSettings, file: Path, serve: ServeSettings | None = Non
                 _apply_policy(session, policy_text(serve))
                 return f"kept the token in {file}"
             _apply_policy(session, policy_text(serve))
-            # Global, so that it works in every region, also in one that joins later.
+            # A global token works in every region, including regions that join later.
             body = {"Name": POLICY_NAME, "Type": "client", "Policies": [POLICY_NAME], "Global": True}
             _save(session, session.put("/v1/acl/token", body).value, file)
     except ApiFailure as error:
@@ -41,7 +41,7 @@ def create_token(api: ApiSettings, file: Path, serve: ServeSettings | None = Non
 
 
 def _check_token(api: ApiSettings, file: Path) -> None:
-    """Raise ConfigureError unless *file* holds a token with our policy. Any other file is somebody's, and stays."""
+    """Raise ConfigureError unless *file* holds a token with our policy. Other files are never overwritten."""
     remedy = "remove the file, or pass a different path to --create-token"
     try:
         with NomadApi(replace(api, token=read_token(file))) as session:
@@ -57,7 +57,7 @@ def _check_token(api: ApiSettings, file: Path) -> None:
 
 
 def _apply_policy(session: NomadApi, rules: str) -> None:
-    """Write the policy unless it is current. One that an operator wrote is never replaced."""
+    """Write the policy unless it is current. Never replace a policy that an operator wrote."""
     policy = session.find(_POLICY_PATH) or {"Name": POLICY_NAME, "Description": _DESCRIPTION}
     with_logs = policy_text(ServeSettings(history=HistorySettings(logs=True)))
     if policy.get("Rules") == rules or (rules == policy_text() and policy.get("Rules") == with_logs):

@@ -1,6 +1,6 @@
-"""Keeps a copy that returns from sending alerts until it has caught up, as long as the other copy runs.
+"""Keeps a restarted copy from sending alerts until it has caught up, as long as the other copy runs.
 
-Its Prometheus has the alerts that were open when it stopped, and would page again for those that have ended.
+Its Prometheus still has the alerts that were firing when it stopped, and would page again for resolved ones.
 """
 
 import socket
@@ -12,16 +12,16 @@ from telemetry.catalogue.verdicts import ALERT_JUDGED
 from telemetry.shared.address import split_address
 
 SECONDS_MAX = 300.0
-"""The other copy may be unable to page although its port is open."""
+"""Limits the wait, because the other copy may be unable to page even though its port is open."""
 _ANSWER_SECONDS = 2.0
 _SENDING = "\nalerting:\n"
 _HOLDING = _SENDING + "  alert_relabel_configs: [{action: drop, regex: '.*'}]\n"
 _JUDGED = f'max({ALERT_JUDGED.name}{{alert="NomadJobDown"}} offset 20s)'
-"""The rules end an alert 12 s after a newer judgement, at their next evaluation."""
+"""The rules resolve an alert 12 s after a newer verdict, at their next evaluation."""
 
 
 def holding(text: str) -> str:
-    """Return the prometheus.yml in *text* with every alert dropped. One with its own relabelling stays as it is."""
+    """Return the prometheus.yml in *text* set to drop every alert, unless it already has alert relabelling."""
     return text if "alert_relabel_configs:" in text else text.replace(_SENDING, _HOLDING)
 
 
@@ -45,7 +45,7 @@ def other_runs(deploy: DeploySettings, addresses: Mapping[str, str]) -> bool:
 
 
 def is_behind(deploy: DeploySettings, addresses: Mapping[str, str], began: float, now: float) -> bool:
-    """Return whether the copy that *began* then should still leave the alerts to the other one."""
+    """Return whether this copy, started at *began*, should still leave alerting to the other copy."""
     if not 0 <= now - began < SECONDS_MAX or not other_runs(deploy, addresses):
         return False
     url = f"{deploy.scheme(PROMETHEUS.name)}://{addresses[PROMETHEUS.name]}"

@@ -1,4 +1,4 @@
-"""Writes into outrider.yaml what the options say, and what nobody said: client, volume, identity; pure."""
+"""Writes the options into outrider.yaml, and chooses the client, volume and identity if unset; pure."""
 
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -16,9 +16,9 @@ VOLUME = "outrider"
 OLDEST = "1.6"
 """The job uses node pools and the Task API."""
 _VOLUMES_SINCE = "1.10.1"
-"""The plugin mkdir of an older Nomad cannot give a volume to the user nobody."""
+"""In older Nomad versions, the mkdir plugin cannot make the user `nobody` the owner of a volume."""
 _ALERTMANAGERS = {Driver.DOCKER.value: "0.33", Driver.EXEC.value: "0.28"}
-"""That of the image, and the first that reads a webhook's URL from a file."""
+"""Alertmanager versions: the image's for Docker, and for exec the first that reads a webhook URL from a file."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,7 +62,7 @@ RECEIVER_OPTIONS = (
 
 
 def checked_secret(option: ReceiverOption, text: str) -> str:
-    """Return the value of *option*. Raises DeployError, which never repeats it."""
+    """Return the validated value of *option*. Raises DeployError, whose message never includes the secret."""
     secret = text.strip()
     try:
         is_url = urlsplit(secret).scheme in {"http", "https"} and bool(urlsplit(secret).hostname)
@@ -166,7 +166,7 @@ def can_make_volumes(node: Body) -> bool:
 
 
 def needs_volume(deploy: DeploySettings, node: Body, volumes: Sequence[Body]) -> bool:
-    """Return whether the host volume must be created. Raises DeployError if it must and cannot."""
+    """Return whether the host volume must be created. Raises DeployError if that is necessary but impossible."""
     is_dynamic = any((each["Name"], each["NodeID"]) == (deploy.volume, node["ID"]) for each in volumes)
     if not deploy.volume or is_dynamic or deploy.volume in (node.get("HostVolumes") or {}):
         return False

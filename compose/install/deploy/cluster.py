@@ -1,4 +1,4 @@
-"""Asks and changes the cluster for `outrider deploy`. Every failure becomes a DeployError."""
+"""Reads and changes the cluster for `outrider deploy`. Every failure becomes a DeployError."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -27,7 +27,7 @@ class Variable:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Deployed:
-    """What the cluster has of an earlier deployment."""
+    """The objects that an earlier deployment left in the cluster."""
 
     job: Body | None = None
     has_failed: bool = False
@@ -55,7 +55,7 @@ class Cluster:
         self._api = api
 
     def get(self, path: str, params: Params | None = None) -> Any:
-        """Return what is at *path*, or None if nothing is."""
+        """Return the object at *path*; None if it does not exist."""
         try:
             return self._api.find(path, self._query(params))
         except ApiFailure as error:
@@ -101,7 +101,7 @@ class Cluster:
 
     @property
     def policy_name(self) -> str:
-        """Policies belong to no namespace, so the name tells deployments in several apart."""
+        """The policy's name. It includes a non-default namespace, because policies are not namespaced."""
         return POLICY if self.namespace == "default" else f"{POLICY}-{self.namespace}"
 
     def variable(self, path: str) -> Variable:

@@ -29,7 +29,7 @@ from telemetry.shared.whole_files import File, Way, write_files
 _TRIALS_MAX = 10
 """Clients that are tried before the operator is asked to name one."""
 _SAMPLE = "cluster: sample\nservers: [{name: s, address: 's:1'}]\nserve: {}\n"
-"""Its generated files tell two builds of one version apart."""
+"""Sample settings. The files generated from them distinguish two builds with the same version."""
 _FORMER_IMAGE = "outrider:local"
 
 
@@ -92,7 +92,7 @@ def with_addresses(settings: Settings, addresses: Mapping[str, str]) -> str:
 
 
 def discovered_client(settings: Settings) -> str:
-    """Return the job's own client if `serve` must find it for Prometheus under this name; else an empty text."""
+    """Return the name of the job's client if `serve` must discover it for Prometheus; otherwise ""."""
     regions = settings.description.regions
     is_listed = any(region.clients for region in regions)
     return settings.deploy.client if settings.description.discovery is Discovery.HTTP and not is_listed else ""
@@ -101,7 +101,7 @@ def discovered_client(settings: Settings) -> str:
 def _places(
     settings: Settings, cluster: Cluster, deployed: Deployed, servers: frozenset[str]
 ) -> list[tuple[tuple[Node, ...], Driver]]:
-    """Return the clients that the job may get, in pairs or alone, the best first. Only a new job gets two unasked."""
+    """Return the candidate clients, single or in pairs, best first. Only a new job gets two copies by default."""
     deploy, nodes = settings.deploy, cluster.clients()
     driver = Document(settings.source).text_at("deploy", "driver")
     with_data = {each["NodeID"] for each in deployed.volumes if each["Name"] == choices.VOLUME}
@@ -125,7 +125,7 @@ def _places(
         ((one, other), its)
         for (one, its), (other, theirs) in (product(able(first), able(second)) if first else combinations(able(""), 2))
         if one.Name != other.Name and its is theirs and (second or one.NodePool == other.NodePool)
-        # Two clients with exec are no reason to pass over one with Docker.
+        # Prefer one client with Docker to two clients with exec.
         if copies or its is alone[0][1]
     ]
     if copies and not pairs:
@@ -137,9 +137,9 @@ def _places(
 
 
 def _completed(settings: Settings, file: str, cluster: Cluster, deployed: Deployed, running: str) -> str:
-    """Return the settings with what is the same on any client: size, image and login. *running* are the job's."""
+    """Fill in the client-independent settings: size, image and login. *running* is the deployed job's settings."""
     document, deploy = Document(settings.source), settings.deploy
-    # In doubling steps, because a new size restarts the job. The other regions count as much as this one.
+    # Use powers of two, because a new size restarts the job. Assume that other regions are as large as this one.
     size = 1 << (cluster.series() * len(settings.description.regions) // SERIES_PER_SIZE).bit_length()
     if size > deploy.size:
         document.put("deploy", "size", value=size)

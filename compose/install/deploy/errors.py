@@ -1,4 +1,4 @@
-"""The one error of deploying."""
+"""The error type of `outrider deploy`."""
 
 
 class DeployError(Exception):

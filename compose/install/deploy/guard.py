@@ -1,4 +1,4 @@
-"""Puts the login and TLS of the job's ports into the files of its programs."""
+"""Configures login and TLS for the job's ports in each program's files."""
 
 import hashlib
 import re
@@ -27,9 +27,9 @@ _COST = 8
 
 
 def try_certificate(deploy: DeploySettings, host: str) -> None:
-    """Raise DeployError if Prometheus would refuse the Alertmanager at *host*. Nomad would call such a job healthy.
+    """Raise DeployError if Prometheus would reject the certificate of the Alertmanager at *host*.
 
-    Files that are only in the variable are tried by the running job.
+    Nomad would report such a job as healthy. Files that exist only in the variable are checked by the running job.
     """
     files = [Path(each) for each in (deploy.cert_file, deploy.key_file, deploy.ca_file) if each]
     if not (host and files and all(map(Path.exists, files))):
@@ -77,7 +77,7 @@ def signed_in(text: str, settings: Settings) -> str:
 
 
 def versioned(text: str, values: Mapping[str, str], salt: str) -> tuple[str, dict[str, str]]:
-    """Return the prometheus.yml in *text* with a file for each password and token whose name follows its value.
+    """Return the prometheus.yml in *text* with a content hash in the name of each password and token file.
 
     Also return those files. Prometheus 3.5 scrapes with the old value until the job's configuration changes.
     """
@@ -93,7 +93,7 @@ def versioned(text: str, values: Mapping[str, str], salt: str) -> tuple[str, dic
 
 
 def data_source(text: str, deploy: DeploySettings, address: str) -> str:
-    """Return Grafana's data source in *text* for the Prometheus of its own copy, which is at *address*."""
+    """Point Grafana's data source in *text* at the Prometheus in the same allocation, at *address*."""
     config = load_values(text)
     [source] = config["datasources"]
     files = {"basicAuthPassword": deploy.password_file, "tlsCACert": deploy.ca_file}

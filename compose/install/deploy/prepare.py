@@ -76,12 +76,12 @@ def prepare(task: Task, data: Path, items: Sequence[str]) -> Wanted | None:
     """
     link, own = Path(task["NOMAD_ALLOC_DIR"], "secrets"), data / "secrets" / task["NOMAD_ALLOC_ID"]
     if link.is_dir():
-        # A restart, perhaps without a leader. The link is made last, so everything is there.
+        # This is a restart, perhaps without a leader. The link is created last, so all files exist.
         return None
     found = wanted(task, items)
     files = files_of(task, found, own, is_back=(data / PROMETHEUS.name).exists())
     try:
-        # An allocation on a lost client never deleted its own.
+        # An allocation on a lost client may have left its secrets behind.
         shutil.rmtree(own.parent, ignore_errors=True)
         own.mkdir(0o700, parents=True)
     except OSError as error:
@@ -114,7 +114,7 @@ def files_of(task: Task, found: Wanted, folder: Path, *, is_back: bool = False) 
 
 
 def new_stamp(task: Task) -> File:
-    """Return the file whose writing makes the programs reload."""
+    """Return a new stamp file. Writing it makes the programs reload."""
     return File(task.config / STAMP, secrets.token_hex(), Way.REPLACE)
 
 
@@ -158,7 +158,7 @@ def wanted(task: Task, items: Sequence[str]) -> Wanted:
         found = {name: text for path in paths for name, text in _read(folder, path, task["NOMAD_NAMESPACE"]).items()}
     if update := update_in(found, revision):
         text, items = update.text, update.items
-    # Alertmanager before 0.28 takes a final line break for a part of the secret.
+    # Alertmanager before 0.28 treats a trailing newline as part of the secret.
     values = {name: found.get(name, "").removeprefix("\ufeff").strip() for name in items}
     if missing := [name for name, text in values.items() if not text]:
         raise DeployError(

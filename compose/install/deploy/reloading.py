@@ -1,4 +1,4 @@
-"""The first task after the start: gives the running programs each change of the settings and the secrets.
+"""The first task's work after startup: passes changed settings and secrets to the running programs.
 
 No failure here stops a program, so the job keeps paging without a server.
 """
@@ -31,7 +31,7 @@ class _Refused(DeployError):
 
 
 class Follower:
-    """Prepares the allocation, and raises as `prepare` does. Then call `look` again and again."""
+    """Prepares the allocation when created, and raises the same errors as `prepare`. Then call `look` periodically."""
 
     def __init__(self, task: Task, data: Path, items: Sequence[str], waiting: Waiting) -> None:
         self._task, self._items, self._waiting = task, items, waiting
@@ -60,7 +60,7 @@ class Follower:
                 log.warning("%s %s: %s", NOT_LOADED, found.name, error)
 
     def _catch_up(self) -> None:
-        """Let Prometheus send alerts once it may. The state is in the file, so it outlives a crash of this task."""
+        """Let Prometheus send alerts once it has caught up. The state is in the file, so it survives a task crash."""
         file = self._task.config / "prometheus.yml"
         text = file.read_text(encoding="utf-8") if file.exists() else ""
         if catching_up.sending(text) != text:
@@ -93,7 +93,7 @@ class Follower:
             except requests.RequestException as error:
                 return f"{name} does not answer: {error}"
             loaded_at = float(state.get("success_timestamp_seconds", 0))
-            # Both are 0 while a program starts, and a refusal may be that of the last change.
+            # Both metrics are 0 while a program starts, and a failed reload may belong to the previous change.
             if loaded_at and state["successful"] == "0" and self._waiting.clock.wall() > began + POLL_SECONDS:
                 raise _Refused(f"{name} refused the configuration; its log has the reason")
             if loaded_at < began:

@@ -20,7 +20,7 @@ from telemetry.shared.address import join_host_port
 from telemetry.shared.clock import Clock, SystemClock
 
 LOADED, NOT_LOADED = "loaded update", "cannot load update"
-"""What the first task logs. The log can be read through Nomad, even where a firewall hides the job's ports."""
+"""Log messages of the first task. Nomad serves the log even if a firewall blocks the job's ports."""
 RELOAD_SECONDS = 120.0
 """An Alertmanager that has just started reloads after its delay of 70 s."""
 _POLL_SECONDS = 1.0
@@ -93,7 +93,7 @@ def started(cluster: Cluster, earlier: Mapping[tuple[str, str], int], waiting: W
 
 
 def running_copies(cluster: Cluster) -> list[Body]:
-    """Return the allocations that run and are meant to."""
+    """Return the running allocations whose desired status is `run`."""
     return [
         each for each in cluster.allocations() if (each["ClientStatus"], each["DesiredStatus"]) == ("running", "run")
     ]
@@ -125,7 +125,7 @@ def reloaded(cluster: Cluster, name: str, waiting: Waiting) -> None:
 
 
 def _failure(cluster: Cluster, allocation: str, task: str, reason: str, *, version: int) -> str:
-    """Return what to tell the operator, and fail the deployment: until its deadline, nothing would watch the cluster."""
+    """Fail the deployment and return the error text. Otherwise nothing would monitor the cluster until its deadline."""
     log = "".join(f"\n  {line}" for line in cluster.log_end(allocation, task).splitlines()[-6:])
     deployment = cluster.deployment(version)
     after = "Fix the cause and run `outrider deploy` again."
@@ -176,7 +176,7 @@ def ready(
 
 
 def unscraped(targets: list[Body], addresses: Mapping[str, str], client: str) -> str:
-    """Return what Prometheus still lacks. An agent may be down, but no program of the job."""
+    """Describe the targets that Prometheus is still missing. Agents may be down, but the job's programs must be up."""
     if not targets or (client and not any(each["labels"].get("instance") == client for each in targets)):
         return f"Prometheus has not discovered {client or 'its targets'}; run `outrider check` to find out why"
     for each in targets:

@@ -37,7 +37,7 @@ class Step:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Wish:
-    """What is to run. *build* identifies the generator, so that a newer Outrider replaces the allocation."""
+    """The desired deployment. *build* identifies the generator, so that a newer Outrider replaces the allocation."""
 
     deploy: DeploySettings
     inside: Carried
@@ -59,7 +59,7 @@ class Wish:
 def uploads(inside: Carried, given: Mapping[str, str], deployed: Deployed) -> dict[str, tuple[str, str]]:
     """Return the items that must be written, each with its value and its origin. Raises DeployError.
 
-    An item of the operator's variable wins. Then comes an option, a file of this machine, and an earlier upload.
+    The order of precedence is: the operator's variable, an option, a local file, an earlier upload.
     """
     for name in given:
         option = f"--{name.replace('_', '-')}"
@@ -111,7 +111,7 @@ def _saved(path: str) -> str | None:
 
 
 class Planner:
-    """Compares the *cluster* with what is wished, and returns the steps between them."""
+    """Plans the steps that bring the *cluster* to the desired state."""
 
     def __init__(self, cluster: Cluster, deployed: Deployed, waiting: Waiting) -> None:
         self._cluster = cluster
@@ -126,14 +126,14 @@ class Planner:
             monitoring_job(wish.inside, deploy), self._running_revision if is_same else self._revision(wish)
         )
         if is_same:
-            # The settings and their items can be reloaded, so they are no difference.
+            # The settings and their items can be reloaded, so exclude them from the diff.
             new, old = _first_task(job), _first_task(self._deployed.job)
             new["Templates"][0]["EmbeddedTmpl"] = old["Templates"][0]["EmbeddedTmpl"]
             new["Config"]["args"][3:] = old["Config"]["args"][3:]
         return self._cluster.planned(job)
 
     def restarts(self, wish: Wish, trial: Body, items: Mapping[str, tuple[str, str]]) -> bool:
-        """Return whether the change takes new allocations, and is no reload."""
+        """Return whether the change needs new allocations instead of a reload."""
         deploy = wish.deploy
         has_grafana = any(each.name == GRAFANA.name for each in deploy.programs)
         read_once = {deploy.password_file, deploy.ca_file} if has_grafana else set()
@@ -147,7 +147,7 @@ class Planner:
         )
 
     def deploying(self, wish: Wish, trial: Body, items: Mapping[str, tuple[str, str]]) -> list[Step]:
-        """Return the steps after which the job runs as wished, with these *items* written."""
+        """Return the steps that write *items* and bring the job to the desired state."""
         steps = [*self._policy(wish)]
         for node in wish.without_volume:
             line = f"+ host volume {wish.deploy.volume} on client {node['Name']}, for the data"
@@ -183,7 +183,7 @@ class Planner:
         try:
             reloaded(self._cluster, update.name, self._waiting)
         except DeployError as error:
-            # The next allocation would not start with a change that the programs refuse.
+            # Roll back: the next allocation would not start with a change that the programs reject.
             self._write({name: self._deployed.own.items.get(name, "") for name in new})
             raise DeployError(
                 f"{error}. The change was taken back. Fix the cause and run `outrider deploy` again"
@@ -224,7 +224,7 @@ class Planner:
     def _policy(self, wish: Wish) -> Iterator[Step]:
         name, old = self._cluster.policy_name, self._deployed.policy
         task = {"Namespace": self._cluster.namespace, "JobID": JOB, "Group": GROUP, "Task": SERVE.name}
-        # A task that still uses its identity keeps running during the update, and returns if the update fails.
+        # Keep the old JobACL: a task that uses its identity runs on during the update, and again after a rollback.
         new = {"Rules": wish.policy, "JobACL": task if wish.deploy.has_identity else (old or {}).get("JobACL")}
         if self._deployed.has_acl and (old is None or any(old.get(key) != value for key, value in new.items())):
             body = {"Name": name, "Description": "Written by outrider deploy", **new}
