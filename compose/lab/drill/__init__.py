@@ -1,1 +1,1 @@
-"""The drill: faults on a cluster of its own, and the scoreboard of what a receiver got."""
+"""The drill: injects faults into a disposable cluster, and scores the notifications that arrive."""

@@ -1,4 +1,4 @@
-"""What is done to a cluster, and taken back: the verbs of the faults. Each is a value; whom it hit, the stage knows."""
+"""The actions that inject and heal faults. Each is a plain value; the stage tracks the affected processes."""
 
 from contextlib import suppress
 from dataclasses import dataclass
@@ -10,7 +10,7 @@ from compose.lab.local.cluster import LocalError
 from telemetry.apis.nomad_api import ApiFailure
 
 RETURN_SECONDS = 8.0
-"""How long a process is away that comes back before anybody should be told: a restart takes as long."""
+"""Downtime that must not trigger a notification. A normal restart takes this long."""
 
 ALERTMANAGER = "alertmanager"
 PROMETHEUS = "prometheus"
@@ -18,30 +18,30 @@ EXPORTER = "exporter"
 
 _ENDLESS = "endless"
 _WRITES = 300
-"""Enough for a follower that takes none of them to trail by 250 entries, from which on a Nomad calls it unhealthy."""
+"""Enough writes to put a stalled follower 250 entries behind, at which point Nomad marks it unhealthy."""
 _HEARD_SECONDS = 20.0
-"""For gossip to hear again of a member that it called failed."""
+"""Time for gossip to mark a failed member as alive again."""
 _STARTS_SECONDS = 30.0
-"""For a task to run on a busy machine."""
+"""Time for a task to start on a busy machine."""
 
 Targets = Who | Clients
 
 
 def chosen(stage: Stage, targets: Targets) -> tuple[str, ...]:
-    """Return the names of *targets* on *stage* as it stands now."""
+    """Resolve *targets* to names, using the current state of *stage*."""
     if isinstance(targets, Clients):
         return targets.choose(stage.clients, stage.rng)
     return targets.choose(stage.servers, stage.leader(), stage.rng)
 
 
 def leader_last(stage: Stage) -> tuple[str, ...]:
-    """Return the servers in the order in which all of them are restarted: with one election, not one for each."""
+    """Return the servers with the leader last, so that a rolling restart causes only one election."""
     leader = stage.leader()
     return (*(name for name in stage.servers if name != leader), leader)
 
 
 class Momentary(Action):
-    """An action that is over when it has been done."""
+    """An action that needs no healing."""
 
     def heal(self, stage: Stage) -> None:
         """Nothing is left to heal."""
@@ -49,7 +49,7 @@ class Momentary(Action):
 
 @dataclass(frozen=True, slots=True)
 class Kill(Action):
-    """Processes die at one time and stay dead until the fault is healed."""
+    """Kills processes simultaneously. They stay down until the fault is healed."""
 
     targets: Targets
 
@@ -64,7 +64,7 @@ class Kill(Action):
 
 @dataclass(frozen=True, slots=True)
 class KillInTurn(Action):
-    """Processes die: *at_first* so many of them, and the others *after_seconds*."""
+    """Kills *at_first* processes immediately, and the rest after *after_seconds*."""
 
     targets: Targets
     at_first: int
@@ -84,67 +84,67 @@ class KillInTurn(Action):
 
 @dataclass(frozen=True, slots=True)
 class Pause(Action):
-    """Processes stop in their tracks; their connections stay open."""
+    """Freezes processes. Their connections stay open."""
 
     targets: Targets
 
     def inject(self, stage: Stage) -> None:
-        """Stop."""
+        """Pause the processes."""
         stage.pause(*chosen(stage, self.targets))
 
     def heal(self, stage: Stage) -> None:
-        """Let them go on."""
+        """Resume the processes."""
         stage.resume()
 
 
 @dataclass(frozen=True, slots=True)
 class Isolate(Action):
-    """Agents are cut from all others, both ways, while Prometheus reaches everybody."""
+    """Partitions agents from all other agents in both directions. Prometheus still reaches every agent."""
 
     targets: Targets
 
     def inject(self, stage: Stage) -> None:
-        """Cut."""
+        """Isolate the agents."""
         stage.isolate(*chosen(stage, self.targets))
 
     def heal(self, stage: Stage) -> None:
-        """Mend the network."""
+        """Restore the network."""
         stage.mend()
 
 
 @dataclass(frozen=True, slots=True)
 class Unplug(Action):
-    """Agents are cut from everybody, Prometheus included."""
+    """Disconnects agents from everything, including Prometheus."""
 
     targets: Targets
 
     def inject(self, stage: Stage) -> None:
-        """Cut."""
+        """Disconnect the agents."""
         stage.unplug(*chosen(stage, self.targets))
 
     def heal(self, stage: Stage) -> None:
-        """Mend the network."""
+        """Restore the network."""
         stage.mend()
 
 
 @dataclass(frozen=True, slots=True)
 class CutGossip(Action):
-    """Servers are cut from the gossip of all others, while Raft and RPC go on.
+    """Blocks gossip between some servers and the rest. Raft and RPC keep working.
 
-    Unless it *removes_dead*, autopilot leaves those in the group that gossip calls failed.
+    Unless *removes_dead* is set, autopilot keeps the failed members in the Raft configuration.
     """
 
     targets: Who
     removes_dead: bool = True
 
     def inject(self, stage: Stage) -> None:
-        """Cut."""
+        """Block gossip."""
         if not self.removes_dead:
             local(stage).autopilot.remove_dead(False)
         local(stage).cut_gossip(*chosen(stage, self.targets))
 
     def heal(self, stage: Stage) -> None:
-        """Mend the network; autopilot gets its settings back once gossip had time to hear of everybody."""
+        """Restore the network, wait for gossip to recover, and then restore the autopilot settings."""
         stage.mend()
         if not self.removes_dead:
             stage.wait(_HEARD_SECONDS)
@@ -153,7 +153,7 @@ class CutGossip(Action):
 
 @dataclass(frozen=True, slots=True)
 class OneWay(Action):
-    """The connections that the leader makes, or those that are made to it, carry nothing."""
+    """Blocks either the leader's outgoing connections or its incoming connections."""
 
     leader_sends: bool
 
@@ -167,18 +167,18 @@ class OneWay(Action):
             local(stage).cut_one_way(others, [leader])
 
     def heal(self, stage: Stage) -> None:
-        """Mend the network."""
+        """Restore the network."""
         stage.mend()
 
 
 @dataclass(frozen=True, slots=True)
 class Leave(Action):
-    """Servers leave as an operator lets them: a leader hands over first."""
+    """Makes servers leave gracefully. A leader transfers leadership first."""
 
     targets: Who
 
     def inject(self, stage: Stage) -> None:
-        """Leave."""
+        """Make the servers leave."""
         local(stage).leave(*chosen(stage, self.targets))
 
     def heal(self, stage: Stage) -> None:
@@ -193,7 +193,7 @@ class RollingRestart(Momentary):
     away_seconds: float = RETURN_SECONDS
 
     def inject(self, stage: Stage) -> None:
-        """Restart one after the other; the next one waits until there is a leader and all are well."""
+        """Restart the servers one at a time. After each, wait for a leader and a healthy cluster."""
         for name in leader_last(stage):
             local(stage).terminate(name)
             stage.wait(self.away_seconds)
@@ -231,7 +231,7 @@ class LoseRegion(Action):
 
 @dataclass(frozen=True, slots=True)
 class Again(Momentary):
-    """Something short happens *times* times, with a pause between; more often than servers when *beyond_size* says so."""
+    """Repeats a short action *times* times, with pauses. *beyond_size* adds one repetition per server."""
 
     action: Action
     times: int
@@ -239,7 +239,7 @@ class Again(Momentary):
     beyond_size: bool = False
 
     def inject(self, stage: Stage) -> None:
-        """Do it and heal it, again and again."""
+        """Inject and heal the action repeatedly."""
         times = self.times + (len(stage.servers) if self.beyond_size else 0)
         for number in range(times):
             if number:
@@ -250,13 +250,13 @@ class Again(Momentary):
 
 @dataclass(frozen=True, slots=True)
 class For(Momentary):
-    """Something lasts *seconds* and ends before the fault does."""
+    """Applies an action for *seconds*, and heals it before the fault ends."""
 
     action: Action
     seconds: float
 
     def inject(self, stage: Stage) -> None:
-        """Do it, wait and heal it."""
+        """Inject the action, wait, and heal it."""
         self.action.inject(stage)
         stage.wait(self.seconds)
         self.action.heal(stage)
@@ -264,13 +264,13 @@ class For(Momentary):
 
 @dataclass(frozen=True, slots=True)
 class Delayed(Action):
-    """Something happens *seconds* later."""
+    """Applies an action after a delay of *seconds*."""
 
     action: Action
     seconds: float
 
     def inject(self, stage: Stage) -> None:
-        """Wait and do it."""
+        """Wait, then inject the action."""
         stage.wait(self.seconds)
         self.action.inject(stage)
 
@@ -281,7 +281,7 @@ class Delayed(Action):
 
 @dataclass(frozen=True, slots=True)
 class Both(Action):
-    """One thing, then another on top of it; healed in the opposite order."""
+    """Applies two actions in order, and heals them in reverse order."""
 
     first: Action
     second: Action
@@ -299,7 +299,7 @@ class Both(Action):
 
 @dataclass(frozen=True, slots=True)
 class Process(Action):
-    """A process of those that watch dies and stays dead until the fault is healed."""
+    """Kills a monitoring process. It stays down until the fault is healed."""
 
     name: str
 
@@ -314,7 +314,7 @@ class Process(Action):
 
 @dataclass(frozen=True, slots=True)
 class Terminate(Action):
-    """A process of those that watch is stopped in order, and is away until the fault is healed."""
+    """Stops a monitoring process gracefully. It stays down until the fault is healed."""
 
     name: str
 
@@ -329,23 +329,23 @@ class Terminate(Action):
 
 @dataclass(frozen=True, slots=True)
 class FullDisk(Action):
-    """The disk of a server is full, and something wants to be written; with *breaks* no file can grow, and the server ends."""
+    """Fills a server's disk during writes. With *breaks*, no file can grow, and Outrider's agent exits."""
 
     targets: Who
     breaks: bool = False
 
     def inject(self, stage: Stage) -> None:
-        """Fill the disk, and change a job again and again, which every server has to write."""
+        """Fill the disk, and update a job repeatedly so that every server has to write."""
         harm = local(stage).break_disk if self.breaks else local(stage).fill_disk
         for name in chosen(stage, self.targets):
             harm(name)
         for number in range(_WRITES):
-            # A leader tells whoever writes first that its disk is full; the next one takes the job.
+            # A leader with a full disk rejects the first write. The next leader accepts the job.
             with suppress(ApiFailure):
                 local(stage).jobs.register(job("written", count=0, cpu_mhz=20 + number % 2))
 
     def heal(self, stage: Stage) -> None:
-        """Make room; a server goes on by itself, unless it has ended."""
+        """Free the disk. A running server recovers by itself; a server that exited is restarted."""
         local(stage).mend_disks()
         stage.revive()
         local(stage).wait_well()
@@ -354,7 +354,7 @@ class FullDisk(Action):
 
 @dataclass(frozen=True, slots=True)
 class SlowDisk(Action):
-    """Each sync of a server takes longer, while something is written all the time."""
+    """Slows down each fsync of a server during continuous writes."""
 
     targets: Who
     milliseconds: int
@@ -371,14 +371,14 @@ class SlowDisk(Action):
             stage.wait(1.0)
 
     def heal(self, stage: Stage) -> None:
-        """Let the disk be quick again."""
+        """Restore the disk's speed."""
         local(stage).mend_disks()
         local(stage).jobs.stop("changing")
 
 
 @dataclass(frozen=True, slots=True)
 class FewDescriptors(Action):
-    """A server has opened nearly as many files as it may."""
+    """Brings a server close to its open file limit."""
 
     targets: Who
     share: float
@@ -389,7 +389,7 @@ class FewDescriptors(Action):
             local(stage).use_up_descriptors(name, self.share)
 
     def heal(self, stage: Stage) -> None:
-        """Start the servers again with the limit they had."""
+        """Raise the servers' open file limit to the hard limit."""
         for name in stage.servers:
             local(stage).give_descriptors(name)
 
@@ -399,7 +399,7 @@ class DrainForGood(Action):
     """A client with a batch task that does not end is drained without deadline."""
 
     def inject(self, stage: Stage) -> None:
-        """Register the job, wait until it runs, and drain where it does."""
+        """Register the job, wait until it runs, and drain its client."""
         here = local(stage)
         here.jobs.register(batch_job(_ENDLESS, SLEEP))
         if not here.until(lambda: bool(here.jobs.clients_of(_ENDLESS)), _STARTS_SECONDS):
@@ -414,7 +414,7 @@ class DrainForGood(Action):
 
 @dataclass(frozen=True, slots=True)
 class NoSchedulers(Action):
-    """Every server is started again without scheduling workers, and jobs are registered that nobody looks at."""
+    """Restarts every server without scheduler workers, and registers jobs that are then never evaluated."""
 
     jobs: int
 
@@ -466,16 +466,16 @@ class RemoveTargets(Action):
 
 @dataclass(frozen=True, slots=True)
 class CutScrapes(Action):
-    """Prometheus does not reach servers, which go on as if nothing were."""
+    """Blocks Prometheus's scrapes of servers that are otherwise healthy."""
 
     targets: Who
 
     def inject(self, stage: Stage) -> None:
-        """Cut the way of the scrapes."""
+        """Block the scrapes."""
         local(stage).cut_scrapes(*chosen(stage, self.targets))
 
     def heal(self, stage: Stage) -> None:
-        """Mend the network."""
+        """Restore the network."""
         stage.mend()
 
 
@@ -494,7 +494,7 @@ class StopWrites(Action):
 
 @dataclass(frozen=True, slots=True)
 class ShortCertificate(Action):
-    """Servers are given certificates that end in *seconds*, by SIGHUP; nothing that is connected is closed."""
+    """Loads certificates that expire in *seconds* into servers by SIGHUP. Existing connections stay open."""
 
     targets: Who
     seconds: float
@@ -511,10 +511,10 @@ class ShortCertificate(Action):
 
 @dataclass(frozen=True, slots=True)
 class RenewCertificates(Momentary):
-    """Every agent is given a new certificate by SIGHUP, one after the other, the leader last; and so is Prometheus."""
+    """Renews Prometheus's certificate, and each agent's certificate by SIGHUP, with the leader last."""
 
     def inject(self, stage: Stage) -> None:
-        """Replace and reload; the next one waits until all are well."""
+        """Renew one certificate at a time, and wait for a healthy cluster after each."""
         leader = stage.leader()
         certificates = local(stage).certificates
         certificates.renew_command_line()
@@ -541,18 +541,18 @@ class SpoilConfiguration(Action):
         local(stage).watching.spoil()
 
     def heal(self, stage: Stage) -> None:
-        """Write what it had."""
+        """Restore the configuration."""
         local(stage).watching.restore()
 
 
 @dataclass(frozen=True, slots=True)
 class ExpectFewer(Action):
-    """The settings say that there are two servers fewer than there are."""
+    """Configures two servers fewer than the cluster has."""
 
     def inject(self, stage: Stage) -> None:
         """Generate the rules for the smaller size."""
         local(stage).watching.expecting(len(stage.servers) - 2)
 
     def heal(self, stage: Stage) -> None:
-        """Generate them for the true one."""
+        """Generate the rules for the real size."""
         local(stage).watching.restore()

@@ -1,4 +1,4 @@
-"""Who is a server and who may stay one, as an operator decides it through any server's HTTP API."""
+"""Manages server membership and autopilot settings through any server's HTTP API."""
 
 from collections.abc import Sequence
 
@@ -11,9 +11,9 @@ _UNHEALTHY = 429
 
 
 class Autopilot:
-    """Changes settings at *servers*, asking one after the other, and remembers whether they are those of the start.
+    """Changes autopilot settings through the first of *servers* that responds, and tracks whether they changed.
 
-    Everything raises ApiFailure when no server takes it.
+    All methods raise ApiFailure if no server accepts the request.
     """
 
     def __init__(self, servers: Sequence[ApiSettings]) -> None:
@@ -21,22 +21,22 @@ class Autopilot:
         self._changed = False
 
     def remove_dead(self, removes: bool) -> None:
-        """Let the leader remove the servers that gossip calls failed, or not."""
+        """Enable or disable autopilot's cleanup of dead servers."""
         settings = anywhere(self._servers, lambda api: api.get(_PATH)).value
         anywhere(self._servers, lambda api: api.put(_PATH, settings | {"CleanupDeadServers": removes}))
         self._changed = not removes
 
     def forget(self, member: str) -> None:
-        """Let gossip forget *member*, which left: a Nomad that begins to lead removes whoever has the address of one."""
+        """Prune the departed *member* from gossip. Otherwise a new Nomad leader removes any server at its address."""
         anywhere(self._servers, lambda api: api.put("/v1/agent/force-leave", None, {"node": member, "prune": "true"}))
 
     def is_well(self, servers: int) -> bool:
-        """Tell whether there are so many *servers*, all of them healthy and with a vote."""
+        """Return whether the cluster has *servers* servers, all of them healthy voters."""
         health = anywhere(self._servers, lambda api: api.get(_HEALTH_PATH, accept={_UNHEALTHY})).value
         voters = [server for server in health["Servers"] or () if server["Healthy"] and server["Voter"]]
         return len(voters) == servers
 
     def give_back(self) -> None:
-        """Let it remove them again, if that was changed here."""
+        """Enable the cleanup of dead servers again, if it was disabled here."""
         if self._changed:
             self.remove_dead(True)

@@ -1,4 +1,4 @@
-"""The same faults on several kinds of agents, side by side: a table of Markdown with a column for each. Pure."""
+"""A Markdown table that compares the same faults across kinds of agents, one column per kind. Pure."""
 
 from collections.abc import Sequence
 
@@ -7,7 +7,7 @@ from compose.lab.drill.scoreboard import Run, overall, quantile
 from compose.lab.drill.text import expected_text, seconds
 
 _Place = tuple[str, int]
-"""Fault and servers: what a row is about."""
+"""The key of a row: the fault and the number of servers."""
 
 
 def beside(runs: Sequence[Run]) -> list[str]:
@@ -41,7 +41,7 @@ def _row(place: _Place, found: dict[str, list[Run]], kinds: Sequence[str]) -> st
 
 
 def cell(runs: Sequence[Run]) -> str:
-    """Return in a few words how a fault came out on one kind of agents; nothing where it was not made."""
+    """Summarise a fault's outcome on one kind of agent; empty if it was not run."""
     made = [run for run in runs if run.verdict is not Grade.SKIPPED]
     if not made:
         return "skipped" if runs else ""

@@ -1,4 +1,4 @@
-"""The certificates of a cluster under drill, as an operator renews them: new files, SIGHUP, and a look at what is shown."""
+"""Renews a drill cluster's certificates as an operator does: write files, send SIGHUP, verify what is served."""
 
 import signal
 import socket
@@ -11,15 +11,15 @@ from compose.lab.local.tls import CERTIFICATE_SECONDS, files_of, renew_certifica
 from telemetry.shared.clock import Clock
 
 _READ_SECONDS = 30.0
-"""For an agent to read its files and show what is in them, on a busy machine."""
+"""Time for an agent to reload and serve a new certificate on a busy machine."""
 _HANDSHAKE_SECONDS = 5.0
 
 Until = Callable[[Callable[[], bool], float], object]
-"""Waits until a condition holds, at most for seconds, and returns what is true when it did."""
+"""Waits for a condition with a timeout in seconds, and returns a truthy value if the condition was met."""
 
 
 class Certificates:
-    """Replaces certificates of *cluster*, which speaks TLS; remembers which end soon, so that healing needs no names."""
+    """Replaces the certificates of a TLS *cluster*. Tracks the short-lived ones, so that healing needs no names."""
 
     def __init__(self, cluster: LocalCluster, until: Until, clock: Clock) -> None:
         self._cluster = cluster
@@ -28,9 +28,9 @@ class Certificates:
         self._short: set[str] = set()
 
     def give(self, name: str, seconds: float = CERTIFICATE_SECONDS) -> None:
-        """Give the agent *name* a certificate that ends in *seconds*, and return once it shows it.
+        """Give the agent *name* a certificate that expires in *seconds*, and wait until the agent serves it.
 
-        Raises LocalError when it does not, or does not run.
+        Raises LocalError on a timeout, or if the agent is not running.
         """
         settings = self._cluster.settings
         if seconds < CERTIFICATE_SECONDS:
@@ -47,17 +47,17 @@ class Certificates:
             self._short.discard(name)
 
     def give_back(self) -> None:
-        """Give every agent whose certificate ends soon one that does not; raises LocalError as `give`."""
+        """Replace every short-lived certificate with a normal one; raises LocalError like `give`."""
         for name in sorted(self._short):
             self.give(name)
 
     def renew_command_line(self) -> None:
-        """Replace the certificate that Prometheus and our own requests show; they read it when they connect."""
+        """Replace the client certificate of Prometheus and of our requests. Both read it when they connect."""
         settings = self._cluster.settings
         renew_certificate(settings, files_of(settings).command_line, self._clock.wall())
 
     def shown(self, name: str) -> bytes:
-        """Return the certificate that the API of the agent *name* shows, DER; nothing where no handshake succeeds."""
+        """Return the DER certificate that the API of the agent *name* serves; empty if the handshake fails."""
         settings = self._cluster.settings
         files = files_of(settings)
         agent = next(agent for agent in settings.agents if agent.name == name)

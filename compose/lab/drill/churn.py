@@ -1,6 +1,6 @@
-"""Healthy change that must stay silent: what operators do all day, in a random order that a seed replays.
+"""Routine operations that must not alert, in a random order that a seed reproduces.
 
-`ChurnPlan` is pure and chooses; `Churn` does it to a stage and counts what the receiver was told.
+`ChurnPlan` is pure and chooses the operations. `Churn` applies them to a stage and counts the notifications.
 """
 
 import random
@@ -19,24 +19,24 @@ from telemetry.apis.nomad_api import ApiError
 from telemetry.shared.clock import Clock
 
 ELECTIONS_MAX = 3
-"""As many elections in ten minutes are no news to the rules."""
+"""The rules tolerate this many elections in ten minutes."""
 MEMORY_SECONDS = 630.0
-"""How far back they look, and a margin."""
+"""The rules' look-back window for elections, plus a margin."""
 AWAY_SECONDS = (8.0, 11.0)
-"""How long a process is away: with its start it is back within 15 s."""
+"""How long a process stays down. Including startup, it is back within 15 s."""
 PAUSE_SECONDS = (5.0, 30.0)
-"""Between two deeds."""
+"""The pause between two operations."""
 _RESTART_SECONDS = 8.0
 _COUNT_MAX = 6
 DRAIN_DEADLINE_SECONDS = 30.0
 _DRAIN_SECONDS_MAX = 90.0
-"""For a drain to be complete: its deadline, and the time that tasks get to end on a busy machine."""
+"""Timeout for a drain: its deadline, plus time for tasks to stop on a busy machine."""
 _LAST_SECONDS = 30.0
-"""After the last deed: what it set off by mistake arrives within it, at the intervals of a second."""
+"""The wait after the last operation. With one-second intervals, any false alert arrives within this time."""
 
 
 class Deed(Enum):
-    """What is done; the value is how it reads."""
+    """A routine operation. The value is its name in the output."""
 
     FAIL_OVER = "kill the leader, back soon"
     TRANSFER = "let the leader hand over and return"
@@ -61,16 +61,16 @@ class Deed(Enum):
 
 @dataclass(slots=True)
 class ChurnPlan:
-    """Draws one deed after the other; pure, time is handed in.
+    """Chooses the next operation at random; pure, because the caller passes the time.
 
-    As many elections in ten minutes as restarting every server makes are healthy, more are not, and so are not drawn.
+    It allows as many elections in ten minutes as restarting every server causes. More would not be healthy.
     """
 
     rng: random.Random
     elections: list[float] = field(default_factory=list)
 
     def draw(self, now: float) -> Deed:
-        """Return the next deed, begun at *now* in seconds."""
+        """Return the next operation, which starts at *now* in seconds."""
         recent = sum(moment > now - MEMORY_SECONDS for moment in self.elections)
         deed = self.rng.choice([deed for deed in Deed if recent + deed.elections <= ELECTIONS_MAX])
         self.elections += [now] * deed.elections
@@ -79,7 +79,7 @@ class ChurnPlan:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ChurnResult:
-    """What was done and what the receiver was told: alerts with Watchdog left out, and notifications about Watchdog."""
+    """The operations performed and the alerts received. Watchdog notifications are counted separately."""
 
     deeds: dict[Deed, int]
     alerts: int
@@ -89,12 +89,12 @@ class ChurnResult:
 
     @property
     def is_ok(self) -> bool:
-        """Whether nothing arrived but the proof that something could have."""
+        """Whether the run finished and only Watchdog arrived, which proves that notifications work."""
         return self.alerts == 0 and self.watchdogs > 0 and bool(self.deeds) and not self.was_stopped
 
 
 class Churn:
-    """Does deeds to *stage*, told line by line to *say*."""
+    """Performs operations on *stage*, and reports each to *say*."""
 
     def __init__(self, stage: LocalStage, rng: random.Random, say: Callable[[str], None], clock: Clock) -> None:
         self._stage = stage
@@ -108,16 +108,16 @@ class Churn:
         self._began = 0.0
 
     def run(self, minutes: float) -> ChurnResult:
-        """Do one deed after the other for *minutes*, and return what came of it; a stop ends it early.
+        """Perform operations for *minutes*, or until stopped, and return the result.
 
-        Raises LocalError or ApiFailure when the cluster does not come back from a deed.
+        Raises LocalError or ApiFailure if the cluster does not recover from an operation.
         """
         stage, clock = self._stage, self._clock
         self._began = clock.monotonic()
-        # What was told while the cluster started is not of the change.
+        # Notifications from the cluster's startup do not count.
         self._notifications_seen = before = stage.observer.notifications
         alive = stage.observer.watchdogs
-        # The first election of the cluster is one, too.
+        # The cluster's initial election also counts towards the limit.
         self._plan.elections.append(self._began)
         done: Counter[Deed] = Counter()
         was_stopped = False
@@ -143,7 +143,7 @@ class Churn:
         )
 
     def drain(self, name: str) -> None:
-        """Drain a client and give it back; raises LocalError when its drain does not end."""
+        """Drain a client and make it eligible again; raises LocalError if the drain times out."""
         nodes = self._stage.nodes
         nodes.drain(name, DRAIN_DEADLINE_SECONDS)
         if not self._stage.until(lambda: not nodes.drains(name), _DRAIN_SECONDS_MAX):
@@ -210,7 +210,7 @@ class Churn:
                 self._counts[name] = self._rng.randint(0, _COUNT_MAX)
             case _:
                 pass
-        # What a task asks for is part of its version: another amount replaces it.
+        # Changing a task's resources creates a new version, which replaces the allocations.
         cpu_mhz = 20 + self._version % 7 if deed is Deed.DEPLOY else 20
         self._stage.jobs.register(job(name, count=self._counts[name], cpu_mhz=cpu_mhz))
 
@@ -229,7 +229,7 @@ class Churn:
 
 
 def summary(result: ChurnResult, seed: int) -> list[str]:
-    """Return what was done and what came of it, in a few lines."""
+    """Summarise the operations and the result in a few lines."""
     deeds = ", ".join(
         f"{count} x {deed.value}" for deed, count in sorted(result.deeds.items(), key=lambda pair: -pair[1])
     )

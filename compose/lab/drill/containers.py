@@ -1,7 +1,7 @@
 """The containers of compose.yaml as a stage.
 
-They have a project name, ports and volumes of their own, so that a demonstration that runs beside is not touched. Only
-the core faults are made here: the relays of the processes have no counterpart, but a container can be unplugged.
+They use a separate project name, ports and volumes, so a running demo is not affected. Only the core faults are
+supported: containers have no relays, but they can be disconnected from the network.
 """
 
 import json
@@ -46,7 +46,7 @@ _PROJECT_LETTERS = "abcdefghijklmnopqrstuvwxyz"
 
 
 def check_docker() -> None:
-    """Raise Unable in one sentence where containers cannot be run."""
+    """Raise Unable if this machine cannot run containers."""
     if shutil.which("docker") is None:
         raise Unable("docker is not on this machine: make the faults on processes, without --via compose")
     for question in (("docker", "info"), ("docker", "compose", "version")):
@@ -57,7 +57,7 @@ def check_docker() -> None:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ContainerSettings:
-    """What a stage of containers is made of."""
+    """The settings of a container stage."""
 
     directory: Path
     times: Times
@@ -82,7 +82,7 @@ class ContainerStage(Watched):
         self._command: list[str] = []
         self.observer = Observer("", RecordTail(self.directory / "record" / "notifications.jsonl"), clock)
 
-    # --- life -----------------------------------------------------------------------------------------------------
+    # --- life cycle -----------------------------------------------------------------------------------------------
 
     def open(self) -> None:
         """Build, start and wait until everything is watched; raises Unable or LocalError, with nothing left running."""
@@ -121,31 +121,31 @@ class ContainerStage(Watched):
                 raise LocalError(f"{complaint} after {_WELL_SECONDS:.0f} s: see docker compose -p {self._project} logs")
 
     def renew_watchers(self) -> None:
-        """Start Prometheus and Alertmanager anew, with empty volumes."""
+        """Recreate Prometheus and Alertmanager with empty volumes."""
         self._compose("rm", "--stop", "--force", *_WATCHERS)
         self._docker("volume", "rm", *(f"{self._project}_{name}" for name in _WATCHERS))
         self._compose("up", "--detach", "--no-build", "--wait", *_WATCHERS)
 
     def restore(self) -> None:
-        """Take back whatever is left of a fault."""
+        """Undo any remaining effects of a fault."""
         self.mend()
         self.resume()
         self.revive()
 
     def rule_settings(self) -> RuleSettings:
-        """Return what the rules of its Prometheus were generated from."""
+        """Return the settings that the stage's rules were generated from."""
         return load_settings(self.directory / "outrider.yaml").rules
 
-    # --- whom there is --------------------------------------------------------------------------------------------
+    # --- members --------------------------------------------------------------------------------------------------
 
     @property
     def prometheus_url(self) -> str:
-        """Where Prometheus answers."""
+        """The URL of Prometheus."""
         return f"http://{LOOPBACK}:{self._ports['prometheus']}"
 
     @property
     def alertmanager_url(self) -> str:
-        """Where Alertmanager answers."""
+        """The URL of Alertmanager."""
         return f"http://{LOOPBACK}:{self._ports['alertmanager']}"
 
     @property
@@ -165,14 +165,14 @@ class ContainerStage(Watched):
             raise LocalError(f"no server leads for {_LEADER_SECONDS:.0f} s: see docker compose -p {self._project} logs")
         return found
 
-    # --- what can be done -----------------------------------------------------------------------------------------
+    # --- operations -----------------------------------------------------------------------------------------------
 
     def wait(self, seconds: float) -> None:
-        """Let *seconds* pass."""
+        """Wait for *seconds*."""
         self._pause(seconds)
 
     def until(self, condition: Callable[[], bool], seconds: float) -> bool:
-        """Wait until *condition* holds, at most *seconds*, and tell whether it did."""
+        """Wait up to *seconds* for *condition*, and return whether it was met."""
         return bool(self._pause.until(condition, seconds))
 
     def kill(self, *names: str) -> None:
@@ -180,7 +180,7 @@ class ContainerStage(Watched):
         self._compose("kill", *names)
 
     def revive(self) -> None:
-        """Start every container that has ended, but for the one that registers the jobs and ends."""
+        """Start every exited container, except the one-shot container that registers the jobs."""
         ended = [name for name in self._in_state("exited") if name != "jobs"]
         if ended:
             self._compose("start", *ended)
@@ -190,13 +190,13 @@ class ContainerStage(Watched):
         self._compose("pause", *names)
 
     def resume(self) -> None:
-        """Let the frozen go on."""
+        """Unpause all paused containers."""
         frozen = self._in_state("paused")
         if frozen:
             self._compose("unpause", *frozen)
 
     def isolate(self, *names: str) -> None:
-        """Raise Unable: a container's network cannot be cut from some and not from others."""
+        """Raise Unable: a container cannot be disconnected from only some peers."""
         raise Unable(f"the containers of {', '.join(names)} cannot be cut from each other alone")
 
     def unplug(self, *names: str) -> None:
@@ -206,7 +206,7 @@ class ContainerStage(Watched):
             self._unplugged.add(name)
 
     def mend(self) -> None:
-        """Connect again what was unplugged."""
+        """Reconnect the unplugged containers."""
         for name in sorted(self._unplugged):
             self._docker("network", "connect", "--alias", name, self._network, self._container(name))
             self._unplugged.discard(name)
@@ -214,7 +214,7 @@ class ContainerStage(Watched):
     # --- helpers --------------------------------------------------------------------------------------------------
 
     def _write(self) -> None:
-        """Write what differs from the shipped files: ports, intervals, and a record of what is received."""
+        """Write the overrides for the shipped files: ports, intervals, and the recording of notifications."""
         times, folder = self.settings.times, self.directory
         document = yaml.safe_load((_COMPOSE_FOLDER / "outrider.yaml").read_text("utf-8"))
         document |= {
@@ -224,7 +224,7 @@ class ContainerStage(Watched):
             "group_interval": format_duration(times.group_interval_seconds),
         }
         (folder / "record").mkdir(parents=True, exist_ok=True)
-        # The receiver's user in its container is another one than ours.
+        # The receiver runs as a different user in its container.
         (folder / "record").chmod(0o777)
         (folder / "outrider.yaml").write_text(yaml.safe_dump(document), "utf-8")
         build(load_settings(folder / "outrider.yaml"), folder / "generated")
@@ -252,7 +252,7 @@ class ContainerStage(Watched):
         return _run(["docker", *arguments], _RUN_SECONDS)
 
     def _leader(self) -> str | None:
-        """Return the server that most agents name; one that is unplugged answers nobody."""
+        """Return the leader that most agents report. An unplugged agent does not respond."""
         votes: Counter[str] = Counter()
         for name in (*SERVERS, *CLIENTS):
             named = str(self._ask(f"http://{LOOPBACK}:{self._ports[name]}/v1/status/leader?stale") or "")
@@ -286,7 +286,7 @@ class ContainerStage(Watched):
 
 
 def override(ports: dict[str, int], folder: Path) -> str:
-    """Return the file that gives the services of compose.yaml other *ports*, the configuration in *folder*, a record."""
+    """Return a compose.yaml override that sets *ports*, uses the configuration in *folder* and records notifications."""
     lines = ["services:"]
     for name, port in ports.items():
         inside = _CONTAINER_PORTS.get(name, _AGENT_PORT)
@@ -312,6 +312,6 @@ def _run(command: Iterable[str], seconds: float, *, is_checked: bool = True) -> 
 
 
 def _free_ports(count: int) -> list[int]:
-    """Return ports of loopback that nobody uses now."""
+    """Return loopback ports that are currently free."""
     with ExitStack() as held:
         return [held.enter_context(socket.create_server((LOOPBACK, 0))).getsockname()[1] for _ in range(count)]

@@ -1,6 +1,6 @@
-"""A disk that can be slowed or filled while it is used: a small launcher, before the agents, that delays or refuses.
+"""Simulates a slow or full disk at run time. A small launcher wraps each agent and delays or fails its disk calls.
 
-It works for every program, needs no privileges, and the agents know nothing of it. It takes Linux 5.5 and a C compiler.
+It works for any program, needs no privileges, and is invisible to the agents. It requires Linux 5.5 and a C compiler.
 """
 
 import shutil
@@ -16,7 +16,7 @@ _COMPILE_TIMEOUT_SECONDS = 60.0
 
 
 class Disks:
-    """The launcher in *folder*, and for each agent the file that says what its disk is like."""
+    """The launcher in *folder*, and a control file for each agent's disk."""
 
     def __init__(self, folder: Path) -> None:
         self._folder = folder
@@ -35,19 +35,19 @@ class Disks:
         _run([*self.launchers(["try"])["try"], "true"], "run")
 
     def launchers(self, names: Iterable[str]) -> dict[str, tuple[str, ...]]:
-        """Return the words that stand before the commands of the agents *names*."""
+        """Return the command prefix for each of the agents *names*."""
         return {name: (str(self._launcher), str(self._told(name))) for name in names}
 
     def slow(self, name: str, milliseconds: int) -> None:
-        """Let each sync of *name* take *milliseconds* longer, from now on."""
+        """Delay each fsync of *name* by *milliseconds*."""
         self._told(name).write_text(f"{milliseconds}\n", "ascii")
 
     def fill(self, name: str) -> None:
-        """Let the disk of *name* take nothing more, from now on."""
+        """Make the disk of *name* appear full."""
         self._told(name).write_text("-1\n", "ascii")
 
     def mend(self) -> None:
-        """Give every disk its own speed again, and room."""
+        """Restore the speed and free space of every disk."""
         for told in self._folder.glob("*.disk"):
             told.unlink()
 

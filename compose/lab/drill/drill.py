@@ -1,7 +1,7 @@
-"""The whole drill: faults handed out to lanes, each with a cluster of its own, and the scoreboard they make together.
+"""Runs a drill: distributes faults to lanes, each with a separate cluster, and collects the scoreboard.
 
-A lane is a thread that runs one fault after the other. Its cluster is replaced when a fault wants another size or
-setup, and when it did not come to rest.
+A lane is a thread that runs faults in sequence. It replaces its cluster if a fault needs another size or setup, or if
+the cluster did not recover.
 """
 
 import os
@@ -30,7 +30,7 @@ from telemetry.shared.clock import Clock
 _ASK_TIMEOUT_SECONDS = 5.0
 _UNKNOWN = "unknown"
 OPENING_MAX = 2
-"""Clusters that start at one time: a dozen agents each, on a machine with few processors."""
+"""How many clusters may start concurrently. Each has a dozen agents, and the machine may have few CPUs."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -43,13 +43,13 @@ class Job:
 
     @property
     def key(self) -> tuple[str, int, int]:
-        """What tells it from every other job."""
+        """The job's unique key."""
         return self.fault.name, self.servers, self.number
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DrillSettings:
-    """How a drill is run. *make* gives a stage that is not open yet; *via* says what its processes run in."""
+    """How a drill is run. *make* creates an unopened stage; *via* is its kind, processes or containers."""
 
     make: Callable[[Job], Watched]
     via: str
@@ -64,7 +64,7 @@ class DrillSettings:
 
 
 def jobs_of(faults: Sequence[Fault], sizes: Sequence[int], repeat: int) -> tuple[Job, ...]:
-    """Return what is to be run, in the order of the scoreboard."""
+    """Return the jobs to run, in scoreboard order."""
     return tuple(
         Job(fault=fault, servers=size, number=number)
         for fault in faults
@@ -75,14 +75,13 @@ def jobs_of(faults: Sequence[Fault], sizes: Sequence[int], repeat: int) -> tuple
 
 
 class Queue:
-    """The jobs that nobody has taken; safe to use from several threads.
+    """The jobs that no lane has taken yet; thread-safe.
 
-    The longest come first, so that no lane is left with one at the end; a lane that has a cluster goes on with what
-    that cluster can take.
+    The longest come first, so that no long job is left for the end. A lane prefers jobs that can reuse its cluster.
     """
 
     def __init__(self, jobs: Sequence[Job]) -> None:
-        # Sorting is stable: beyond length and kind of cluster the order stays.
+        # The sort is stable: jobs with the same duration and kind of cluster keep their order.
         self._left = sorted(jobs, key=lambda job: (-job.fault.long_seconds, job.servers, job.fault.setup.value))
         self._lock = threading.Lock()
 
@@ -96,7 +95,7 @@ class Queue:
 
 
 class Drill:
-    """Runs jobs on lanes. *finished* is told of each run as it ends, by one thread at a time."""
+    """Runs jobs on lanes. Calls *finished* after each run, from one thread at a time."""
 
     def __init__(self, settings: DrillSettings, finished: Callable[[Run], None], pause: Pause, clock: Clock) -> None:
         self.settings = settings
@@ -108,13 +107,13 @@ class Drill:
         self._runs: dict[tuple[str, tuple[str, int, int]], Run] = {}
         self._versions: Versions | None = None
         self.failure: BaseException | None = None
-        """What ended the drill before its time."""
+        """The error that ended the drill early, if any."""
 
     def run(self, jobs: Sequence[Job], waiting: Sequence[Waiting]) -> Scoreboard:
-        """Return the scoreboard once every job was run, or of what was run until something ended the drill.
+        """Run all jobs and return the scoreboard, which is partial after a stop or an error.
 
-        That is a stop, or an error that `failure` tells: LocalError, ToolError, SettingsError, NoPorts, OSError or
-        Unquiet when no cluster can be had. Nothing is left running.
+        The error is stored in `failure`: LocalError, ToolError, SettingsError, NoPorts, OSError or Unquiet if no usable
+        cluster can be started. Nothing is left running.
         """
         began = self.clock.wall()
         queue = Queue(jobs)
@@ -123,23 +122,23 @@ class Drill:
             try:
                 wait(lanes, return_when=FIRST_EXCEPTION)
             finally:
-                # An interrupt, or the failure of one lane, ends the others; a drill that is through has none.
+                # After an interrupt or the failure of one lane, stop the lanes that are still running.
                 if not all(lane.done() for lane in lanes):
                     self._pause.stop()
         self.failure = next((lane.exception() for lane in lanes if lane.exception() is not None), None)
         return self._board(jobs, waiting, began)
 
     def keep(self, job: Job, run: Run) -> None:
-        """Take the run of *job*."""
+        """Record the run of *job*."""
         run = msgspec.structs.replace(run, nomad=self.settings.nomad)
         with self._lock:
             self._runs[run.stack, job.key] = run
             self._finished(run)
 
     def open(self, stage: Watched) -> None:
-        """Start *stage*, only a few at a time: a dozen that start together take longer than one may.
+        """Start *stage*. Only a few stages start at a time, because a dozen concurrent starts would time out.
 
-        Raises what a start and a wait raise. The versions of the first one are those of the drill.
+        Errors from starting and waiting propagate. The drill records the program versions of the first stage.
         """
         with self._opening:
             self._pause(0.0)
@@ -173,7 +172,7 @@ class Drill:
 
 
 class _Lane:
-    """One thread's stage, and what it can still take."""
+    """One worker thread and its current stage."""
 
     def __init__(self, drill: Drill) -> None:
         self._drill = drill
@@ -204,12 +203,12 @@ class _Lane:
             self._close()
 
     def _run_somewhere(self, job: Job, rng: random.Random) -> list[Run]:
-        """Run *job* on what there is or on a new stage; on another one when that was of no use."""
+        """Run *job* on the current stage or a new one. If that stage is unusable, retry once on a new stage."""
         check_can(self._drill.settings.nomad, job.fault.nomad_since, job.fault.lacks)
         try:
             return self._runner_for(job).runs(job.fault, job.number, rng)
         except (LocalError, Unquiet):
-            # A busy machine, or an echo of what was done before; if it comes again it is neither.
+            # The cause may be a busy machine or the previous fault. A second failure is a real error.
             self._close()
             return self._runner_for(job).runs(job.fault, job.number, rng)
 
@@ -218,7 +217,7 @@ class _Lane:
         return stage is not None and len(stage.servers) == job.servers and stage.setup is job.fault.setup
 
     def _runner_for(self, job: Job) -> FaultRunner:
-        """Return the runner of a stage that suits *job*: the one there is, or a new one."""
+        """Return a runner whose stage suits *job*, reusing the current stage if possible."""
         if self._runner is None or not self._suits(job):
             self._close()
             self._stage = self._drill.settings.make(job)
@@ -233,7 +232,7 @@ class _Lane:
 
 
 def skipped(job: Job, clients: int, now: float, why: str) -> Run:
-    """Return the run of a fault that cannot be made here."""
+    """Return the result for a fault that cannot be injected here."""
     return Run(
         fault=job.fault.name,
         what=job.fault.what,
@@ -249,7 +248,7 @@ def skipped(job: Job, clients: int, now: float, why: str) -> Run:
 
 
 def versions_of(prometheus: str, alertmanager: str) -> Versions:
-    """Return the versions of all that takes part, asking at the two URLs; what does not answer is unknown."""
+    """Return the versions of all programs, querying the two URLs. An unreachable program's version is unknown."""
     return Versions(
         outrider=distribution_version("outrider"),
         python=platform.python_version(),

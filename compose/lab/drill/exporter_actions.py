@@ -1,4 +1,4 @@
-"""What breaks the exporter while the cluster is healthy; as in `actions`."""
+"""Actions that break the exporter while the cluster is healthy. See `actions`."""
 
 from dataclasses import replace
 
@@ -9,7 +9,7 @@ from compose.lab.local.config import outrider_yaml
 
 _MISDIRECTED = "misdirected.yaml"
 _UNUSED_PORT = 8
-"""Of the ten ports of an agent, one on which nothing listens."""
+"""The offset of an unused port within an agent's ten ports."""
 
 
 class RemoveExporterTarget(Action):

@@ -1,10 +1,10 @@
-"""What a fault is: a value that names what is done, to whom, on which clusters, and what must arrive. Pure.
+"""Defines a fault: its action, its targets, its cluster sizes, and the notifications that must arrive. Pure.
 
 Fault ── action ──▶ inject(stage), heal(stage)        what is done
   │                    │ who
   │                    ▼
-  │                  Who, Clients                      resolved when it is done: who leads is known only then
-  └─── arrives ──▶ judge.Arrival                       what a receiver must get; everything else is forbidden
+  │                  Who, Clients                      resolved at injection, when the leader is known
+  └─── arrives ──▶ judge.Arrival                       the required notifications; all others are forbidden
 """
 
 import random
@@ -16,11 +16,11 @@ from typing import Protocol
 from compose.lab.drill.judge import Arrival
 
 SIZES = (3, 5)
-"""Clusters that faults are tried on: the two sizes that Nomad's users run."""
+"""The cluster sizes to test: the two that Nomad's users run."""
 
 
 NEVER = "never"
-"""As `nomad_since`: no version has the metrics."""
+"""The value of `nomad_since` if no Nomad version has the metrics."""
 
 
 class Share(Enum):
@@ -28,9 +28,9 @@ class Share(Enum):
 
     ONE = "one"
     MINORITY = "minority"
-    """As many as may be lost."""
+    """The most servers that can fail without losing the quorum."""
     MAJORITY = "majority"
-    """As many as must not be lost."""
+    """The fewest servers whose failure loses the quorum."""
     ALL = "all"
 
     def of(self, servers: int) -> int:
@@ -48,7 +48,7 @@ class Share(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Who:
-    """Servers by what they are: *share* of them, the leader among them or not."""
+    """Selects a *share* of the servers, with or without the leader."""
 
     share: Share
     leader: bool
@@ -85,17 +85,17 @@ class Clients(Enum):
 
 
 class Unable(Exception):
-    """A fault cannot be made on this machine; the message says why and what would help."""
+    """A fault cannot be injected on this machine. The message has the reason and the remedy."""
 
 
 class Stage(Protocol):
-    """A watched cluster as actions see it: whom there is, and what can be done to them.
+    """The interface between actions and a monitored cluster: its members and the operations on them.
 
-    Whatever is done is remembered, so that the counterpart needs no names. Raises LocalError or Unable.
+    The stage tracks every change, so the undo methods need no names. Methods raise LocalError or Unable.
     """
 
     rng: random.Random
-    """The source of every choice; set anew for each fault."""
+    """The source of all random choices; replaced for each fault."""
 
     @property
     def servers(self) -> tuple[str, ...]:
@@ -109,19 +109,19 @@ class Stage(Protocol):
         """Return the server that leads, waiting for one."""
 
     def wait(self, seconds: float) -> None:
-        """Let *seconds* pass."""
+        """Wait for *seconds*."""
 
     def kill(self, *names: str) -> None:
-        """End processes without warning, all at one time."""
+        """Kill processes simultaneously, without warning."""
 
     def revive(self) -> None:
-        """Start again every process that is dead."""
+        """Restart every dead process."""
 
     def pause(self, *names: str) -> None:
-        """Stop processes in their tracks; connections stay open."""
+        """Freeze processes. Their connections stay open."""
 
     def resume(self) -> None:
-        """Let the paused go on."""
+        """Resume all paused processes."""
 
     def isolate(self, *names: str) -> None:
         """Cut each of *names* from every other server and from all clients, both ways."""
@@ -134,17 +134,17 @@ class Stage(Protocol):
 
 
 class Action(Protocol):
-    """What is done to a stage, and undone."""
+    """A reversible change to a stage."""
 
     def inject(self, stage: Stage) -> None:
-        """Make the fault."""
+        """Inject the fault."""
 
     def heal(self, stage: Stage) -> None:
-        """Take it back, as an operator would."""
+        """Undo the fault, as an operator would."""
 
 
 class Setup(Enum):
-    """What a cluster must be made of; faults that want another one get a cluster of their own."""
+    """The kind of cluster that a fault needs. Faults with different setups run on separate clusters."""
 
     PLAIN = "plain"
     TWO_REGIONS = "two regions"
@@ -168,10 +168,10 @@ class Setup(Enum):
 class Fault:
     """One fault of the drill.
 
-    *arrives* gives for each size of cluster what must arrive; all else is forbidden. *lasts_seconds* is how long a
-    fault is left alone that brings nothing, *quiet_seconds* how long all may take to resolve once it is healed.
-    *in_containers* says that it is one of the core faults, which the containers know too; one that *uses_up* its cluster
-    leaves other agents than it found.
+    *arrives* lists the required notifications per cluster size; all others are forbidden. *lasts_seconds* is the
+    duration of a fault that expects no notification. *quiet_seconds* is how long alerts may take to resolve after
+    healing. *in_containers* marks a core fault, which also runs in containers. *uses_up* marks a fault that replaces
+    agents, so that its cluster cannot be reused.
     """
 
     name: str
@@ -184,14 +184,14 @@ class Fault:
     in_containers: bool = False
     uses_up: bool = False
     nomad_since: str = ""
-    """The first version of a real Nomad whose metrics tell of it; on an older one the fault is skipped."""
+    """The first Nomad version whose metrics show this fault. The fault is skipped on older versions."""
     lacks: str = ""
-    """What our own agent would need for it, and has not; there the fault is skipped."""
+    """A required feature that Outrider's agent does not have. If set, the fault is skipped on that agent."""
     note: str = ""
 
     @property
     def long_seconds(self) -> float:
-        """What it takes beyond the promises of its alerts: until it can be seen, and until all is quiet again."""
+        """The time needed beyond the alerts' promises: until the fault is detectable, plus until its alerts resolve."""
         needs = (arrival.needs_seconds for arrivals in self.arrives.values() for arrival in arrivals)
         return self.quiet_seconds + max(needs, default=0.0)
 
@@ -203,7 +203,7 @@ class Fault:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Later:
-    """A fault whose cause the agent does not have yet."""
+    """A fault that cannot be injected yet, because the agent is missing a feature."""
 
     name: str
     needs: str
@@ -213,10 +213,10 @@ NOTHING: tuple[Arrival, ...] = ()
 
 
 def on(sizes: Sequence[int], *arrivals: Arrival) -> dict[int, tuple[Arrival, ...]]:
-    """Return that the same arrives on every size."""
+    """Expect the same *arrivals* for each of *sizes*."""
     return dict.fromkeys(sizes, arrivals)
 
 
 def one(*alerts: str, needs_seconds: float = 0.0, at_most: int = 1, region: str = "") -> Arrival:
-    """Return the arrival of one notification of any of *alerts*."""
+    """Expect one notification for any of *alerts*."""
     return Arrival(alerts=alerts, needs_seconds=needs_seconds, at_most=at_most, region=region)

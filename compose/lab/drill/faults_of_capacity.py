@@ -13,7 +13,7 @@ _SMALL = (3,)
 _TREND_SECONDS = 1_800.0
 """How far back the forecasts look."""
 _START_SECONDS = 20.0
-"""Until an exec task runs and has taken its memory."""
+"""Time for an exec task to start and allocate its memory."""
 
 
 def _limited(name: str, script: str, memory_mb: int) -> Body:

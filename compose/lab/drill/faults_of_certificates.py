@@ -1,4 +1,4 @@
-"""Faults of certificates, on agents that speak mutual TLS: those that end soon, and their renewal, which is no fault."""
+"""Certificate faults on agents with mutual TLS: imminent expiry, and a routine renewal that must not alert."""
 
 from compose.lab.drill.actions import RenewCertificates, ShortCertificate
 from compose.lab.drill.fault import FOLLOWER, LEADER, Fault, Setup, on, one
@@ -6,12 +6,12 @@ from compose.lab.drill.fault import FOLLOWER, LEADER, Fault, Setup, on, one
 _WEEK_SECONDS = 7 * 86_400.0
 _HALF_DAY_SECONDS = 43_200.0
 _READ_SECONDS = 2.0
-"""For an agent to read its files and measure what is in them, which it does each second."""
+"""Time for an agent to reload its certificates and update their metrics, which it does every second."""
 _SILENCE_SECONDS = 20.0
 _MEASURED_SINCE = "1.11.3"
-"""The first Nomad that says when its certificates end."""
+"""The first Nomad version that exports certificate expiry."""
 _SMALL = (3,)
-"""An alert about certificates is one about an agent: the number of servers does not touch it."""
+"""Certificate alerts are per agent, so the number of servers does not matter."""
 
 CERTIFICATE_FAULTS = (
     Fault(

@@ -8,12 +8,12 @@ from compose.lab.drill.local_stage import local
 
 @dataclass(frozen=True, slots=True)
 class KillFleet(Action):
-    """So many percent of the simulated clients die at once."""
+    """Kills *percent* of the simulated clients at once."""
 
     percent: int
 
     def inject(self, stage: Stage) -> None:
-        """Kill them, and wait until the servers have marked these down, and no others."""
+        """Kill the clients, and wait until the servers have marked exactly those as down."""
         here = local(stage)
         here.fleet.kill(self.percent)
         here.wait_for_fleet()
@@ -28,7 +28,7 @@ FLEET_FAULTS = (
         name="kill-tenth-of-fleet",
         what="100 of 1,000 simulated clients die at once.",
         action=KillFleet(10),
-        # Less than the share that pages. Their scrapes fail over five seconds, which two evaluations may see.
+        # Too few clients to page. Their scrapes fail over five seconds, which may span two evaluations.
         arrives=on((3,), one("NomadClientDown", at_most=2)),
         setup=Setup.FLEET,
     ),

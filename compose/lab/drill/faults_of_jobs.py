@@ -1,4 +1,4 @@
-"""Faults of the jobs themselves. An exporter stands beside the servers, for only it knows what runs."""
+"""Faults of jobs. These clusters run an exporter, because only it knows which allocations are running."""
 
 from alert_rules.alerts.jobs import SERVICE_FAILING
 from compose.lab.drill.actions import Kill
@@ -24,18 +24,18 @@ from telemetry.jobs.runs import USUAL_MIN
 
 _SMALL = (3,)
 _PATIENCE_SECONDS = 45.0
-"""How long bad work is left alone, in which nothing else may be told of it."""
+"""How long a broken job is left in place. No other alert may arrive in that time."""
 _QUARTER_SECONDS = 900.0
 _DEPLOYMENT_SECONDS = 30.0
-"""Until the good version is deployed and the bad one has failed."""
+"""Time for the good version to deploy and the bad version to fail."""
 _SHARE_MHZ = 2_000
-"""Most of a processor: a client with a few of them has room for a few."""
+"""Most of one core, so that a client with a few cores fits only a few allocations."""
 
 
 def _once(body: Body, **changes: object) -> Body:
-    """Return the job of *body* with *changes*, whose tasks are neither restarted nor placed again."""
+    """Return the job *body* with *changes*, and with restarts and rescheduling disabled."""
     restart = {"Attempts": 0, "Delay": SECOND, "Interval": 60 * SECOND, "Mode": "fail"}
-    # A system job may have no such policy: Nomad never places its allocations again.
+    # A system job must not have a reschedule policy, because Nomad never reschedules its allocations.
     again = None if changes.get("Type") == "system" else {"Attempts": 0, "Unlimited": False}
     return with_group(with_job(body, **changes), RestartPolicy=restart, ReschedulePolicy=again)
 
@@ -51,12 +51,12 @@ def oversized_job(_clients: tuple[str, ...]) -> Body:
 
 
 def failing_batch_job(_clients: tuple[str, ...]) -> Body:
-    """Return the body of a batch job that fails, once and for all."""
+    """Return the body of a batch job that fails and is not retried."""
     return _once(job("report", command=FAIL), Type="batch")
 
 
 def partial_system_job(clients: tuple[str, ...]) -> Body:
-    """Return the body of a system job that fails on the first of *clients* alone."""
+    """Return the body of a system job that fails only on the first of *clients*."""
     script = f'test "$1" != {clients[0]} && exec sleep 86400'
     body = job("collector", command=("/bin/sh", "-c", script, "sh", "${node.unique.name}"))
     return _once(body, Type="system", Update=NOT_DEPLOYED)
@@ -133,7 +133,7 @@ _EDGE = with_group(job("edge"), Disconnect={"LostAfter": 3_600 * SECOND, "Replac
 
 
 def _deployed(command: tuple[str, ...]) -> Body:
-    """Return a version of a job of two allocations, whose deployment fails with the first that is not healthy."""
+    """Return a version of a job with two allocations. Its deployment fails at the first unhealthy allocation."""
     update = {
         "MaxParallel": 1, "HealthCheck": "task_states", "MinHealthyTime": 2 * SECOND,
         "HealthyDeadline": 20 * SECOND, "ProgressDeadline": 0,
@@ -162,7 +162,7 @@ JOB_FAULTS = (
         name="crash-loop-replaced",
         what="A job's only task fails at once, and Nomad replaces its allocation again and again.",
         action=Register(replaced_job),
-        # Two replacements until the third failure.
+        # The third failure comes after two replacements.
         arrives=on(_SMALL, one("NomadJobCrashLooping", needs_seconds=40.0)),
         setup=Setup.EXPORTER,
         lasts_seconds=_PATIENCE_SECONDS,
@@ -201,7 +201,7 @@ JOB_FAULTS = (
         name="batch-job-hangs",
         what="A batch job that usually takes seconds does not end.",
         action=HangBatch(),
-        # The alert leaves every run ten minutes.
+        # The alert allows every run at least ten minutes.
         arrives=on(_SMALL, one("NomadBatchJobSlow", needs_seconds=USUAL_MIN * RUN_SECONDS + 600.0)),
         setup=Setup.EXPORTER,
     ),
@@ -248,7 +248,7 @@ JOB_FAULTS = (
         name="task-waits",
         what="A job's template waits for a variable that nobody has written.",
         action=Register(waiting_job),
-        # For so long an image may take, as the alert says itself.
+        # The alert allows this much time for pulling an image.
         arrives=on(_SMALL, one("NomadAllocationNotStarting", needs_seconds=240.0)),
         setup=Setup.EXPORTER,
         nomad_since="1.4.0",
@@ -310,7 +310,7 @@ JOB_FAULTS = (
         name="unplaceable-job",
         what="A job asks for more than any client has.",
         action=Register(oversized_job),
-        # For so long it waits for new clients, as the alert says itself.
+        # The alert allows this much time for new clients to join.
         arrives=on(_SMALL, one("NomadEvaluationsBlocked", needs_seconds=_QUARTER_SECONDS)),
         lasts_seconds=_PATIENCE_SECONDS,
     ),

@@ -1,4 +1,4 @@
-"""Faults of clients and of work, and of what watches: scrapes, Prometheus, Alertmanager and their configuration."""
+"""Faults of clients, workloads and the monitoring: scrapes, Prometheus, Alertmanager and their configuration."""
 
 from agent.leader.heartbeats import HeartbeatSettings
 from alert_rules.alerts.blindness import BLIND
@@ -32,25 +32,25 @@ from compose.lab.drill.faults_of_servers import AT_RISK, AWAY_SECONDS, CLIENTS_D
 _SILENCE_SECONDS = 20.0
 _MINUTE_SECONDS = 60.0
 _PATIENCE_SECONDS = 45.0
-"""How long work is left alone that is bad and nobody's business here."""
+"""How long a broken workload that should not notify is left in place."""
 _RESEND_SECONDS = 60.0
-"""How often Prometheus repeats an alert to an Alertmanager: what was down hears of it this much later."""
+"""Prometheus's resend interval. An Alertmanager that was down receives an alert up to this much later."""
 _PAUSED_SECONDS = 50.0
-"""How long a client is silent: a little more than it takes to be told of."""
+"""How long a client is paused: slightly longer than its notification takes."""
 _SHARE_OF_DESCRIPTORS = 0.95
 _WAITING_JOBS = 150
 _ALERTMANAGER_SECONDS = 50.0
-"""How long Alertmanager is away: a little less than what has an alert of its own."""
+"""How long Alertmanager is down: slightly too short to trigger the alert about Alertmanager."""
 _LONG_GAP_SECONDS = 100.0
 _TEN_MINUTES_SECONDS = 600.0
 _HOUR_SECONDS = 3_600.0
 
 _HEARTBEATS = HeartbeatSettings()
 HEARTBEAT_SECONDS = 2 * _HEARTBEATS.min_heartbeat_ttl_seconds + _HEARTBEATS.heartbeat_grace_seconds
-"""How long a client may be silent until its servers call it down: the longest time to live, and the grace."""
+"""Time until the servers mark a silent client as down: the longest heartbeat TTL plus the grace period."""
 
 _SMALL = (3,)
-"""Faults that the number of servers does not touch are tried on one size."""
+"""Faults that do not depend on the number of servers run on only one size."""
 MISSING = one("NomadMetricsMissing")
 CLIENT_DOWN = one("NomadClientDown")
 
@@ -116,7 +116,7 @@ WORK_FAULTS = (
         name="drained-too-long",
         what="A client with a batch task that does not end is drained without deadline.",
         action=DrainForGood(),
-        # For so long a drain may take, as the alert says itself.
+        # The alert allows a drain this much time.
         arrives=on(_SMALL, one("NomadDrainStuck", needs_seconds=_HOUR_SECONDS)),
         lasts_seconds=_PATIENCE_SECONDS,
     ),
@@ -277,7 +277,7 @@ WATCHING_FAULTS = (
         name="expected-size-outdated",
         what="The settings expect two servers fewer than there are.",
         action=ExpectFewer(),
-        # For so long a replacement may stand beside what it replaces, as the alert says itself.
+        # The alert allows a new server to run beside the server that it replaces for this long.
         arrives={5: (one("NomadExpectedServersOutdated", needs_seconds=_TEN_MINUTES_SECONDS),)},
         lasts_seconds=_PATIENCE_SECONDS,
     ),

@@ -15,7 +15,7 @@ from telemetry.apis.nomad_api import ApiFailure, NomadApi
 
 _CATCH_UP_SECONDS = 120.0
 _GOSSIP_SECONDS = 70.0
-"""Until gossip between regions calls a server failed."""
+"""Time for cross-region gossip to mark a server as failed."""
 
 _POLICY = "/v1/acl/policy/drill"
 
@@ -71,7 +71,7 @@ class LoseOneRegion(Action):
 
 
 class CutRegions(Action):
-    """Nothing passes between the regions. Both must take a job, and a policy written meanwhile must arrive later."""
+    """Partitions the regions. Both must accept a job, and a policy written meanwhile must replicate afterwards."""
 
     def inject(self, stage: Stage) -> None:
         """Cut both ways."""
@@ -80,7 +80,7 @@ class CutRegions(Action):
         here.cut_one_way(here.far_servers, here.servers)
 
     def heal(self, stage: Stage) -> None:
-        """Mend the link."""
+        """Use both regions, restore the link, and wait for replication."""
         here = local(stage)
         _submit(here, far=False)
         _submit(here, far=True)
@@ -94,7 +94,7 @@ class RevokeReplication(Action):
     """The replication token stops being a management token."""
 
     spare: dict[str, tuple[str, Any]] = field(default_factory=dict, hash=False)
-    """By the cluster's token: another management token, and the record to put back."""
+    """Maps the cluster's token to a spare management token and the original token record to restore."""
 
     def inject(self, stage: Stage) -> None:
         """Make it a client token."""

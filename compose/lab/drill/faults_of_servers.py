@@ -1,7 +1,8 @@
 """Faults of servers: killed, paused, cut off, leaving, lost with their zone or region, and on bad disks.
 
-What arrives follows the rules of the house: back within 15 s is nobody's business; one of three dead is a risk, one of
-five a server down; without a majority or a leader there is one page. Everything else is silenced by its cause.
+The expected notifications follow our alerting policy. A server that is back within 15 s causes none. Losing one of
+three servers puts the quorum at risk; losing one of five reports a server down. Losing the quorum or the leader sends
+one page. All other alerts are inhibited by their cause.
 """
 
 from compose.lab.drill.actions import (
@@ -41,43 +42,43 @@ from compose.lab.drill.planned import ReplaceServers, RollingUpgrade
 
 FAR_REGION = "far"
 AWAY_SECONDS = 8.0
-"""How long is away what comes back before anybody should be told: a restart takes as long, and 15 s are granted."""
+"""Downtime that must not trigger a notification. A restart takes this long, and the rules allow 15 s."""
 _SILENCE_SECONDS = 20.0
 _CUT_SECONDS = 4.0
 _EVERY_SECONDS = 15.0
 _SLOW_MILLISECONDS = 160
-"""Well over what NomadCommitSlow allows, and three in a row are shorter than a leader's lease of half a second."""
+"""Well above NomadCommitSlow's threshold, but three consecutive delays still fit in the 500 ms leader lease."""
 _WRITE_SECONDS = 200.0
 _MEMORY_SECONDS = 840.0
-"""Until ten minutes of events are forgotten, what is kept firing ends and the receiver is told."""
+"""Time for events to leave the ten-minute window, the alert to stop firing, and the receiver to be notified."""
 _FAILURE_SECONDS = 8.0
-"""Until gossip within a region calls a member failed that does not answer."""
+"""Time for gossip within a region to mark an unresponsive member as failed."""
 _PRUNED_SECONDS = _FAILURE_SECONDS + 32.0
-"""Until autopilot has removed a server that does not answer, and so a minority of several."""
+"""Time for autopilot to remove an unresponsive server, or several if they are a minority."""
 _LEFT_SECONDS = 160.0
-"""Longer than a server that is down takes to be told of."""
+"""Longer than the notification about a down server takes."""
 _DEAF_SECONDS = 12.0
 _BACK_SECONDS = 18.0
-"""For a member that was called failed to be heard of again: it objects as soon as it is told."""
+"""Time for a failed member to be alive again in gossip. It refutes the failure as soon as it learns of it."""
 _FLAPS = 5
 _FROZEN_SECONDS = 70.0
-"""Longer than the risk takes to be told, shorter than a server that is down."""
+"""Long enough to notify that the quorum is at risk, but too short to notify that a server is down."""
 _THAWED_SECONDS = 60.0
-"""Until a scrape, an evaluation and a notification have seen what a leader of long ago counts when it goes on."""
+"""Time for the counters of a resumed former leader to pass through a scrape, an evaluation and a notification."""
 
 AT_RISK = one("NomadQuorumAtRisk")
 SHRUNK = one("NomadClusterShrunk", needs_seconds=_PRUNED_SECONDS)
-"""Five servers are three voters before their risk has lasted long enough to be told."""
+"""Autopilot shrinks five servers to three voters before NomadQuorumAtRisk can notify."""
 DOWN = one("NomadServerDown")
 UNHEALTHY = one("NomadServerUnhealthy")
 LOST = one("NomadQuorumLost")
 LOSS = one("NomadQuorumLost", "NomadNoLeader")
-"""Nobody leads while processes live: how many answer a scrape in time decides which of the two it is."""
+"""No leader, but the processes run. Which alert fires depends on how many servers answer a scrape in time."""
 CLIENTS_DOWN = one("NomadManyClientsDown")
 
 
 def _one_lost(of_five: Arrival) -> dict[int, tuple[Arrival, ...]]:
-    """Return what the loss of one server brings: a risk to three, and what is said of it to five."""
+    """Return the notifications for one lost server: quorum at risk with three servers, and *of_five* with five."""
     return {3: (AT_RISK,), 5: (of_five,)}
 
 
@@ -161,12 +162,12 @@ KILLED = (
         name="leader-flapping",
         what="The leader is killed and brought back again and again, more often than there are servers.",
         action=Again(For(Kill(LEADER), AWAY_SECONDS / 2), times=2, every_seconds=_EVERY_SECONDS, beyond_size=True),
-        # Twenty seconds each; the one that is too many may be the last.
+        # Each round takes about twenty seconds, and the threshold may not be crossed until the last round.
         arrives={
             3: (one("NomadLeaderFlapping", needs_seconds=5 * (_EVERY_SECONDS + AWAY_SECONDS)),),
             5: (one("NomadLeaderFlapping", needs_seconds=7 * (_EVERY_SECONDS + AWAY_SECONDS)),),
         },
-        # It fires for as long as the elections are counted.
+        # The alert fires until the elections leave its window.
         quiet_seconds=_MEMORY_SECONDS,
     ),
 )
@@ -270,7 +271,7 @@ CUT = (
         name="lease-flapping",
         what="The leader is cut off for 4 s, four times.",
         action=Again(For(Isolate(LEADER), _CUT_SECONDS), times=4, every_seconds=_EVERY_SECONDS),
-        # Each costs an election, too: more than three servers explain.
+        # Each cut also causes an election. Four elections count as flapping on three servers.
         arrives={
             3: (one("NomadLeaseLost", "NomadLeaderFlapping", needs_seconds=4 * (_EVERY_SECONDS + _CUT_SECONDS)),),
             5: (one("NomadLeaseLost", needs_seconds=4 * (_EVERY_SECONDS + _CUT_SECONDS)),),
@@ -361,7 +362,7 @@ GOSSIP = (
 )
 
 _BEHIND_SECONDS = 40.0
-"""Until a real Nomad shows that a follower writes nothing: the log has to grow first, and indices are shown every 10 s."""
+"""Time until a real Nomad shows a stalled follower: the log must grow first, and indices update every 10 s."""
 
 DISKS = (
     Fault(

@@ -1,6 +1,6 @@
-"""Core faults once more on other kinds of clusters: federated, with agents in both roles, and with `outrider serve`.
+"""Repeats core faults on other clusters: federated, with agents in both roles, and with `outrider serve`.
 
-They bring the same there: an agent that is both is told of as the server that it is.
+The expected notifications are the same. An agent with both roles is reported as a server.
 """
 
 from dataclasses import replace

@@ -93,7 +93,7 @@ class DenyTestJob(Action):
 
 
 class StopDocker(Action):
-    """The Docker daemon of the first client ends."""
+    """Stops the Docker daemon of the first client."""
 
     def inject(self, stage: Stage) -> None:
         """Stop it."""
@@ -125,7 +125,7 @@ def _with_secrets(name: str) -> Body:
 
 
 class LockKeyring(Action):
-    """All servers restart while the Vault that protects their keyring is sealed. One alone would get the key from a peer."""
+    """Restarts all servers while their keyring's Vault is sealed. A single server would get the key from a peer."""
 
     def inject(self, stage: Stage) -> None:
         """Kill the servers, seal Vault, start the servers, and register a job."""

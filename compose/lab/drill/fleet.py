@@ -27,7 +27,7 @@ class Fleet:
 
     @property
     def ports(self) -> dict[str, int]:
-        """The port of each client's scrapes, by its name."""
+        """The scrape port of each client, by client name."""
         return {name_of(number): port for port, part in self._parts.items() for number in part}
 
     @property

@@ -39,7 +39,7 @@ class SmallDisk:
 
     @property
     def launcher(self) -> tuple[str, ...]:
-        """The words before the command of the client that has this disk."""
+        """The command prefix for the client that has this disk."""
         return ("env", f"HOST_PROC_MOUNTINFO={self._mounts}")
 
     def mount(self) -> None:

@@ -1,6 +1,7 @@
-"""The scoreboard as one page of HTML that needs nothing else: a table of verdicts, and a time line for each fault. Pure.
+"""The scoreboard as a self-contained HTML page: a table of verdicts, and a timeline for each fault. Pure.
 
-Readable on a phone, light and dark. Bars are placed in percent of the time of their fault, so that no script is needed.
+It works on a phone and in light and dark mode. Bar positions are percentages of the fault's duration, so no script is
+needed.
 """
 
 import re
@@ -99,7 +100,7 @@ def _head(board: Scoreboard) -> list[str]:
 
 
 def _verdicts(board: Scoreboard) -> list[str]:
-    """Return the table of all runs: each leads to its time line."""
+    """Return the table of all runs, each with a link to its timeline."""
     rows = [
         f'<tr><td>{_verdict(run.verdict)}</td><td><a href="#run-{number}">{escape(run.fault)}</a></td>'
         f'<td class="n">{run.servers}</td><td>{_summary(run)}</td></tr>'
@@ -119,12 +120,12 @@ def _summary(run: Run) -> str:
 
 
 def _on(nomad: str, stack: str) -> str:
-    """Return the words that tell a run on a real Nomad, or on a stack, from a plain one on our agent."""
+    """Return the label for a run on a real Nomad or a stack; empty for a plain run on our agent."""
     return f' <span class="dim">{escape(agents_of(nomad, stack))}</span>' if nomad or stack else ""
 
 
 def _name(alert: str) -> str:
-    """Return the name of an alert, to be broken between its words."""
+    """Return an alert's name as HTML that can wrap between its words."""
     return _BETWEEN_WORDS.sub("<wbr>", escape(alert))
 
 

@@ -1,4 +1,4 @@
-"""What goes wrong with jobs while the cluster is well; as in `actions`."""
+"""Actions that break jobs while the cluster is healthy. See `actions`."""
 
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -12,12 +12,12 @@ from telemetry.jobs.runs import USUAL_MIN
 
 _DEPLOYED_SECONDS = 60.0
 RUN_SECONDS = 50.0
-"""Until a short run has ended on a busy machine, and the exporter counts it as over; closer runs count as one."""
+"""Time for a short run to finish on a busy machine and for the exporter to see that. Closer runs count as one."""
 
 
 @dataclass(frozen=True, slots=True)
 class Register(Action):
-    """A job of a bad kind is registered; *body* makes it for a cluster with these clients."""
+    """Registers a faulty job. *body* builds the job from the cluster's client names."""
 
     body: Callable[[tuple[str, ...]], Body]
     purge: bool = False
@@ -50,7 +50,7 @@ class Deploy(Action):
 
 @dataclass(frozen=True, slots=True)
 class PauseClientOf(Action):
-    """The client that runs a job stops in its tracks; the job's tasks run on."""
+    """Freezes the client that runs a job. The job's tasks keep running."""
 
     body: Body
 
@@ -60,7 +60,7 @@ class PauseClientOf(Action):
         stage.pause(*local(stage).jobs.clients_of(self.body["Job"]["ID"]))
 
     def heal(self, stage: Stage) -> None:
-        """Let the client go on, and stop the job."""
+        """Resume the client, and stop the job."""
         stage.resume()
         local(stage).jobs.stop(self.body["Job"]["ID"])
 
@@ -74,14 +74,14 @@ def _deploy(stage: Stage, body: Body) -> None:
 
 
 class BreakWork(Action):
-    """Every task of the job that always runs ends with an error, and so does each attempt to start it again."""
+    """Makes every task of the baseline job fail, including after each restart."""
 
     def inject(self, stage: Stage) -> None:
-        """Take away what they need."""
+        """Delete the file that the tasks need."""
         local(stage).break_work()
 
     def heal(self, stage: Stage) -> None:
-        """Give it back."""
+        """Restore the file."""
         local(stage).mend_work()
 
 

@@ -1,4 +1,4 @@
-"""The work of a cluster under drill: jobs registered, changed and stopped through any server's HTTP API."""
+"""Registers, updates and stops a drill cluster's jobs through any server's HTTP API."""
 
 import sys
 from collections.abc import Callable, Sequence
@@ -9,23 +9,23 @@ from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, NomadApi
 SLEEP = ("/bin/sleep", "86400")
 FAIL = ("/bin/false",)
 TIMEOUT_SECONDS = 10.0
-"""For one answer of a server."""
+"""Timeout for one request to a server."""
 _MILLION_MHZ = 1_000_000
 """More than any node has."""
 
 DATACENTERS = ("a", "b", "c")
-"""Where agents of a drill are; a Nomad before 1.5 knows no wildcard for them."""
+"""The datacenters of a drill's agents. Nomad before 1.5 has no datacenter wildcard."""
 
 SECOND = 1_000_000_000
 NOT_DEPLOYED = {"MaxParallel": 0}
-"""An update block without deployments: one would have ten minutes to succeed, and its failure would be the alert."""
+"""An update block that disables deployments. A deployment would fail after ten minutes and cause its own alert."""
 
 Body = dict[str, Any]
 T = TypeVar("T")
 
 
 def job(name: str, *, count: int = 1, command: Sequence[str] = SLEEP, cpu_mhz: int = 20, memory_mb: int = 16) -> Body:
-    """Return the body that registers a service job of one task; a task that ends is started again for ever."""
+    """Return the body that registers a service job with one task and unlimited restarts."""
     task = {
         "Name": "task",
         "Driver": "raw_exec",
@@ -111,19 +111,19 @@ def proxy_job(name: str, service: str) -> Body:
 
 
 class Jobs:
-    """Registers and stops jobs at *servers*, asking one after the other; remembers what it registered."""
+    """Registers and stops jobs through the first of *servers* that responds, and tracks the registered jobs."""
 
     def __init__(self, servers: Sequence[ApiSettings]) -> None:
         self._servers = tuple(servers)
         self._names: set[str] = set()
 
     def register(self, body: Body) -> None:
-        """Register a job or change it; raises ApiFailure when no server takes it."""
+        """Register or update a job; raises ApiFailure if no server accepts it."""
         self._names.add(body["Job"]["ID"])
         anywhere(self._servers, lambda api: api.put("/v1/jobs", body))
 
     def stop(self, name: str, *, purge: bool = False) -> None:
-        """Stop a job, and the runs that it started; raises ApiFailure when no server takes it."""
+        """Stop a job and its child jobs; raises ApiFailure if no server accepts the request."""
         self._names.discard(name)
         anywhere(self._servers, lambda api: api.delete(f"/v1/job/{name}", {"purge": str(purge).lower()}))
         for stub in anywhere(self._servers, lambda api: api.get("/v1/jobs")).value:
@@ -151,7 +151,7 @@ class Jobs:
 
 
 def anywhere(servers: Sequence[ApiSettings], ask: Callable[[NomadApi], T]) -> T:
-    """Return what *ask* gets from the first of *servers* that answers; raises ApiFailure when none does or one refuses."""
+    """Call *ask* on the first of *servers* that responds. Raises ApiFailure on an API error, or if none responds."""
     failure: ApiFailure | None = None
     for server in servers:
         with NomadApi(server) as api:

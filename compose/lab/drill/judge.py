@@ -1,4 +1,4 @@
-"""What a fault must bring, what was observed, and the verdict. Pure: every time is in seconds since the fault began."""
+"""Compares a fault's expected and observed notifications. Pure. Times are seconds since the fault began."""
 
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -10,21 +10,21 @@ from alert_rules.choices.settings import Times
 from alert_rules.rule_set import RuleSet
 
 MACHINE_SECONDS = 3.0
-"""What network and load may add to a promise, which counts neither."""
+"""Allowance for network and machine load, which the promises exclude."""
 
 
 class Grade(Enum):
-    """How a fault, or one notification of it, came out; the value is the word on the scoreboard."""
+    """The outcome of a fault or of one notification. The value is shown on the scoreboard."""
 
     OK = "ok"
     LATE = "late"
-    """It arrived, after its promise."""
+    """The notification arrived later than promised."""
     UNRESOLVED = "unresolved"
-    """It arrived, and its end was not told after the fault was healed."""
+    """The notification arrived, but no "resolved" followed after the fault was healed."""
     UNEXPECTED = "unexpected"
-    """It arrived, and nothing, or not as much, should have."""
+    """The notification was not expected, or arrived too often."""
     MISSING = "missing"
-    """It did not arrive."""
+    """The notification did not arrive."""
     SKIPPED = "skipped"
     """The fault could not be tried here; the note says why."""
 
@@ -39,11 +39,11 @@ def worst(verdicts: Iterable[Grade]) -> Grade:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Arrival:
-    """One notification that a fault must bring: of any one of *alerts*, for a region.
+    """A notification that a fault must cause, for any one of *alerts* in a region.
 
-    *needs_seconds* is what the fault itself takes until the alert's condition is there, such as a client's time to
-    live. *at_most* notifications may bring news of it: more than one where several subjects may be seen at two
-    evaluations. *region* is empty for the first one.
+    *needs_seconds* is how long the fault takes to meet the alert's condition, such as a client's heartbeat TTL.
+    *at_most* limits the notifications with new alerts. It exceeds 1 if several subjects may be detected in separate
+    evaluations. An empty *region* means the first region.
     """
 
     alerts: tuple[str, ...]
@@ -54,10 +54,9 @@ class Arrival:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Expected:
-    """An `Arrival` as this build's rules promise it.
+    """An `Arrival` with the deadline, *within_seconds*, that this build's rules promise.
 
-    *alerts* are those the build has, *absent* those it has not; with none of the former nothing is expected.
-    *within_seconds* is the promise.
+    *alerts* exist in this build, and *absent* do not. If *alerts* is empty, nothing is expected.
     """
 
     alerts: tuple[str, ...]
@@ -68,10 +67,10 @@ class Expected:
 
 
 class Trace(msgspec.Struct, frozen=True, kw_only=True):
-    """One alert of one region during a fault; None for what was not seen.
+    """The timeline of one alert in one region during a fault. A time is None if it was not observed.
 
-    `pending_at` and `firing_at` are when Prometheus said so first, `received_at` are the notifications that brought
-    news of it, `resolved_at` is when the receiver knew the end of all it had been told of.
+    `pending_at` and `firing_at` are when Prometheus first reported each state. `received_at` has the times of the
+    notifications with new alerts. `resolved_at` is when the receiver had got "resolved" for all of them.
     """
 
     alert: str
@@ -92,12 +91,12 @@ class Observed(msgspec.Struct, frozen=True, kw_only=True):
 
     @classmethod
     def nothing(cls) -> "Observed":
-        """Return that nothing was looked at."""
+        """Return an empty observation."""
         return cls(traces=(), healed_at=0.0, quiet_at=None)
 
 
 class Line(msgspec.Struct, frozen=True, kw_only=True):
-    """One expectation and what came of it; or something that came unexpected, with nothing expected."""
+    """One expectation and its outcome, or one unexpected notification."""
 
     expected: tuple[str, ...]
     region: str
@@ -108,7 +107,7 @@ class Line(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Judgement(msgspec.Struct, frozen=True, kw_only=True):
-    """The verdict on a fault, its lines, and the alerts that fired and notified nobody, as consequences should."""
+    """A fault's verdict, its lines, and the alerts that fired without notifying, as inhibited alerts should."""
 
     verdict: Grade
     lines: tuple[Line, ...]
@@ -116,7 +115,7 @@ class Judgement(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def promised(arrival: Arrival, rules: RuleSet, times: Times, first_region: str) -> Expected:
-    """Return what *rules* promise of *arrival*."""
+    """Return *arrival* with the deadline that *rules* promise."""
     known = {rule.alert: rule for rule in rules.alerts}
     present = tuple(alert for alert in arrival.alerts if alert in known)
     promise = max((known[alert].promised_seconds(times) for alert in present), default=0.0)
@@ -130,15 +129,15 @@ def promised(arrival: Arrival, rules: RuleSet, times: Times, first_region: str) 
 
 
 def judge(expected: Iterable[Expected], observed: Observed) -> Judgement:
-    """Return the verdict: everything that should arrive did, in time and only once, and nothing else did."""
+    """Return the verdict. It is ok if each expected notification arrived once and on time, and no others arrived."""
     left = {(trace.alert, trace.region): trace for trace in observed.traces}
     lines = []
     for one in expected:
-        # What is about no region, as Prometheus itself, has none.
+        # Some alerts, such as those about Prometheus itself, have no region.
         keys = [(alert, region) for alert in one.alerts for region in (one.region, "")]
         found = [left[key] for key in keys if key in left]
         received = sorted((trace for trace in found if trace.received_at), key=lambda trace: trace.received_at)
-        # Of alternatives the first that arrived counts; another one is one notification too many.
+        # Among alternative alerts, the first to arrive counts. Any other is unexpected.
         trace = received[0] if received else next(iter(found), None)
         if trace is not None:
             del left[trace.alert, trace.region]

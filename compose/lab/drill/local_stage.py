@@ -1,4 +1,4 @@
-"""A watched cluster of local processes as a stage for faults: relays between all of them, and everything undone again."""
+"""A stage of local processes: a monitored cluster with network relays, on which every fault can be undone."""
 
 import math
 import os
@@ -49,24 +49,24 @@ from telemetry.shared.clock import Clock
 from telemetry.shared.whole_files import File, write_files
 
 READY_SECONDS = 180.0
-"""A fresh cluster, and one that was healed: longer than on a quiet machine, because several may start at one time."""
+"""Timeout for a new or healed cluster to be ready. It is generous, because several may start at once."""
 _LEADER_SECONDS = 30.0
 _END_SECONDS = 20.0
 _MACHINE_SECONDS = 8.0
-"""Until a new machine has started."""
+"""The simulated boot time of a new machine."""
 _FAR_SERVERS = 3
 _FLEET = 1_000
 _WORK = 3
-"""Tasks of the one job that always runs."""
+"""The number of tasks in the baseline job, which always runs."""
 _WITH_TOKEN = frozenset({Setup.SERVED, Setup.TEST_JOB_ACLS})
 _WITH_EXPORTER = _WITH_TOKEN | {Setup.EXPORTER, Setup.LIMITS, Setup.TEST_JOB, Setup.STAND_INS}
 NO_MEMORY_LIMIT = "GOMEMLIMIT=off"
-"""A word of a server's command that a fault can replace."""
+"""An argument in a server's command that a fault can replace."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StageSettings:
-    """What a stage is made of. *ports* is the first of `ports.BLOCK` free ones."""
+    """The settings of a stage. *ports* is the first of `ports.BLOCK` free ports."""
 
     directory: Path
     ports: int
@@ -78,22 +78,22 @@ class StageSettings:
     tools: Path = TOOLS_FOLDER
     agent_command: tuple[str, ...] = ()
     nomad: Path | None = None
-    """The program of a real Nomad, which then runs as every agent."""
+    """The path of a real Nomad binary to run for every agent."""
     older_nomad: Path | None = None
     """An older version, from which agents are upgraded to *nomad*."""
     stacks: tuple[Stack, ...] = ()
-    """If there are any, they watch the cluster instead of its own Prometheus, and `outrider serve` always runs."""
+    """If set, these stacks replace the cluster's own Prometheus, and `outrider serve` always runs."""
     stack_ports: int = 0
     """The first of `ports.BLOCK` free ports for the stacks."""
     keep: bool = False
     ended: Callable[[], None] = lambda: None
-    """Called once its ports are free."""
+    """Called once the stage's ports are free."""
 
 
 class LocalStage(Watched):
-    """One cluster of processes with its network, its watchers and its observer, from `open` to `close`.
+    """A cluster of processes with its network, monitoring and observer. Use it between `open` and `close`.
 
-    It ends its own processes alone, gives its ports back, and removes its folder unless the settings keep it.
+    Closing stops only its own processes, releases its ports, and removes its folder unless the settings keep it.
     """
 
     def __init__(self, settings: StageSettings, rng: random.Random, pause: Pause, clock: Clock) -> None:
@@ -132,12 +132,12 @@ class LocalStage(Watched):
         self.certificates = Certificates(self.cluster, pause.until, clock)
         self.observer = Observer(self.prometheus_url, RecordTail(self.cluster.record), clock)
 
-    # --- life -----------------------------------------------------------------------------------------------------
+    # --- life cycle -----------------------------------------------------------------------------------------------
 
     def open(self) -> None:
-        """Start everything and return once it is watched and works.
+        """Start everything, and return once the cluster is healthy and monitored.
 
-        Raises LocalError, Unable, OSError for a port that is taken, or what a wait raises, with nothing left running.
+        Raises LocalError, Unable, OSError for a port in use, or any error from a wait. Nothing is left running then.
         """
         if self.settings.setup is Setup.OLDER and None in {self.settings.nomad, self.settings.older_nomad}:
             raise Unable("this fault takes two versions of a real Nomad: --nomad PATH --upgrade-from PATH")
@@ -171,7 +171,7 @@ class LocalStage(Watched):
             raise
 
     def _register_work(self) -> None:
-        """Register the job that always runs; the first leader of a busy machine may not stay one."""
+        """Register the baseline job. Retry, because the first leader may lose leadership on a busy machine."""
         self.mend_work()
         script = f"while test -e '{self._needed}'; do sleep 1; done; echo 'no {self._needed}' >&2; exit 3"
         failures: list[ApiFailure] = []
@@ -188,7 +188,7 @@ class LocalStage(Watched):
             raise LocalError(f"no server takes a job for {_LEADER_SECONDS:.0f} s: {failures[-1]}")
 
     def close(self) -> None:
-        """End everything; idempotent."""
+        """Stop everything; idempotent."""
         self.observer.stop()
         for stack in self.stacks:
             stack.stop()
@@ -210,7 +210,7 @@ class LocalStage(Watched):
             self.wait_for_fleet()
 
     def wait_for_fleet(self) -> None:
-        """Return once the servers call exactly the living clients ready; raises LocalError when that takes too long."""
+        """Wait until the servers list exactly the running clients as ready; raises LocalError on a timeout."""
         alive = self.fleet.alive | set(self.clients)
 
         def is_known() -> bool:
@@ -221,7 +221,7 @@ class LocalStage(Watched):
             raise LocalError(f"after {READY_SECONDS:.0f} s the ready clients are not the {len(alive)} that run")
 
     def renew_watchers(self) -> None:
-        """Start Prometheus and Alertmanager anew, without any data."""
+        """Restart Prometheus and Alertmanager without any data."""
         watchers = (LocalRole.PROMETHEUS.value, LocalRole.ALERTMANAGER.value)
         self.terminate(*watchers)
         for name in watchers:
@@ -229,7 +229,7 @@ class LocalStage(Watched):
         self.revive()
 
     def restore(self) -> None:
-        """Take back whatever is left of a fault; does nothing where all is as it should be."""
+        """Undo any remaining effects of a fault. Does nothing on an unchanged stage."""
         self.mend()
         self.mend_disks()
         self.mend_work()
@@ -240,28 +240,28 @@ class LocalStage(Watched):
         self.certificates.give_back()
 
     def rule_settings(self) -> RuleSettings:
-        """Return what the rules of its Prometheus are generated from."""
+        """Return the settings that the stage's rules are generated from."""
         return load_settings(self.directory / "outrider.yaml").rules
 
-    # --- whom there is --------------------------------------------------------------------------------------------
+    # --- members --------------------------------------------------------------------------------------------------
 
     @property
     def watching(self) -> Watching:
-        """The configuration of its own Prometheus; raises Unable if stacks watch it."""
+        """The configuration of the stage's Prometheus; raises Unable if stacks monitor the stage instead."""
         if self.stacks:
             raise Unable("this fault changes the configuration of one Prometheus: try it without --stack")
         return self._watching
 
     @property
     def prometheus_url(self) -> str:
-        """Where Prometheus answers; with stacks, that of the last one."""
+        """The URL of Prometheus. With stacks, the last stack is used."""
         if self.stacks:
             return self.stacks[-1].layout.url(STORAGE)
         return f"http://{LOOPBACK}:{self.cluster.settings.prometheus_port}"
 
     @property
     def alertmanager_url(self) -> str:
-        """Where Alertmanager answers; with stacks, that of the last one."""
+        """The URL of Alertmanager. With stacks, the last stack is used."""
         if self.stacks:
             return self.stacks[-1].layout.url(ALERTMANAGER)
         return f"http://{LOOPBACK}:{self.cluster.settings.alertmanager_port}"
@@ -300,18 +300,18 @@ class LocalStage(Watched):
             raise LocalError(f"no server leads for {_LEADER_SECONDS:.0f} s: see {self.directory}/logs")
         return found
 
-    # --- what can be done -----------------------------------------------------------------------------------------
+    # --- operations -----------------------------------------------------------------------------------------------
 
     def wait(self, seconds: float) -> None:
-        """Let *seconds* pass."""
+        """Wait for *seconds*."""
         self._pause(seconds)
 
     def until(self, condition: Callable[[], bool], seconds: float) -> bool:
-        """Wait until *condition* holds, at most *seconds*, and tell whether it did."""
+        """Wait up to *seconds* for *condition*, and return whether it was met."""
         return bool(self._pause.until(condition, seconds))
 
     def kill(self, *names: str) -> None:
-        """Send SIGKILL to all at one time."""
+        """Send SIGKILL to all *names* at once."""
         self._send(names, signal.SIGKILL)
 
     def terminate(self, *names: str) -> None:
@@ -323,7 +323,7 @@ class LocalStage(Watched):
         self._end(names, signal.SIGINT)
 
     def revive(self) -> None:
-        """Start every process that is dead on the data it had."""
+        """Restart every dead process with its existing data."""
         for name in self.cluster.settings.ports:
             if self.cluster.pid(name) is None:
                 self.cluster.restart(name)
@@ -335,7 +335,7 @@ class LocalStage(Watched):
         self._send(names, signal.SIGSTOP)
 
     def resume(self) -> None:
-        """Send SIGCONT to whatever lives; what was not paused does not notice."""
+        """Send SIGCONT to all live processes. It has no effect on those that are not paused."""
         for name in self.cluster.settings.ports:
             if self.cluster.pid(name) is not None:
                 self.cluster.resume(name)
@@ -343,7 +343,7 @@ class LocalStage(Watched):
             stack.resume()
 
     def stop_writes(self) -> None:
-        """Let no sample reach the storage, until `mend` and `revive`."""
+        """Block all writes to the storage, until `mend` and `revive`."""
         if not self.stacks:
             raise Unable("this fault is for remote write: try it with --stack victoriametrics")
         for stack in self.stacks:
@@ -361,15 +361,15 @@ class LocalStage(Watched):
             stack.cut_hosts(names)
 
     def cut_one_way(self, senders: Iterable[str], receivers: Iterable[str]) -> None:
-        """Let nothing that *senders* send over connections of their own reach *receivers*."""
+        """Blackhole the connections that *senders* open to *receivers*."""
         self.network.cut_one_way(senders, receivers, Cut.BLACKHOLE)
 
     def cut_gossip(self, *names: str) -> None:
-        """Cut the gossip of servers from that of all others; Raft and RPC go on."""
+        """Block gossip between *names* and the other servers. Raft and RPC keep working."""
         self.network.cut_gossip(names, Cut.BLACKHOLE)
 
     def cut_scrapes(self, *names: str) -> None:
-        """Keep Prometheus from agents."""
+        """Block Prometheus's scrapes of the agents."""
         self.network.cut_scrapes(names, Cut.BLACKHOLE)
 
     def mend(self) -> None:
@@ -379,53 +379,53 @@ class LocalStage(Watched):
             stack.mend()
 
     def slow_disk(self, name: str, milliseconds: int) -> None:
-        """Let each sync of *name* take longer, until `mend_disks`."""
+        """Delay each fsync of *name*, until `mend_disks`."""
         self._disks.slow(name, milliseconds)
 
     def fill_disk(self, name: str) -> None:
-        """Let the disk of *name* take nothing more, until `mend_disks`."""
+        """Make the disk of *name* appear full, until `mend_disks`."""
         self._disks.fill(name)
 
     def mend_disks(self) -> None:
-        """Give every disk its own speed again, and room."""
+        """Restore the speed and free space of every disk."""
         self._disks.mend()
         while self._broken:
             name = self._broken.pop()
-            # Our agent has ended; a real Nomad lives on.
+            # Our agent exits on a broken disk, but a real Nomad keeps running.
             if self.cluster.pid(name) is not None:
                 self._limit_to_most(name, resource.RLIMIT_FSIZE)
 
     def break_disk(self, name: str) -> None:
-        """Let no file of *name* grow any more, its log included, as on a disk that fails, until `mend_disks`."""
+        """Simulate a failed disk until `mend_disks`: no file of *name* can grow, including its log."""
         self._broken.add(name)
         self._limit(name, resource.RLIMIT_FSIZE, 1)
 
     def break_work(self) -> None:
-        """Let the job that always runs fail, until `mend_work`."""
+        """Make the baseline job fail, until `mend_work`."""
         self._needed.unlink()
 
     def mend_work(self) -> None:
-        """Let it run."""
+        """Let the baseline job run again."""
         self._needed.touch()
 
     def use_up_descriptors(self, name: str, share: float) -> None:
-        """Lower the most files that *name* may open, so that it has opened *share* of them."""
+        """Lower the open file limit of *name*, so that it is using *share* of the limit."""
         pid = self._pid(name)
         opened = len(list(Path(f"/proc/{pid}/fd").iterdir()))
         self._limit(name, resource.RLIMIT_NOFILE, math.ceil(opened / share))
 
     def give_descriptors(self, name: str) -> None:
-        """Let *name* open as many files as it may at most."""
+        """Raise the open file limit of *name* to the hard limit."""
         self._limit_to_most(name, resource.RLIMIT_NOFILE)
 
     def upgrade(self, name: str) -> None:
-        """Start an agent of the older version again as the newer one, on the data it had."""
+        """Restart an agent with the newer Nomad version and its existing data."""
         self.cluster.restart(name, self.settings.nomad)
 
     def replace_machine(self, name: str) -> None:
-        """Let the server *name* leave, and start one with a new name and without data where it was.
+        """Make the server *name* leave, and start a server with a new name and no data at the same address.
 
-        Prometheus is told the new name, as an operator or a service discovery does.
+        The Prometheus target is renamed, as an operator or service discovery would do.
         """
         self.leave(name)
         self.autopilot.forget(f"{name}.{self.cluster.settings.region}")
@@ -447,7 +447,7 @@ class LocalStage(Watched):
         self._changed[name] = not (prometheus_metrics and schedules)
 
     def reconfigure_all(self) -> None:
-        """Give every server that was changed the configuration it had, one after the other, the leader last."""
+        """Restore the configuration of each changed server, one at a time, with the leader last."""
         changed = [name for name, is_changed in self._changed.items() if is_changed]
         leader = self.leader() if changed else ""
         for name in sorted(changed, key=lambda name: name == leader):
@@ -496,7 +496,7 @@ class LocalStage(Watched):
         return {}
 
     def _pids(self) -> dict[str, int]:
-        # The network is there before the cluster.
+        # Look up the cluster lazily, because the network is created first.
         return self.cluster.agent_pids()
 
     def _agent(self, name: str) -> LocalAgent:
@@ -504,7 +504,7 @@ class LocalStage(Watched):
 
 
 def local(stage: Stage) -> LocalStage:
-    """Return *stage* as one of processes; raises Unable for another kind."""
+    """Return *stage* as a LocalStage; raises Unable for another kind."""
     if not isinstance(stage, LocalStage):
         raise Unable("this fault is made on local processes alone: try it without --via")
     return stage

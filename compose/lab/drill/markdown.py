@@ -44,7 +44,7 @@ def _head(board: Scoreboard) -> list[str]:
 
 
 def _tables(board: Scoreboard) -> list[str]:
-    """Return a table for each kind of agent; only one kind needs no title."""
+    """Return a table for each kind of agent. A single table gets no title."""
     kinds = list(dict.fromkeys(run.agents for run in board.runs))
     if len(kinds) <= 1:
         return _table(board.runs)
@@ -56,7 +56,7 @@ def _tables(board: Scoreboard) -> list[str]:
 
 
 def _table(runs: Sequence[Run]) -> list[str]:
-    """Return a row for each notification; of repeated runs only the first one and those that went wrong."""
+    """Return a row for each notification. For repeated runs, show only the first run and the failures."""
     rows = [
         (
             "| fault | servers | expected | received | pending | firing | received after | promised | healed | resolved "

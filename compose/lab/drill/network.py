@@ -1,9 +1,8 @@
-"""The network of a cluster under drill: relays before each server's RPC, gossip and Raft, and before scrapes.
+"""A drill cluster's network: relays in front of each server's RPC, gossip and Raft ports, and for scrapes.
 
-Everybody reaches a server at the addresses it advertises, which are the same for all, as they stand in the servers' log:
-who calls is told apart by the process that holds the other end of the connection, and who sent a packet by the port
-that it came from. Prometheus has relays of its own, so that a cut between agents leaves `up` at 1, and a cut of scrapes
-leaves the cluster alone.
+All callers reach a server at the same advertised addresses, because these are stored in the Raft log. So a relay
+identifies a caller by the process that owns the connection, and a packet's sender by its source port. Prometheus has
+separate relays: a cut between agents leaves `up` at 1, and a cut of scrapes does not affect the cluster.
 """
 
 import asyncio
@@ -22,19 +21,19 @@ from compose.lab.local.settings import LocalAgent, LocalSettings
 PROMETHEUS = "prometheus"
 _TABLES = (Path("/proc/net/tcp"), Path("/proc/net/tcp6"))
 _LOOPBACK_IN_PROC = ("0100007F", "0000000000000000FFFF00000100007F")
-"""127.0.0.1 as the two tables write it; gRPC opens IPv6 sockets for IPv4 addresses, too."""
+"""127.0.0.1 in the IPv4 and IPv6 socket tables of /proc. gRPC opens IPv6 sockets even for IPv4 addresses."""
 _NOBODY = ""
 
 CallersOf = Callable[[Collection[int]], Mapping[int, str]]
-"""Names the agents that hold the connections made from ports; those unknown or gone are left out."""
+"""Maps source ports to the agents that own the connections. Unknown or closed connections are omitted."""
 
 
 class AdvertisedRelays(Relays):
-    """Ports before each server, as it advertises them to all; the link depends on who calls.
+    """Relays on each server's advertised ports. The caller determines which link a connection uses.
 
-    Who that is is looked up only when it matters: for all at once when something is cut, and for new ones while it is.
-    Clients whose servers are dead try a hundred times a second, so those that come during one search share the next. A
-    server advertises its three ports in a row, of which each kind of relays takes one.
+    Callers are looked up only when needed: for all connections when a link is cut, and for new connections during the
+    cut. Clients of dead servers retry a hundred times a second, so connections that arrive during one lookup share the
+    next. A server advertises three consecutive ports, one for each kind of relay.
     """
 
     def __init__(
@@ -68,7 +67,7 @@ class AdvertisedRelays(Relays):
     async def _caller_from(self, port: int) -> str:
         self._wanted.add(port)
         async with self._searching:
-            # Those who waited have their turn in order, and so before the next search.
+            # The lock is FIFO, so all waiters read their result before the next lookup replaces it.
             if port in self._wanted:
                 ports, self._wanted = self._wanted, set()
                 self._found = await asyncio.to_thread(self._callers_of, ports)
@@ -80,7 +79,7 @@ class AdvertisedRelays(Relays):
         await super()._set(pairs, how)
 
     async def _tell_apart(self, servers: Collection[str]) -> None:
-        """Move every connection to *servers* whose caller was not looked up to the link that is its own."""
+        """Identify the callers of all unassigned connections to *servers*, and move each to the right link."""
         unknown = {(server, one) for server in servers for one in self._links[_NOBODY, server].connections}
         callers = await asyncio.to_thread(self._callers_of, {connection.port for _, connection in unknown})
         for server, connection in unknown:
@@ -90,7 +89,7 @@ class AdvertisedRelays(Relays):
 
 
 class RpcRelays(AdvertisedRelays):
-    """One port before each server's RPC port."""
+    """A relay in front of each server's RPC port."""
 
     async def _open(self) -> None:
         for server, block in self.blocks.items():
@@ -98,7 +97,7 @@ class RpcRelays(AdvertisedRelays):
 
 
 class RaftRelays(AdvertisedRelays):
-    """One port before each server's Raft port."""
+    """A relay in front of each server's Raft port."""
 
     async def _open(self) -> None:
         for server, block in self.blocks.items():
@@ -106,7 +105,7 @@ class RaftRelays(AdvertisedRelays):
 
 
 class GossipRelays(AdvertisedRelays):
-    """One port before each server's serf port, for streams and for packets."""
+    """A relay in front of each server's serf port, for TCP and UDP."""
 
     _doors: dict[str, asyncio.DatagramTransport]
 
@@ -121,14 +120,14 @@ class GossipRelays(AdvertisedRelays):
             self._datagrams.append(door)
 
     def _pass_on(self, receiver: str, packet: bytes, port: int) -> None:
-        """Carry a packet that was sent from *port*; to its receiver it comes from where the sender is reached."""
+        """Forward a packet that came from *port*. The receiver sees the sender's advertised port as its source."""
         sender = next((name for name, block in self._targets.items() if block.serf == port), _NOBODY)
         if sender and self._links[sender, receiver].cut is None:
             self._doors[sender].sendto(packet, (LOOPBACK, self._targets[receiver].serf))
 
 
 class _Door(asyncio.DatagramProtocol):
-    """Hands each packet on, with the port that it came from."""
+    """Forwards each packet together with its source port."""
 
     def __init__(self, pass_on: Callable[[bytes, int], None]) -> None:
         self._pass_on = pass_on
@@ -138,7 +137,7 @@ class _Door(asyncio.DatagramProtocol):
 
 
 class ScrapeRelays(Relays):
-    """One port before each agent's HTTP port, for Prometheus alone."""
+    """A relay in front of each agent's HTTP port, used only by Prometheus."""
 
     def __init__(self, targets: Mapping[str, int], base_port: int) -> None:
         self._targets = dict(targets)
@@ -157,7 +156,7 @@ class ScrapeRelays(Relays):
 
 @dataclass(frozen=True, slots=True)
 class Routes:
-    """Where the processes of a cluster find each other behind the relays; see `LocalSettings`."""
+    """The relay ports through which a cluster's processes reach each other; see `LocalSettings`."""
 
     rpc: Mapping[str, int]
     scrapes: Mapping[str, int]
@@ -167,7 +166,7 @@ class Network:
     """All relays of one cluster. Usable as a context manager; `start` raises OSError when a port is taken."""
 
     def __init__(self, settings: LocalSettings, base_port: int, pids: Callable[[], Mapping[str, int]]) -> None:
-        """Take ports from *base_port* on; *pids* gives the process of every agent that lives."""
+        """Use ports starting at *base_port*. *pids* returns the PID of every running agent."""
         servers = _servers(settings)
         self._pids = pids
         self._servers = tuple(server.name for server in servers)
@@ -187,7 +186,7 @@ class Network:
         return Routes(advertised, self._scrapes.routes)
 
     def start(self) -> None:
-        """Listen on every port, everything whole."""
+        """Listen on every port, with no link cut."""
         try:
             for relays in self._all:
                 relays.start()
@@ -196,7 +195,7 @@ class Network:
             raise
 
     def stop(self) -> None:
-        """End all relays; idempotent."""
+        """Stop all relays; idempotent."""
         for relays in self._all:
             relays.stop()
 
@@ -215,7 +214,7 @@ class Network:
         self._cut([pair for pair in self._agent_pairs if alone.intersection(pair)], how)
 
     def cut_one_way(self, senders: Iterable[str], receivers: Iterable[str], how: Cut) -> None:
-        """Let no connection that *senders* make reach *receivers*; those the other way stay."""
+        """Cut the connections that *senders* open to *receivers*. Connections in the other direction keep working."""
         wanted = set(product(senders, receivers))
         self._cut([pair for pair in self._agent_pairs if pair in wanted], how)
 
@@ -229,11 +228,11 @@ class Network:
         self._cut(self._server_pairs, how)
 
     def cut_scrapes(self, names: Iterable[str], how: Cut) -> None:
-        """Keep Prometheus from the agents *names*."""
+        """Block Prometheus's scrapes of the agents *names*."""
         self._scrapes.cut_pairs([(PROMETHEUS, name) for name in names], how)
 
     def mend(self) -> None:
-        """Make every link whole again."""
+        """Restore every link."""
         for relays in self._all:
             relays.heal()
 
@@ -262,7 +261,7 @@ class Network:
 
 
 def _sockets_on(ports: Collection[int]) -> dict[str, int]:
-    """Return the sockets of loopback whose own port is one of *ports*, as /proc names them."""
+    """Return the /proc names of the loopback sockets whose local port is in *ports*."""
     wanted = {f"{address}:{port:04X}": port for address in _LOOPBACK_IN_PROC for port in ports}
     lines = [line for table in _TABLES if table.exists() for line in table.read_text("ascii").splitlines()[1:]]
     rows = (line.split() for line in lines)
@@ -270,7 +269,7 @@ def _sockets_on(ports: Collection[int]) -> dict[str, int]:
 
 
 def _sockets_of(pid: int) -> set[str]:
-    """Return what the process *pid* has open, sockets among it; nothing when it is gone."""
+    """Return the open files and sockets of the process *pid*; empty if it has exited."""
     found = set()
     with suppress(OSError):
         for entry in os.scandir(f"/proc/{pid}/fd"):

@@ -1,4 +1,4 @@
-"""Clients as an operator takes them out of service: drained and given back through any server's HTTP API."""
+"""Drains clients and returns them to service through any server's HTTP API."""
 
 from collections.abc import Sequence
 from typing import Any
@@ -11,9 +11,9 @@ _NANOSECONDS = 1_000_000_000
 
 
 class Nodes:
-    """Drains clients at *servers*, asking one after the other; remembers which, so that giving back needs no names.
+    """Drains clients through the first of *servers* that responds, and tracks them for `give_back`.
 
-    Clients are known by their agents' names. Everything raises ApiFailure when no server takes it, and LocalError for
+    Clients are identified by agent name. Methods raise ApiFailure if no server accepts the request, and LocalError for
     a client that is not ready.
     """
 
@@ -22,17 +22,17 @@ class Nodes:
         self._drained: set[str] = set()
 
     def drain(self, name: str, deadline_seconds: float = 0.0) -> None:
-        """Begin to drain a client; a deadline of 0 is none."""
+        """Start draining a client. A deadline of 0 means no deadline."""
         spec = {"Deadline": int(deadline_seconds * _NANOSECONDS), "IgnoreSystemJobs": False}
         self._put(name, {"DrainSpec": spec, "MarkEligible": False})
         self._drained.add(name)
 
     def drains(self, name: str) -> bool:
-        """Tell whether a client still drains."""
+        """Return whether a client is still draining."""
         return bool(self._stub(name)["Drain"])
 
     def give_back(self) -> None:
-        """End the drain of every client that was drained here, over or not, and let new work onto it."""
+        """Cancel any drains started here, and mark those clients eligible again."""
         for name in sorted(self._drained):
             self._put(name, {"DrainSpec": None, "MarkEligible": True})
             self._drained.discard(name)
@@ -42,7 +42,7 @@ class Nodes:
         anywhere(self._servers, lambda api: api.put(path, body))
 
     def _stub(self, name: str) -> dict[str, Any]:
-        """Return a client as the list shows it: the newest of its name, as one that lost its data has another id."""
+        """Return the newest node with this name. A client that lost its data registers again with a new ID."""
         nodes = anywhere(self._servers, lambda api: api.get("/v1/nodes")).value
         found = [node for node in nodes if node["Name"] == name and node["Status"] == "ready"]
         if not found:

@@ -1,4 +1,4 @@
-"""The program of a real Nomad, as a drill is given it."""
+"""Checks the real Nomad binary that a drill is given."""
 
 import re
 import subprocess
@@ -11,7 +11,7 @@ _VERSION = re.compile(r"^Nomad v(\S+)", re.MULTILINE)
 
 
 def check_can(version: str, since: str, lacks: str) -> None:
-    """Raise Unable for a *version* before *since*, and for our own agent, whose version is empty, if it *lacks* anything."""
+    """Raise Unable if *version* is older than *since*, or if our agent (empty *version*) *lacks* a feature."""
     if lacks and not version:
         raise Unable(f"Outrider's agent has no {lacks}")
     if version and since == NEVER:
@@ -25,7 +25,7 @@ def _numbers(version: str) -> list[int]:
 
 
 def version_of(program: Path) -> str:
-    """Return the version that *program* says it has; raises Unable for a file that is no Nomad."""
+    """Return the version that *program* reports; raises Unable if it is not Nomad."""
     try:
         asked = subprocess.run(
             [str(program), "version"], capture_output=True, text=True, check=False, timeout=_ASK_SECONDS

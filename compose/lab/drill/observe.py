@@ -1,6 +1,6 @@
-"""What Prometheus says of its alerts, asked several times a second, and what the receiver got, as traces of one fault.
+"""Builds a fault's traces from Prometheus's alerts, polled several times a second, and the receiver's record.
 
-Only alerts that notify count: Watchdog and what is merely informing are left out.
+Only alerts that notify count. Watchdog and informational alerts are ignored.
 """
 
 import threading
@@ -23,7 +23,7 @@ from telemetry.judging.alerts import BY_NAME as JUDGED
 from telemetry.shared.clock import Clock
 
 POLL_SECONDS = 0.3
-"""Between two questions; what is seen is late by as much."""
+"""The polling interval. Observed times can be late by this much."""
 _ASK_TIMEOUT_SECONDS = 2.0
 _QUIET_SEVERITIES = frozenset({Severity.INFO.value, Severity.NONE.value})
 
@@ -57,7 +57,10 @@ def active_alerts(url: str, session: requests.Session) -> list[ActiveAlert] | No
 
 
 def is_any_waiting(url: str, session: requests.Session, active: Sequence[ActiveAlert]) -> bool:
-    """Tell whether `serve` or a fall-back waits with an alert that no firing alert explains. Such rules have no `for`."""
+    """Return whether `serve` or a fallback has a pending alert that no firing alert explains.
+
+    These rules have no `for`, so Prometheus does not list them as pending.
+    """
     firing = [alert.labels for alert in active if alert.state == "firing"]
     if any(labels.get("severity") == "critical" for labels in firing):
         return False
@@ -73,7 +76,7 @@ def is_any_waiting(url: str, session: requests.Session, active: Sequence[ActiveA
 
 
 class RecordTail:
-    """The new lines of a receiver's record at each call; an unfinished last line waits for its end."""
+    """Returns the new lines of a receiver's record on each call. An incomplete last line is left for later."""
 
     def __init__(self, path: Path) -> None:
         self._path = path
@@ -103,9 +106,9 @@ class _Seen:
 
 
 class Traces:
-    """Puts together what is polled and what is received; pure but for the order it is told in.
+    """Combines polled alerts and received notifications. Pure, but the order of calls matters.
 
-    `begin` forgets what was seen, not what the receiver was told: a notification that repeats an alert is no news.
+    `begin` resets the observations but remembers which alerts were notified, so a repeat does not count as new.
     """
 
     def __init__(self) -> None:
@@ -119,7 +122,7 @@ class Traces:
         self._seen = {key: seen for key, seen in self._seen.items() if keeps_received and seen.received_at}
 
     def polled(self, at: float, alerts: Iterable[ActiveAlert]) -> None:
-        """Take what Prometheus said *at*."""
+        """Record the alerts that Prometheus reported at the time *at*."""
         for alert in alerts:
             if not counts(alert.labels):
                 continue
@@ -130,7 +133,7 @@ class Traces:
                 seen.firing_at = at
 
     def received(self, record: Record) -> None:
-        """Take one notification."""
+        """Record one notification."""
         news = set()
         for alert in record.notification.alerts:
             if not counts(alert.labels):
@@ -150,7 +153,7 @@ class Traces:
             self._seen[key].received_at.append(record.received_at)
 
     def traces(self) -> tuple[Trace, ...]:
-        """Return everything since the fault began, in the order of pending, in seconds since then."""
+        """Return the traces in the order they became pending. Times are seconds since the fault began."""
 
         def since(moment: float | None) -> float | None:
             return None if moment is None else round(moment - self._began, 3)
@@ -172,7 +175,7 @@ class Traces:
         return tuple(sorted(found, key=lambda trace: (trace.pending_at or 0.0, trace.alert, trace.region)))
 
     def unresolved(self) -> bool:
-        """Tell whether the receiver still waits for the end of something it was told of since the fault began."""
+        """Return whether any alert notified since the fault began is still unresolved at the receiver."""
         return any(seen.open for seen in self._seen.values())
 
     def _of(self, labels: dict[str, str]) -> _Seen:
@@ -187,12 +190,12 @@ def key_of(labels: dict[str, str]) -> Key:
 
 
 def counts(labels: dict[str, str]) -> bool:
-    """Tell whether an alert of these labels notifies anybody."""
+    """Return whether an alert with these labels notifies anybody."""
     return labels.get("alertname") != WATCHDOG and labels.get("severity") not in _QUIET_SEVERITIES
 
 
 class Observer:
-    """Asks and reads in a thread of its own, from `start` to `stop`."""
+    """Polls Prometheus and reads the receiver's record in a background thread, from `start` to `stop`."""
 
     def __init__(
         self, prometheus: str, records: Callable[[], list[Record]], clock: Clock, poll_seconds: float = POLL_SECONDS
@@ -209,18 +212,18 @@ class Observer:
         self._session.trust_env = False
         self._active_at = self._pending_at = 0.0
         self.notifications = 0
-        """Alerts that were told to the receiver so far, Watchdog and informing ones left out."""
+        """The number of alerts received so far, without Watchdog and informational alerts."""
         self.watchdogs = 0
         """Notifications about Watchdog so far."""
 
     def start(self) -> None:
-        """Begin to look; nothing is quiet that was not looked at."""
+        """Start polling. Time before the start does not count as quiet."""
         self._active_at = self._pending_at = self._clock.wall()
         self._thread = threading.Thread(target=self._run, name="drill-observer", daemon=True)
         self._thread.start()
 
     def stop(self) -> None:
-        """Look no more; idempotent."""
+        """Stop polling; idempotent."""
         self._stopping.set()
         if self._thread is not None:
             self._thread.join()
@@ -238,7 +241,7 @@ class Observer:
             return self._traces.traces()
 
     def unresolved(self) -> bool:
-        """Tell whether the receiver still waits for an end."""
+        """Return whether any notified alert is still unresolved at the receiver."""
         with self._lock:
             return self._traces.unresolved()
 
@@ -247,7 +250,7 @@ class Observer:
         return self._clock.wall() - self._active_at
 
     def decided_seconds(self) -> float:
-        """Return for how long nothing has been pending, whatever fires."""
+        """Return for how long no alert has been pending. Firing alerts are ignored."""
         return self._clock.wall() - self._pending_at
 
     def _run(self) -> None:

@@ -1,4 +1,4 @@
-"""Waiting that can be broken off: an interrupted drill must not wait for its clusters to resolve."""
+"""Cancellable waits, so that an interrupted drill does not wait for its alerts to resolve."""
 
 import threading
 from collections.abc import Callable
@@ -12,23 +12,23 @@ _T = TypeVar("_T")
 
 
 class Stopped(Exception):
-    """The drill was told to stop; whoever sees it cleans up and passes it on."""
+    """The drill was stopped. Handlers must clean up and re-raise."""
 
 
 class Pause:
-    """Lets seconds pass, for any number of threads, until `stop` ends every wait with Stopped."""
+    """A sleep that any number of threads can share. `stop` makes every wait raise Stopped."""
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
         self._stopped = threading.Event()
 
     def __call__(self, seconds: float) -> None:
-        """Return after *seconds*; raise Stopped when the drill is told to stop before or meanwhile."""
+        """Sleep for *seconds*; raise Stopped if the drill is stopped before or during the sleep."""
         if self._stopped.wait(max(seconds, 0.0)):
             raise Stopped
 
     def until(self, ask: Callable[[], _T], seconds: float) -> _T | None:
-        """Return the first answer of *ask* that is true, asked again and again; None when there is none in *seconds*."""
+        """Poll *ask* and return its first truthy result; None after a timeout of *seconds*."""
         deadline = self._clock.monotonic() + seconds
         while not (answer := ask()):
             if self._clock.monotonic() >= deadline:

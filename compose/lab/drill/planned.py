@@ -8,17 +8,17 @@ from compose.lab.drill.local_stage import LocalStage, local
 from compose.lab.local.cluster import LocalError
 
 _WELL_SECONDS = 90.0
-"""For a server that comes back to have a vote: autopilot watches a new one for ten seconds first."""
+"""Timeout for a returning server to become a voter. Autopilot first observes a new server for ten seconds."""
 _SEEN_SECONDS = 20.0
-"""Until autopilot has counted a new vote and a scrape has seen it; who is quicker leaves the quorum at risk all the time."""
+"""Time until autopilot counts a new voter and a scrape sees it. A faster pace keeps the quorum constantly at risk."""
 
 
 @dataclass(frozen=True, slots=True)
 class RollingUpgrade(Momentary):
-    """Every agent is started again as the newer version: servers first, the leader last of them, then the clients."""
+    """Restarts every agent with the newer version: first the followers, then the leader, then the clients."""
 
     def inject(self, stage: Stage) -> None:
-        """Upgrade one after the other; the next one waits until all are well."""
+        """Upgrade one agent at a time, and wait for a healthy cluster after each."""
         here = local(stage)
         for name in (*leader_last(stage), *stage.clients):
             here.upgrade(name)
@@ -30,7 +30,7 @@ class ReplaceServers(Momentary):
     """Each server in turn leaves, and a new machine with a new name and no data takes its place, the leader last."""
 
     def inject(self, stage: Stage) -> None:
-        """Replace one after the other; the next one waits until all are well."""
+        """Replace one server at a time, and wait for a healthy cluster after each."""
         here = local(stage)
         for name in leader_last(stage):
             here.replace_machine(name)
@@ -39,7 +39,7 @@ class ReplaceServers(Momentary):
 
 
 def wait_well(stage: LocalStage) -> None:
-    """Return once *stage* works, is watched, and every server has a vote, as an operator waits before the next step."""
+    """Wait, as an operator would between steps, until *stage* is healthy and monitored and every server is a voter."""
     stage.wait_well()
     if not stage.until(lambda: stage.autopilot.is_well(len(stage.servers)), _WELL_SECONDS):
         raise LocalError(

@@ -1,4 +1,4 @@
-"""Blocks of ports on loopback for clusters that start and end beside each other."""
+"""Allocates blocks of loopback ports to clusters that run concurrently."""
 
 import socket
 import threading
@@ -10,7 +10,7 @@ BLOCK = 250
 
 
 class NoPorts(Exception):
-    """No block is free; the message names where was looked and the option to look elsewhere."""
+    """No block is free. The message names the searched range and the option that changes it."""
 
 
 class PortBlocks:
@@ -22,7 +22,7 @@ class PortBlocks:
         self._lent: set[int] = set()
 
     def take(self) -> int:
-        """Return the first port of a block of which nothing is used now; raises NoPorts when there is none."""
+        """Reserve a completely free block and return its first port; raises NoPorts if there is none."""
         with self._lock:
             for base in range(self._first, PORT_MAX - BLOCK + 1, BLOCK):
                 if base not in self._lent and all(_is_free(port) for port in range(base, base + BLOCK)):
@@ -31,14 +31,14 @@ class PortBlocks:
         raise NoPorts(f"no {BLOCK} free ports in a row from {self._first} on: choose another start with --port-base")
 
     def give_back(self, base: int) -> None:
-        """Take back the block that begins at *base*."""
+        """Release the block that begins at *base*."""
         with self._lock:
             self._lent.discard(base)
 
 
 def _is_free(port: int) -> bool:
     with socket.socket() as probe:
-        # As the programs do: without it the remains of closed connections would look like a holder.
+        # Set SO_REUSEADDR, as the programs do. Otherwise a connection in TIME_WAIT would make the port look busy.
         probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         try:
             probe.bind((LOOPBACK, port))

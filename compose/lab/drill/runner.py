@@ -21,58 +21,61 @@ from telemetry.shared.clock import Clock
 
 _OVERTIME = 1.25
 _OVERTIME_SECONDS = 20.0
-"""A notification that is late is waited for beyond its promise, so that it is late and not missing."""
+"""Extra wait after the promised time, so that a late notification is graded late instead of missing."""
 _DECIDE_SECONDS_MAX = 120.0
-"""How long, once everything has arrived, alerts that are pending get to fire."""
+"""How long to wait for pending alerts to fire after all expected notifications have arrived."""
 _CALM_SECONDS = 15.0
-"""Added to an evaluation interval: how long a slow stack must show no change until its state counts as lasting."""
+"""A slow stack counts as settled after no change for this long plus one evaluation interval."""
 _PHASE_SECONDS_MAX = 60.0
 """A whole interval of the slowest stack."""
 _FORGOTTEN_SECONDS = 75.0
-"""After which no server tells of what a fault set off: a counter lives for 60 s, and gossip takes a few to agree again."""
+"""Time until the servers' metrics no longer show a fault: counters expire after 60 s, and gossip must converge."""
 _QUIET_SECONDS_MAX = 105.0
 """How long a stage may take to be quiet before a fault."""
 _PREPARATIONS_MAX = 4
-"""An event of the start, such as a lease that a busy machine cost, is remembered for ten minutes: a new Prometheus is not."""
+"""Attempts to get a quiet stage, each with a new Prometheus.
+
+The old Prometheus would remember a startup event, such as a lease lost on a busy machine, for ten minutes.
+"""
 
 
 class Watched(Stage, Protocol):
-    """A stage from its start to its end, and what is seen of it."""
+    """A stage with its life cycle and its monitoring."""
 
     observer: Observer
     setup: Setup
     directory: Path
     stacks: Sequence[RunningStack] = ()
-    """If there are any, they watch the stage instead of its own Prometheus."""
+    """If set, these stacks replace the stage's own Prometheus."""
 
     @property
     def prometheus_url(self) -> str:
-        """Where Prometheus answers."""
+        """The URL of Prometheus."""
 
     @property
     def alertmanager_url(self) -> str:
-        """Where Alertmanager answers."""
+        """The URL of Alertmanager."""
 
     def rule_settings(self) -> RuleSettings:
-        """Return what the rules of its Prometheus were generated from; only of an open stage."""
+        """Return the settings that the stage's rules were generated from. The stage must be open."""
 
     def until(self, condition: Callable[[], bool], seconds: float) -> bool:
-        """Wait until *condition* holds, at most *seconds*, and tell whether it did."""
+        """Wait up to *seconds* for *condition*, and return whether it was met."""
 
     def open(self) -> None:
-        """Start everything and return once it is watched and works; raises Unable, LocalError or ToolError."""
+        """Start everything and wait until it is healthy and monitored; raises Unable, LocalError or ToolError."""
 
     def close(self) -> None:
-        """End everything; idempotent."""
+        """Stop everything; idempotent."""
 
     def wait_well(self) -> None:
-        """Return once it works and is watched as after its start; raises LocalError when it takes too long."""
+        """Wait until the stage is healthy and monitored again; raises LocalError on a timeout."""
 
     def renew_watchers(self) -> None:
-        """Start Prometheus and Alertmanager anew, without any data."""
+        """Restart Prometheus and Alertmanager without any data."""
 
     def restore(self) -> None:
-        """Take back whatever is left of a fault."""
+        """Undo any remaining effects of a fault."""
 
 
 class Unquiet(Exception):
@@ -89,7 +92,7 @@ class _View:
         self._region = settings.regions[0].name
         self._rules = rule_set(settings)
         self.settled_seconds = budget.promised_seconds(budget.SCRAPE, 0.0, times)
-        """How long a scrape, an evaluation and a notification take at most, when nothing is held."""
+        """The longest time for a scrape, an evaluation and a notification, for a rule without `for`."""
         self._calm_seconds = min(self.settled_seconds, times.evaluation_interval_seconds + _CALM_SECONDS)
 
     def expected(self, fault: Fault, servers: int) -> tuple[Expected, ...]:
@@ -100,11 +103,11 @@ class _View:
         return all(received.intersection(one.alerts) for one in expected if one.alerts)
 
     def is_decided(self) -> bool:
-        """Tell whether what was pending has fired or gone, and Alertmanager would have told of it."""
+        """Return whether all pending alerts have fired or cleared, and Alertmanager has had time to notify."""
         return self.observer.decided_seconds() >= self._calm_seconds
 
     def is_quiet(self) -> bool:
-        """Tell whether nothing is pending or firing, and every end was told."""
+        """Return whether no alert is pending or firing, and every "resolved" has arrived."""
         return self.observer.quiet_seconds() >= self._calm_seconds and not self.observer.unresolved()
 
 
@@ -121,7 +124,7 @@ class FaultRunner:
         self._restored_at = -math.inf
 
     def expected(self, fault: Fault) -> tuple[Expected, ...]:
-        """Return what this build promises of *fault* on this stage; with stacks, on the first one."""
+        """Return the notifications that this build promises for *fault*. With stacks, use the first stack."""
         return self._views[0].expected(fault, len(self._stage.servers))
 
     def run(self, fault: Fault, number: int, rng: random.Random) -> Run:
@@ -129,9 +132,9 @@ class FaultRunner:
         return self.runs(fault, number, rng)[0]
 
     def runs(self, fault: Fault, number: int, rng: random.Random) -> list[Run]:
-        """Run *fault* at a random phase of the scrapes, the choices drawn by *rng*; return a result for each stack.
+        """Run *fault* at a random phase of the scrapes, using *rng*, and return a result for each stack.
 
-        The stage is as it was when the runs are quiet in the end. Raises what `prepare` raises.
+        If the runs end quiet, the stage is back in its original state. Raises the same errors as `prepare`.
         """
         stage = self._stage
         stage.rng = rng
@@ -140,7 +143,8 @@ class FaultRunner:
         rounds = (view.times.scrape_interval_seconds + view.times.evaluation_interval_seconds for view in self._views)
         phase = rng.uniform(0.0, min(max(rounds), _PHASE_SECONDS_MAX))
         began = self._clock.wall() + phase
-        # Observing starts before the wait, and a stack's first fault also answers for its start: nothing goes unjudged.
+        # Start observing before the wait, so that nothing goes unjudged. Notifications from a stack's startup count
+        # against its first fault.
         is_first = self._has_stacks and math.isinf(self._restored_at)
         for view in self._views:
             view.observer.begin(began, keeps_received=is_first)
@@ -157,7 +161,7 @@ class FaultRunner:
             nothing = Observed.nothing()
             return [self._run(view, fault, number, began, nothing, _SKIPPED, str(error)) for view in self._views]
         except (LocalError, ApiFailure) as error:
-            # What was seen so far is judged all the same; the stage is not quiet, and so is used no more.
+            # Still judge the observations so far. The stage is not quiet, so it is not reused.
             healed, note, is_well = self._clock.wall(), str(error), False
         else:
             note, is_well = self._end(fault)
@@ -173,12 +177,12 @@ class FaultRunner:
         return runs
 
     def prepare(self) -> None:
-        """Bring about a healthy cluster whose Prometheus and Alertmanager know nothing of what was before.
+        """Get a healthy cluster whose Prometheus and Alertmanager have no data from earlier faults.
 
-        Rules remember events for ten minutes, and a group that was notified within a quarter of an hour makes the next
-        notification wait for its interval. The servers have forgotten it, too: to a new Prometheus what they count would
-        have happened now. Stacks keep their data, because a slow one takes minutes to start. Raises Unquiet when
-        alerts fire although nothing was done, and LocalError when the cluster is not well.
+        Rules remember events for ten minutes. A group that was notified in the last 15 minutes delays its next
+        notification by its group interval. The servers' counters must expire too, because a new Prometheus would treat
+        them as new events. Stacks keep their data, because a slow stack takes minutes to start. Raises Unquiet if
+        alerts fire without a fault, and LocalError if the cluster is unhealthy.
         """
         if self._has_stacks:
             if self._wait_quiet(_QUIET_SECONDS_MAX * _PREPARATIONS_MAX):
@@ -202,7 +206,7 @@ class FaultRunner:
             self._stage.wait_well()
         except LocalError as error:
             return str(error), False
-        # A fault that brought nothing may still bring something by its end.
+        # Healing can trigger a notification even if the fault itself triggered none.
         self._stage.wait(max(view.settled_seconds for view in self._views))
         self._wait_quiet(fault.quiet_seconds)
         return fault.note, True
@@ -225,7 +229,7 @@ class FaultRunner:
         )
 
     def _is_quiet(self) -> bool:
-        """Wait until the windows of the rules are full of health, which five scrapes are, and tell whether they came to be."""
+        """Wait until five healthy scrapes fill the rules' windows, and return whether that happened in time."""
         times = self._views[0].times
         full = 5 * times.scrape_interval_seconds + 2 * times.evaluation_interval_seconds
         # Before its first scrape a new Prometheus is quiet, too.
@@ -233,7 +237,7 @@ class FaultRunner:
         return self._stage.until(lambda: self._stage.observer.quiet_seconds() >= full, _QUIET_SECONDS_MAX)
 
     def _wait_arrived(self, expected: dict[_View, tuple[Expected, ...]], began: float) -> None:
-        """Wait until each stack has received everything, or its longest promise and more is over."""
+        """Wait until each stack has received everything, or its longest promised time plus overtime has passed."""
         for view, its in expected.items():
             promise = max((one.within_seconds for one in its if one.alerts), default=0.0)
             left = began + promise * _OVERTIME + _OVERTIME_SECONDS - self._clock.wall()
@@ -244,7 +248,7 @@ class FaultRunner:
 
 
 def times_of(*, fast: bool) -> Times:
-    """Return the shipped intervals, or those of a second where rules and holds stay as they are."""
+    """Return the default intervals, or one-second intervals if *fast*. Rules and `for` durations do not change."""
     if not fast:
         return Times()
     return Times(

@@ -14,12 +14,12 @@ from compose.lab.drill.fault import Later
 from compose.lab.drill.judge import Grade, Judgement, worst
 
 FORMAT = 1
-"""Grows when a field changes its meaning or goes."""
+"""Incremented when a field changes its meaning or is removed."""
 _AND = " and "
 
 
 class Versions(msgspec.Struct, frozen=True, kw_only=True):
-    """What took part."""
+    """The versions of the programs in a drill."""
 
     outrider: str
     python: str
@@ -28,7 +28,7 @@ class Versions(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Intervals(msgspec.Struct, frozen=True, kw_only=True):
-    """The intervals of Prometheus and Alertmanager, in seconds; rules and holds are always the shipped ones."""
+    """The intervals of Prometheus and Alertmanager, in seconds. Rules and `for` durations are always the defaults."""
 
     scrape: float
     evaluation: float
@@ -37,14 +37,14 @@ class Intervals(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Run(msgspec.Struct, frozen=True, kw_only=True):
-    """One fault on one cluster; seconds count from when it began, which is Unix time."""
+    """One fault on one cluster. *began* is in Unix seconds, and other times are relative to it."""
 
     fault: str
     what: str
     servers: int
     clients: int
     number: int
-    """The how manieth time, from 1."""
+    """The repetition number, starting at 1."""
     began: float
     healed_at: float
     quiet_at: float | None
@@ -57,12 +57,12 @@ class Run(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def verdict(self) -> Grade:
-        """The verdict on it."""
+        """The verdict on this run."""
         return self.judgement.verdict
 
     @property
     def agents(self) -> str:
-        """What ran as every agent, and the stack that watched."""
+        """A label for the kind of agent and the monitoring stack."""
         return agents_of(self.nomad, self.stack)
 
     @property
@@ -73,7 +73,7 @@ class Run(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Waiting(msgspec.Struct, frozen=True, kw_only=True):
-    """A fault that cannot be made yet, and what it needs."""
+    """A fault that cannot be injected yet, and the feature that it needs."""
 
     fault: str
     needs: str
@@ -95,11 +95,11 @@ class Scoreboard(msgspec.Struct, frozen=True, kw_only=True):
     runs: tuple[Run, ...]
     waiting: tuple[Waiting, ...]
     drills: int = 1
-    """Of how many drills the runs are: some faults may have been made again."""
+    """The number of drills merged into this scoreboard. Later drills may have rerun some faults."""
 
 
 class Spread(msgspec.Struct, frozen=True, kw_only=True):
-    """Seconds from fault to receipt over repeated runs: of one expectation of one fault on one size of cluster."""
+    """The distribution of notification latency over repeated runs, for one expectation, fault and cluster size."""
 
     nomad: str = ""
     fault: str
@@ -116,20 +116,20 @@ class Spread(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def agents_of(nomad: str, stack: str) -> str:
-    """Return the words for a version of Nomad, or for Outrider's agent, and for a stack."""
+    """Return a label that names the Nomad version or Outrider's agent, and the stack if any."""
     return (f"Nomad {nomad}" if nomad else "Outrider") + (f", stack {stack}" if stack else "")
 
 
 def waiting(later: Iterable[Later]) -> tuple[Waiting, ...]:
-    """Return the faults that cannot be made yet as they stand on a scoreboard."""
+    """Return the scoreboard entries for faults that cannot be injected yet."""
     return tuple(Waiting(fault=each.name, needs=each.needs) for each in later)
 
 
 def joined(earlier: Scoreboard, later: Scoreboard, *, adds: bool = False) -> Scoreboard:
-    """Return both in one: what *later* made again, with the same agents on clusters of the same size, replaces the former.
+    """Merge two scoreboards. Runs in *later* replace earlier runs with the same fault, agents and cluster size.
 
-    If it *adds*, the former stays and the new runs are numbered on. Raises ValueError that names what differs when the
-    two were not made alike. The result lists the versions of both.
+    With *adds*, earlier runs stay and the new runs continue their numbering. Raises ValueError, naming the difference,
+    if the drills used different settings. The result lists the versions of both.
     """
     for field in ("via", "intervals"):
         if getattr(earlier, field) != getattr(later, field):
@@ -164,12 +164,12 @@ def _both(earlier: Versions, later: Versions) -> Versions:
 
 
 def _kind(run: Run) -> tuple[str, str, str, int]:
-    """Return what repetitions of a run have in common."""
+    """Return the key that repetitions of a run share."""
     return run.nomad, run.stack, run.fault, run.servers
 
 
 def overall(runs: Iterable[Run]) -> Grade:
-    """Return the worst verdict; what was skipped has none, and is no failure."""
+    """Return the worst verdict, ignoring skipped runs."""
     return worst(run.verdict for run in runs if run.verdict is not Grade.SKIPPED)
 
 

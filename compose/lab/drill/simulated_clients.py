@@ -52,7 +52,7 @@ def _node(number: int) -> Node:
 async def client(
     number: int, region: str, servers: tuple[str, ...], wire: Wire, starting: asyncio.Semaphore, clock: Clock
 ) -> None:
-    """Be one client until cancelled."""
+    """Simulate one client until cancelled."""
     node = _node(number)
     rng = random.Random(node.id)
     pool = ServerPool(servers, wire, clock, rng, _LOGGER)

@@ -1,4 +1,4 @@
-"""Stand-ins for a Docker daemon and for Vault, with as much of their APIs as a Nomad needs to call them healthy."""
+"""Fake Docker and Vault servers, with just enough of their APIs for Nomad to consider them healthy."""
 
 import json
 import socketserver
@@ -14,7 +14,7 @@ from typing import Any
 from compose.lab.local.settings import LOOPBACK
 
 _Answer = Callable[[str, bytes], tuple[HTTPStatus, Any]]
-"""From a path and the body of a request to a status and JSON."""
+"""Maps a request's path and body to a status and a JSON value."""
 
 
 class _Handler(BaseHTTPRequestHandler):
@@ -61,7 +61,7 @@ class Docker:
         _serve(self._server)
 
     def stop(self) -> None:
-        """End, if it runs."""
+        """Stop the server if it is running."""
         if self._server is not None:
             self._server.shutdown()
             self._server.server_close()
@@ -88,7 +88,7 @@ class Vault:
         _serve(self._server)
 
     def stop(self) -> None:
-        """End."""
+        """Stop the server."""
         self._server.shutdown()
         self._server.server_close()
 
@@ -114,7 +114,7 @@ class StandIns:
         self.vault = Vault()
 
     def close(self) -> None:
-        """End both."""
+        """Stop both servers."""
         self.docker.stop()
         self.vault.stop()
         self._folder.cleanup()

@@ -1,6 +1,6 @@
-"""The scoreboard in a terminal: lines of at most 120 columns, one for each notification, the first of a fault with its name.
+"""The scoreboard for a terminal: one line of at most 120 columns per notification.
 
-Pure. Seconds count from the fault.
+A fault's first line has its name. Times are seconds since the fault began. Pure.
 """
 
 from collections import Counter
@@ -19,7 +19,7 @@ NO_SUCH_ALERT = "no such alert in this build"
 
 
 def header() -> str:
-    """Return the head of the columns."""
+    """Return the column headers."""
     return _row("VERDICT", "FAULT", "N", "EXPECTED", "RECEIVED", ("PEND", "FIRE", "GOT", "END"))
 
 
@@ -33,7 +33,7 @@ def run_lines(run: Run) -> list[str]:
 
 
 def summary(board: Scoreboard) -> list[str]:
-    """Return what stands below the runs: the spread of repeated ones, how many of each verdict, and how long it took."""
+    """Return the footer: the spread of repeated runs, the count of each verdict, and the total duration."""
     counts = Counter(run.verdict for run in board.runs)
     totals = ", ".join(f"{counts[verdict]} {verdict.value}" for verdict in Grade if counts[verdict])
     took = format_duration(round(board.took_seconds))
@@ -79,7 +79,7 @@ def expected_text(line: Line) -> str:
 
 
 def received_text(line: Line) -> str:
-    """Return what came, in a few words."""
+    """Summarise the notifications that arrived."""
     trace = line.trace
     if trace is not None and trace.received_at:
         often = len(trace.received_at)
@@ -88,7 +88,7 @@ def received_text(line: Line) -> str:
 
 
 def seconds(value: float | None) -> str:
-    """Return seconds with one digit behind the point, from a thousand on without; a dash for what was not seen."""
+    """Format seconds with one decimal, or with none from 1,000 up. None becomes a dash."""
     if value is None:
         return "-"
     return f"{value:.1f}" if value < 999.95 else f"{value:.0f}"

@@ -1,4 +1,4 @@
-"""Changes to what watches a cluster under drill: its targets, its expected size, and files that Prometheus refuses."""
+"""Changes a drill cluster's Prometheus configuration: targets, expected size, and deliberately invalid files."""
 
 from collections.abc import Collection, Mapping
 from pathlib import Path
@@ -19,7 +19,7 @@ _RELOAD_TIMEOUT_SECONDS = 10.0
 
 
 class Watching:
-    """The configuration of the Prometheus of *cluster*; `restore` writes it as it was and reloads it."""
+    """The Prometheus configuration of *cluster*. `restore` regenerates the original and reloads it."""
 
     def __init__(self, cluster: LocalCluster) -> None:
         self._cluster = cluster
@@ -49,7 +49,7 @@ class Watching:
         self.reload()
 
     def rename(self, name: str, fresh: str) -> None:
-        """Call the server *name* *fresh* from now on, in the settings and in all that is generated from them."""
+        """Rename the server *name* to *fresh* in the settings and in all generated files."""
         file = self._cluster.settings.directory / "outrider.yaml"
         document = yaml.safe_load(file.read_text("utf-8"))
         for server in document["servers"]:
@@ -59,7 +59,7 @@ class Watching:
         self.restore()
 
     def expecting(self, servers: int) -> None:
-        """Generate everything anew for a cluster that is said to have *servers* servers."""
+        """Regenerate all files with *servers* as the expected number of servers."""
         file = self._cluster.settings.directory / "outrider.yaml"
         document = yaml.safe_load(file.read_text("utf-8"))
         changed = file.with_name("outrider-changed.yaml")
@@ -68,19 +68,19 @@ class Watching:
         self.reload()
 
     def spoil(self) -> None:
-        """Give Prometheus a file that it refuses; it goes on with the one before."""
+        """Give Prometheus an invalid file. It keeps running with its previous configuration."""
         text = self._prometheus_yml.read_text("utf-8")
         self._prometheus_yml.write_text(text + "no_such_key: true\n", "utf-8")
         if self._ask_to_reload():
             raise Unable("Prometheus accepts a key that does not exist: its configuration cannot be spoiled")
 
     def restore(self) -> None:
-        """Write what `outrider.yaml` gives, and reload it."""
+        """Regenerate the configuration from `outrider.yaml`, and reload it."""
         build(load_settings(self._cluster.settings.directory / "outrider.yaml"), self._config)
         self.reload()
 
     def reload(self) -> None:
-        """Let Prometheus read its files; raises Unable when it does not take them."""
+        """Reload Prometheus; raises Unable if the reload fails."""
         if not self._ask_to_reload():
             raise Unable("Prometheus does not reload its configuration: see its log")
 

@@ -1,1 +1,1 @@
-"""A watched cluster as processes of this machine."""
+"""Runs a monitored cluster as local processes."""

@@ -27,15 +27,15 @@ from compose.tools import Tool, find_tool, has_start_delay, web_assets
 from telemetry.shared.clock import Clock, SystemClock
 
 READY_SECONDS = 90.0
-"""How long a cluster may take from its start until it is watched: Prometheus alone takes up to 10 s by its design."""
+"""Timeout from a cluster's start until it is monitored. Prometheus alone takes up to 10 s by design."""
 _END_SECONDS = 60.0
 _LOG_LINES_SHOWN = 15
 _TASK_VARIABLE = "NOMAD_ALLOC_DIR"
 _MARK = "OUTRIDER_CLUSTER"
-"""The variable that names the cluster's folder to its processes; all that they start inherits it."""
+"""The environment variable that tags each process with its cluster's folder. Child processes inherit it."""
 
 _Step = tuple[str, Callable[[], bool]]
-"""A complaint, and the condition that ends it."""
+"""A timeout message, and the condition to wait for."""
 
 
 class LocalError(Exception):
@@ -44,7 +44,7 @@ class LocalError(Exception):
 
 @dataclass(frozen=True, slots=True)
 class LocalProcess:
-    """A row of `ps`: a process, what it does and where it is found. `is_leader` is False where it is unknown."""
+    """A row of `ps`: a process, its state and its address. `is_leader` is False if unknown."""
 
     name: str
     role: LocalRole
@@ -55,19 +55,19 @@ class LocalProcess:
 
 
 class LocalCluster:
-    """The processes of one folder; one command at a time changes it, which a lock ensures.
+    """The processes of one cluster folder. A lock lets only one command change them at a time.
 
     Names are `server-1`, `client-1`, `prometheus`, `alertmanager`, `receiver`, and `exporter` for `outrider serve`.
     """
 
     def __init__(self, settings: LocalSettings, clock: Clock | None = None, sleep: Sleep | None = None) -> None:
-        """*sleep* lets seconds pass while the cluster gets ready; what it raises ends that wait."""
+        """*sleep* is called while waiting for the cluster to be ready. It can raise to cancel the wait."""
         self.settings = replace(settings, directory=settings.directory.absolute())
         self._clock = clock or SystemClock()
         pause = threading.Event().wait
         self._sleep = sleep or pause
         self.probes = Probes(self.settings)
-        # Ending a cluster is never cut short.
+        # Do not use *sleep* here: stopping a cluster must never be interrupted.
         self._table = ProcessTable(self.settings.directory, self._clock, pause)
 
     @property
@@ -80,15 +80,14 @@ class LocalCluster:
         return self.settings.directory / "logs" / f"{name}.log"
 
     def is_running(self) -> bool:
-        """Tell whether any process of the cluster lives."""
+        """Return whether any process of the cluster is alive."""
         return any(self._table.state(name) is not Running.DEAD for name in self._table.names)
 
     def start(self, only: Collection[str] | None = None) -> list[str]:
-        """Start what does not run and return its names; a cluster of which nothing runs starts with empty folders.
+        """Start the processes that are not running and return their names. A fully stopped cluster starts without data.
 
-        *only* limits the start to these processes.
-        Raises LocalError, with nothing new left running, when a program is missing, a port is taken or another
-        command is at work in the folder.
+        *only* limits the start to these processes. Raises LocalError, with nothing new left running, if a program is
+        missing, a port is in use or another command holds the folder's lock.
         """
         with self._locked():
             is_fresh = not self.is_running()
@@ -114,7 +113,7 @@ class LocalCluster:
             return started
 
     def stop(self) -> list[str]:
-        """End every process and every task the clients left behind; return the names of those that lived."""
+        """Stop every process and every leftover task. Return the names of the processes that were alive."""
         if not self.settings.directory.is_dir():
             return []
         with self._locked():
@@ -125,7 +124,7 @@ class LocalCluster:
             return alive
 
     def end(self, names: list[str]) -> None:
-        """End the processes *names* alone, when a start did not lead to a watched cluster."""
+        """Stop only the processes *names*, for example after a failed start."""
         with self._locked():
             self._table.stop(names)
 
@@ -150,23 +149,23 @@ class LocalCluster:
         ]
 
     def agent_pids(self) -> dict[str, int]:
-        """Return the process of every agent that lives."""
+        """Return the PID of every running agent."""
         pids = {agent.name: self.pid(agent.name) for agent in self.settings.agents}
         return {name: pid for name, pid in pids.items() if pid is not None}
 
     def pid(self, name: str) -> int | None:
-        """Return the process id of *name* while it lives, else None."""
+        """Return the PID of *name*; None if it is not running."""
         if name not in self._table.names or self._table.state(name) is Running.DEAD:
             return None
         return self._table.get(name).pid
 
     def kill(self, name: str, number: signal.Signals = signal.SIGKILL) -> None:
-        """Send a signal to *name*; raises LocalError when it does not live."""
+        """Send a signal to *name*; raises LocalError if it is not running."""
         if not self._table.signal(name, number):
             raise LocalError(f"{name} is not running: `outrider ps` lists the running processes")
 
     def pause(self, name: str) -> None:
-        """Stop *name* in its tracks; raises as `kill`."""
+        """Freeze *name* with SIGSTOP; raises like `kill`."""
         self.kill(name, signal.SIGSTOP)
 
     def resume(self, name: str) -> None:
@@ -174,7 +173,7 @@ class LocalCluster:
         self.kill(name, signal.SIGCONT)
 
     def restart(self, name: str, nomad: Path | None = None) -> None:
-        """Start *name* again on the data it had, ending it first when it lives; as another Nomad where one is given."""
+        """Restart *name* with its existing data. *nomad*, if given, replaces its Nomad binary."""
         with self._locked():
             command = self._table.get(name).command
             if nomad is not None:
@@ -188,7 +187,7 @@ class LocalCluster:
             self._table.restart(name, command)
 
     def restart_with(self, name: str, words: Mapping[str, str]) -> None:
-        """Start *name* again with these *words* of its command replaced; the new command stays."""
+        """Restart *name* with the argument replacements in *words*. Later restarts keep the new command."""
         with self._locked():
             self._table.restart(name, tuple(words.get(word, word) for word in self._table.get(name).command))
 
@@ -203,7 +202,7 @@ class LocalCluster:
     def wait_ready(self, timeout_seconds: float = READY_SECONDS) -> None:
         """Return once there is a leader, every client is ready, every target is up and alerts reach Alertmanager.
 
-        Raises LocalError that names the process and quotes its log when one ended, or says what was still missing.
+        Raises LocalError with the name and log of a process that exited, or with the condition that timed out.
         """
         clients = {agent.name for agent in self.settings.client_agents}
         answering: list[_Step] = [
@@ -294,10 +293,11 @@ class LocalCluster:
             )
 
     def _check_ports(self, name: str) -> None:
-        """Raise LocalError that names the port, its holder and the option to choose another, when one is taken."""
+        """Raise LocalError if a port is in use. The message names the port, its owner and the option that changes it."""
         for port in self.settings.ports[name]:
             with socket.socket() as probe:
-                # As the programs do: without it the remains of closed connections would look like a holder.
+                # Set SO_REUSEADDR, as the programs do. Otherwise a connection in TIME_WAIT would make the port look
+                # busy.
                 probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
                 try:
                     probe.bind((LOOPBACK, port))
@@ -317,7 +317,7 @@ class LocalCluster:
                 raise LocalError(f"{name} ended{how}; the last lines of {self.log(name)}:\n{lines}")
 
     def _empty_folder(self) -> None:
-        """Remove what an earlier cluster left: a fresh one must not meet former members, alerts or notifications."""
+        """Remove an earlier cluster's files, so that the new cluster sees no old members, alerts or notifications."""
         folder = self.settings.directory
         unmount_below(folder / "data")
         for name in ("data", "logs", "config", "agents", "tls"):
@@ -328,13 +328,13 @@ class LocalCluster:
             (folder / name).mkdir(parents=True)
 
     def _end_leftovers(self) -> None:
-        """Kill what agents of this folder started, which outlives them, and unmount what they mounted.
+        """Kill the processes that this folder's agents left behind, and remove their mounts.
 
-        Raises LocalError if a process does not end.
+        Raises LocalError if a process does not exit.
         """
         folder = self.settings.directory
         deadline = self._clock.monotonic() + _END_SECONDS
-        # A killed process needs the CPU to end, and an executor may start a task until it has.
+        # Repeat: a killed process needs CPU time to exit, and until then an executor may start another task.
         while found := _started_in(folder):
             if self._clock.monotonic() > deadline:
                 pids = ", ".join(str(process.pid) for process in found)
@@ -367,7 +367,7 @@ def tasks_below(folder: Path) -> list[psutil.Process]:
 def _started_in(folder: Path) -> list[psutil.Process]:
     """Return the living processes that the agents of the cluster in *folder* started."""
     found = [*tasks_below(folder / "data"), *_with_variable(_MARK, lambda value: value == str(folder))]
-    # A task in a chroot has neither variable; its executor has.
+    # A task in a chroot has neither variable, so find it through its executor.
     for parent in tuple(found):
         with suppress(psutil.Error):
             found += parent.children(recursive=True)
@@ -385,7 +385,7 @@ def _with_variable(name: str, is_ours: Callable[[str], bool]) -> list[psutil.Pro
 
 
 def unmount_below(folder: Path) -> None:
-    """Unmount everything below *folder*: a client that is root keeps secrets in memory. Raises LocalError."""
+    """Unmount everything below *folder*, such as the secrets tmpfs of a client running as root. Raises LocalError."""
     try:
         mounts.unmount_below(folder)
     except OSError as error:
@@ -393,7 +393,7 @@ def unmount_below(folder: Path) -> None:
 
 
 def holder_of(port: int) -> str:
-    """Return who listens on *port* as a phrase, as far as this user may see it."""
+    """Describe the process that listens on *port*, as far as this user can see it."""
     try:
         pids = {
             found.pid

@@ -39,11 +39,11 @@ _NOT_REMEMBERED = {
     "vault_url",
     "docker_socket",
 }
-"""What says how a cluster is driven, not what it is; a later command has its own."""
+"""Settings that control how a command drives the cluster. They are not saved: each command supplies them."""
 
 
 def remember(settings: LocalSettings) -> None:
-    """Write the cluster's options beside its processes."""
+    """Save the cluster's options in its folder."""
     text = msgspec.json.format(msgspec.json.encode(options_of(settings)))
     write_files([File(settings.directory / "cluster.json", text + b"\n")])
 
@@ -58,7 +58,7 @@ def recall(directory: Path) -> LocalSettings:
 
 
 def options_of(settings: LocalSettings) -> dict[str, Any]:
-    """Return what two commands must agree on to speak of the same cluster."""
+    """Return the options that must match for two commands to mean the same cluster."""
     names = [each.name for each in fields(settings) if each.name not in _NOT_REMEMBERED]
     return {name: getattr(settings, name) for name in names}
 
@@ -106,7 +106,7 @@ def outrider_yaml(settings: LocalSettings) -> str:
                 if settings.exporter_port
                 else {"runbooks": f"http://{LOOPBACK}:{settings.receiver_port}{RUNBOOKS_PATH}"}
             ),
-            # Where its pages are depends on who packaged it; the first one leads to all others.
+            # Link to the home page, because the paths of Prometheus's other pages depend on the package.
             "dashboard": f"http://{LOOPBACK}:{settings.prometheus_port}/",
         },
         "receivers": [
@@ -136,7 +136,7 @@ def _regions(settings: LocalSettings) -> dict[str, Any]:
 
 
 def _serve(settings: LocalSettings) -> dict[str, Any]:
-    """Return where `outrider serve` runs, under the name of its process; nothing if it does not."""
+    """Return the `serve` section, named after its process; empty if `outrider serve` does not run."""
     if settings.exporter_port is None:
         return {}
     addresses = [f"{LOOPBACK}:{port}" for port in settings.exporters.values()]
@@ -147,7 +147,7 @@ def _serve(settings: LocalSettings) -> dict[str, Any]:
 
 
 def _scrape(settings: LocalSettings) -> dict[str, Any]:
-    """Return how agents that speak TLS are scraped; nothing for others. Certificates are for 127.0.0.1, too."""
+    """Return the TLS scrape settings; empty without TLS. The certificates are also valid for 127.0.0.1."""
     files = settings.tls_files
     if files is None:
         return {}

@@ -13,7 +13,7 @@ _ASK_SECONDS = 10.0
 
 def run_demo_jobs(settings: LocalSettings) -> None:
     """Register the jobs of `FILES`; raises ApiFailure when the first server does not take them."""
-    # Late, because the other commands do without the parser.
+    # Import late, because the other commands do not need the parser.
     from agent.jobspec.parser import parse_job  # noqa: PLC0415
 
     with NomadApi(api_of(settings, settings.server_agents[0], _ASK_SECONDS)) as api:

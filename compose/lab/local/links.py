@@ -1,7 +1,7 @@
-"""TCP relays between the processes of a local cluster, so that a network can be cut while every process lives.
+"""TCP relays between the processes of a local cluster, so that the network can be cut while they keep running.
 
-`Relays` is what all kinds share: a thread, listeners, and links that can be cut. The kinds that stand before the ports
-of a cluster are in `drill.network`.
+`Relays` is the base class: a thread, listeners, and links that can be cut. Its subclasses for a cluster's ports are in
+`drill.network`.
 """
 
 import asyncio
@@ -14,26 +14,26 @@ from typing import Any, Self
 
 LOOPBACK = "127.0.0.1"
 PORTS_PER_SERVER = 3
-"""RPC, serf and Raft: serf's port less one, serf's, serf's plus one."""
+"""The RPC, serf and Raft ports, which are consecutive."""
 _CHUNK_BYTES = 64 * 1024
 _CALL_TIMEOUT_SECONDS = 10.0
 
 Pair = tuple[str, str]
-"""Who makes the connections of a link, and to whom."""
+"""The source and the destination of a link's connections."""
 
 
 class Cut(Enum):
     """How a cut link looks to the side that uses it."""
 
     REFUSE = "refuse"
-    """Connections break at once and new ones are closed as soon as they are made: a firewall that rejects."""
+    """Like a rejecting firewall: existing connections break at once, and new connections are closed immediately."""
     BLACKHOLE = "blackhole"
-    """Nothing arrives and nothing is said; what was sent goes on after the cut: a cable pulled out."""
+    """Like an unplugged cable: no data and no errors. Data sent during the cut is delivered afterwards."""
 
 
 @dataclass(frozen=True, slots=True)
 class PortBlock:
-    """The port a server's peers reach it by, with its neighbours for RPC and Raft."""
+    """A server's serf port, with the adjacent RPC and Raft ports."""
 
     serf: int
 
@@ -55,7 +55,7 @@ class Link:
         self.flowing.set()
 
     def set(self, how: Cut | None) -> None:
-        """Cut the link, or make it whole with None."""
+        """Cut the link, or restore it if *how* is None."""
         self.cut = how
         if how is Cut.BLACKHOLE:
             self.flowing.clear()
@@ -67,7 +67,7 @@ class Link:
 
 
 class Connection:
-    """One connection that is carried, made from *port* on loopback; belongs to one link at a time."""
+    """A relayed connection from the loopback source *port*. It belongs to one link at a time."""
 
     def __init__(self, port: int, link: Link) -> None:
         self.port = port
@@ -75,19 +75,19 @@ class Connection:
         self._task: asyncio.Task[None] | None = None
 
     def carry(self, work: Coroutine[Any, Any, None]) -> None:
-        """Run *work*, which carries it to its end."""
+        """Start *work*, which relays the connection until it closes."""
         self._task = asyncio.ensure_future(work)
         self.link.connections.add(self)
         self._task.add_done_callback(lambda _task: self.link.connections.discard(self))
 
     def move(self, link: Link) -> None:
-        """Let it run over another link from now on."""
+        """Move the connection to another link."""
         self.link.connections.discard(self)
         self.link = link
         link.connections.add(self)
 
     def end(self) -> None:
-        """Break it."""
+        """Abort the connection."""
         if self._task is not None:
             self._task.cancel()
 
@@ -100,8 +100,7 @@ class Connection:
 class Relays:
     """Listeners in one thread with its own event loop; each connection runs over a link that can be cut.
 
-    Kinds of relays say in `_open` what is listened on. Usable as a context manager. `start` raises OSError when a
-    port is taken.
+    Subclasses open their listeners in `_open`. Usable as a context manager. `start` raises OSError if a port is in use.
     """
 
     def __init__(self, pairs: Iterable[Pair], name: str) -> None:
@@ -114,7 +113,7 @@ class Relays:
         self._thread: threading.Thread | None = None
 
     def start(self) -> None:
-        """Listen on every port, all links whole."""
+        """Listen on every port, with no link cut."""
         self._loop = asyncio.new_event_loop()
         self._thread = threading.Thread(target=self._loop.run_forever, name=self._name, daemon=True)
         self._thread.start()
@@ -142,19 +141,19 @@ class Relays:
         self.stop()
 
     def cut(self, sender: str, receiver: str, how: Cut = Cut.REFUSE) -> None:
-        """Cut the link by which *sender* reaches *receiver*; the way back is a link of its own."""
+        """Cut the link from *sender* to *receiver*. The reverse direction is a separate link."""
         self.cut_pairs([(sender, receiver)], how)
 
     def cut_pairs(self, pairs: Iterable[Pair], how: Cut = Cut.REFUSE) -> None:
-        """Cut the links of *pairs*, all at one time; raises KeyError for a pair that has none."""
+        """Cut the links of *pairs* simultaneously; raises KeyError for a pair without a link."""
         self._call(self._set(tuple(pairs), how))
 
     def heal(self) -> None:
-        """Make every link whole again."""
+        """Restore every link."""
         self._call(self._set(self._pairs, None))
 
     async def _open(self) -> None:
-        """Listen on every port of this kind of relays, with `_relay_port`."""
+        """Open this subclass's listeners with `_relay_port`."""
 
     async def _relay_port(self, port: int, target_port: int, link_of: "LinkOf") -> None:
         """Listen on *port* and carry each connection to *target_port*, over the link that *link_of* gives."""
@@ -186,16 +185,16 @@ class Relays:
             connection.end()
         for connection in connections:
             await connection.ended()
-        # A socket of packets is closed in the loop's next round.
+        # A UDP socket closes on the event loop's next iteration.
         await asyncio.sleep(0)
 
 
 LinkOf = Callable[[int], Awaitable[Link]]
-"""Gives the link of a new connection; takes the port on loopback that it was made from."""
+"""Returns the link for a new connection, given its loopback source port."""
 
 
 def _accepting(link_of: LinkOf, target_port: int) -> Any:
-    """Return what asyncio calls for each connection made to one port."""
+    """Return the asyncio connection callback for one port."""
 
     async def accept(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         port = int(writer.get_extra_info("peername")[1])
@@ -212,7 +211,7 @@ def _accepting(link_of: LinkOf, target_port: int) -> Any:
 async def _relay(
     connection: Connection, target_port: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
 ) -> None:
-    """Carry one connection until either side ends it or its link is cut by refusing."""
+    """Relay one connection until either side closes it or its link is cut with `Cut.REFUSE`."""
     far: asyncio.StreamWriter | None = None
     is_whole = False
     try:
@@ -226,7 +225,7 @@ async def _relay(
             both.create_task(_pump(connection, far_reader, writer))
         is_whole = True
     except* OSError:
-        # The far side is down or the connection broke: all that the near side may see of it is the end.
+        # The target is down or the connection broke. The caller should only see its connection close.
         pass
     finally:
         for side in (writer, far):
@@ -237,9 +236,9 @@ async def _relay(
 
 
 async def _held_back(link: Link, reader: asyncio.StreamReader) -> bytes | None:
-    """Return what the near side said before *link* let anything through; None when it gave up waiting.
+    """Buffer the caller's data until *link* is restored, and return it; None if the caller disconnects first.
 
-    Whoever is not answered tries again: kept until the link is mended, these would take every descriptor there is.
+    Callers retry when they get no response, so keeping their abandoned connections would exhaust the file descriptors.
     """
     buffered = b""
     flows = asyncio.ensure_future(link.flowing.wait())
@@ -261,7 +260,7 @@ async def _held_back(link: Link, reader: asyncio.StreamReader) -> bytes | None:
 
 
 async def _pump(connection: Connection, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-    """Copy one direction until its end, holding back what arrives while the link swallows everything."""
+    """Copy one direction until EOF. Hold data back while the link is blackholed."""
     while data := await reader.read(_CHUNK_BYTES):
         await connection.link.flowing.wait()
         writer.write(data)

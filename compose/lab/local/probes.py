@@ -1,6 +1,6 @@
-"""What the parts of a local cluster say of themselves over HTTP: the leader, the clients, the targets.
+"""HTTP probes of a local cluster: the leader, the clients, the targets.
 
-Every question has a short deadline and every answer is a value: a part that does not answer is one that is not ready.
+Every probe has a short timeout and returns a value. A component that does not respond counts as not ready.
 """
 
 from collections import Counter
@@ -40,7 +40,7 @@ class _AlertmanagersAnswer(msgspec.Struct, frozen=True):
 
 
 def _loopback_session() -> requests.Session:
-    """Return a session that goes past any proxy the environment names."""
+    """Return a session that ignores proxies set in the environment."""
     session = requests.Session()
     session.trust_env = False
     return session
@@ -48,20 +48,20 @@ def _loopback_session() -> requests.Session:
 
 @dataclass(frozen=True, slots=True)
 class Probes:
-    """Questions to a local cluster; none of them raises."""
+    """Probes of a local cluster. They never raise."""
 
     settings: LocalSettings
     session: requests.Session = field(default_factory=_loopback_session)
 
     def leader(self, among: tuple[LocalAgent, ...] | None = None) -> LocalAgent | None:
-        """Return the server that the others take for the leader, asking *among* in turn; None when none says.
+        """Return the leader according to the agents in *among*; None if no agent reports one.
 
-        A server that was paused or cut off may still name a former leader; with *stale* each answers for itself,
-        and the answer that most give wins.
+        A server that was paused or cut off may still report a former leader. With *stale*, each server answers from its
+        own state, and the most common answer wins.
         """
         by_name = {agent.name: agent for agent in self.settings.agents if agent.role is LocalRole.SERVER}
         by_port = {server.rpc: server for server in by_name.values()}
-        # Behind relays a server names its peer by the port that this one advertises.
+        # Behind relays, servers report the leader's advertised port.
         by_port |= {port: by_name[name] for name, port in self.settings.rpc_routes.items()}
         votes: Counter[LocalAgent] = Counter()
         for server in among if among is not None else self.settings.server_agents:
@@ -80,7 +80,7 @@ class Probes:
         return frozenset()
 
     def has_token(self) -> bool:
-        """Tell whether every server knows the cluster's token; if not, ask the first region to create it."""
+        """Return whether every server knows the cluster's token; if not, ask the first region to create it."""
         settings = self.settings
         urls = [settings.url(agent) for agent in settings.agents if agent.role is LocalRole.SERVER]
         if not settings.acl_token or all(self._ask(f"{url}/v1/acl/token/self", dict) for url in urls):
@@ -91,7 +91,7 @@ class Probes:
         return False
 
     def missing_targets(self) -> frozenset[int]:
-        """Return the ports of agents and exporter that Prometheus has not scraped with success at its last try."""
+        """Return the ports of the agents and the exporter whose last scrape did not succeed."""
         answer = self._ask(f"http://{LOOPBACK}:{self.settings.prometheus_port}/api/v1/targets", _TargetsAnswer)
         targets = answer.data.active_targets if answer is not None else []
         up = {_port_of(target.scrape_url) for target in targets if target.health == "up"}
@@ -100,7 +100,7 @@ class Probes:
         return frozenset({*wanted, *self.settings.exporters.values()}) - up
 
     def has_alertmanager(self) -> bool:
-        """Tell whether Prometheus has discovered Alertmanager: alerts fired before are sent to nobody."""
+        """Return whether Prometheus has discovered Alertmanager. Until then, alerts reach nobody."""
         url = f"http://{LOOPBACK}:{self.settings.prometheus_port}/api/v1/alertmanagers"
         answer = self._ask(url, _AlertmanagersAnswer)
         return answer is not None and bool(answer.data.active_alertmanagers)
@@ -117,7 +117,7 @@ class Probes:
         return f"{base}/"
 
     def is_alive(self, role: LocalRole) -> bool:
-        """Tell whether Prometheus, Alertmanager, the receiver or the exporter answers."""
+        """Return whether Prometheus, Alertmanager, the receiver or the exporter answers."""
         paths = {
             LocalRole.PROMETHEUS: f"{self.settings.prometheus_port}/-/ready",
             LocalRole.ALERTMANAGER: f"{self.settings.alertmanager_port}/-/ready",
@@ -127,7 +127,7 @@ class Probes:
         return self.answers(f"http://{LOOPBACK}:{paths[role]}")
 
     def answers(self, url: str) -> bool:
-        """Tell whether a request for *url* succeeds."""
+        """Return whether a request for *url* succeeds."""
         try:
             return self.session.get(url, timeout=ASK_TIMEOUT_SECONDS).ok
         except requests.RequestException:
@@ -144,7 +144,7 @@ class Probes:
             return None
 
     def _shown(self) -> dict[str, Any]:
-        """Return whom to trust and what to show where agents speak TLS."""
+        """Return the CA and client certificate arguments for a request; empty without TLS."""
         files = self.settings.tls_files
         if files is None:
             return {}

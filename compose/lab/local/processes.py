@@ -1,7 +1,6 @@
-"""Detached processes that outlive the command that started them, and the file that remembers them.
+"""Detached processes that outlive the command that started them, and the state file that tracks them.
 
-A process is only ever signalled when the process id still belongs to the process that was started: its start time
-is remembered beside the id and compared, because ids are used again.
+PIDs are reused, so each process's start time is saved with its PID and verified before sending a signal.
 """
 
 import os
@@ -22,16 +21,16 @@ TERM_SECONDS = 8.0
 KILL_SECONDS = 5.0
 POLL_SECONDS = 0.05
 _START_TOLERANCE_SECONDS = 2.0
-"""Start times are counted from the boot, whose own time moves with the wall clock; no id comes back this soon."""
+"""Start times derive from the boot time, which shifts with the wall clock. No PID is reused this quickly."""
 _AGENT_VARIABLES = "OUTRIDER_AGENT_"
-"""Variables that an agent takes for flags: those of the user's shell would change every agent of the cluster alike."""
+"""Agents read these variables as flags. They are not inherited, or the user's shell would affect every agent."""
 
 Sleep = Callable[[float], object]
-"""Waits that many seconds; handed in, so that a test need not wait."""
+"""A sleep function. It is injected, so that tests need not wait."""
 
 
 class Running(Enum):
-    """What a remembered process does now; the value is the word on the screen."""
+    """The state of a tracked process. The value is shown to the user."""
 
     RUNNING = "running"
     PAUSED = "paused"
@@ -39,10 +38,10 @@ class Running(Enum):
 
 
 class Started(msgspec.Struct, frozen=True):
-    """A process that was started: what is needed to find it again, to show it and to start it anew.
+    """The data needed to find, show and restart a process.
 
-    `started` is its start time in Unix seconds, as the system counts it; `environment` is what was added to that of
-    the command which started it.
+    `started` is its start time in Unix seconds, as the system reports it. `environment` has the variables that were
+    added to the inherited environment.
     """
 
     name: str
@@ -54,10 +53,10 @@ class Started(msgspec.Struct, frozen=True):
 
 
 class ProcessTable:
-    """The processes of one folder: started detached, with a log each, remembered in *folder*/state.json.
+    """The processes of one folder. Each runs detached, has a log, and is tracked in *folder*/state.json.
 
-    One writer: whoever holds the folder's lock. The table holds no state of its own that another command would
-    need, apart from the handles of its own children, which it must reap.
+    Only the holder of the folder's lock may write. All state is in the file, except the handles of this command's
+    children, which it must reap.
     """
 
     def __init__(self, folder: Path, clock: Clock, sleep: Sleep) -> None:
@@ -73,11 +72,11 @@ class ProcessTable:
         return tuple(self._started)
 
     def get(self, name: str) -> Started:
-        """Return what is remembered of *name*; raises KeyError for a name that was never started."""
+        """Return the record of *name*; raises KeyError if it was never started."""
         return self._started[name]
 
     def start(self, name: str, command: Iterable[str], environment: Mapping[str, str] | None = None) -> Started:
-        """Start *command* in a session of its own, append its output to logs/*name*.log, and remember it."""
+        """Start *command* in a new session, append its output to logs/*name*.log, and track it."""
         log = self._folder / "logs" / f"{name}.log"
         log.parent.mkdir(parents=True, exist_ok=True)
         arguments, added = tuple(command), dict(environment or {})
@@ -101,13 +100,13 @@ class ProcessTable:
         return started
 
     def restart(self, name: str, command: Iterable[str] | None = None) -> Started:
-        """End *name* if it lives and start it again with its environment, and with its command unless one is given."""
+        """Restart *name* with its saved environment, and with *command* or else its saved command."""
         self.stop([name])
         before = self.get(name)
         return self.start(name, command or before.command, before.environment)
 
     def state(self, name: str) -> Running:
-        """Return what *name* does now; a process that ended but was not reaped by its parent is dead."""
+        """Return the state of *name*. A zombie counts as dead."""
         process = self._find(name)
         if process is None:
             return Running.DEAD
@@ -135,14 +134,14 @@ class ProcessTable:
         wanted = [name for name in names if self.state(name) is not Running.DEAD]
         for name in wanted:
             self.signal(name, signal.SIGTERM)
-            # A paused process takes SIGTERM only once it goes on.
+            # A paused process handles SIGTERM only after it resumes.
             self.signal(name, signal.SIGCONT)
         for name in self._wait_dead(wanted, TERM_SECONDS):
             self.signal(name, signal.SIGKILL)
         self._wait_dead(wanted, KILL_SECONDS)
 
     def forget(self) -> None:
-        """Forget every process; the state file goes with them."""
+        """Forget every process and delete the state file."""
         self._started.clear()
         (self._folder / "state.json").unlink(missing_ok=True)
 
@@ -155,7 +154,7 @@ class ProcessTable:
         return text.splitlines()[-count:]
 
     def exit_status(self, name: str) -> int | None:
-        """Return how a child of this very command ended, negative for a signal; None for others and living ones."""
+        """Return the exit status of *name*, negative for a signal; None if it is running or is not our child."""
         child = self._children.get(self.get(name).pid)
         return None if child is None else child.poll()
 
@@ -170,7 +169,7 @@ class ProcessTable:
         return alive
 
     def _find(self, name: str) -> psutil.Process | None:
-        """Return the living process behind *name*, or None when its id now belongs to another or to nobody."""
+        """Return the process for *name*; None if it has exited or its PID was reused."""
         started = self._started.get(name)
         if started is None:
             return None
@@ -185,13 +184,13 @@ class ProcessTable:
         return process if is_same else None
 
     def _write_state(self) -> None:
-        """Replace the state file in one step, so that a killed command leaves the old or the new one."""
+        """Replace the state file atomically, so that a killed command cannot leave a partial file."""
         text = msgspec.json.format(msgspec.json.encode(list(self._started.values()))) + b"\n"
         write_files([File(self._folder / "state.json", text, Way.REPLACE)])
 
 
 def _read_state(folder: Path) -> list[Started]:
-    """Return what an earlier command remembered; nothing where there is no file or one that cannot be read."""
+    """Return the saved processes; empty if the state file is missing or invalid."""
     try:
         return msgspec.json.decode((folder / "state.json").read_bytes(), type=list[Started])
     except (FileNotFoundError, msgspec.MsgspecError, UnicodeDecodeError):

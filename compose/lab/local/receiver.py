@@ -23,11 +23,11 @@ from telemetry.shared.bounded_http import BoundedHandler, BoundedServer
 from telemetry.shared.clock import Clock, SystemClock
 
 KEPT_NOTIFICATIONS = 100
-"""How many the page shows; older ones are forgotten."""
+"""How many notifications the page shows. Older notifications are dropped."""
 SHOWN_ALERTS = 50
-"""The most alerts that are shown of one notification."""
+"""The maximum number of alerts shown per notification."""
 SHOWN_CHARACTERS = 2_000
-"""Of one annotation or label."""
+"""The maximum length shown of one annotation or label."""
 BODY_LIMIT_BYTES = 4 * 1024 * 1024
 CONNECTIONS_MAX = 32
 REQUEST_TIMEOUT_SECONDS = 10.0
@@ -95,7 +95,7 @@ def describe(notification: Notification, received_at: float) -> str:
 
 
 def _details(alert: Alert) -> list[str]:
-    """Return the indented lines below an alert's head: what a receiver needs, then whatever labels remain."""
+    """Return the indented lines below an alert's heading: the main details first, then the remaining labels."""
     times = alert.starts_at.partition(".")[0].rstrip("Z").replace("T", " ") + " UTC"
     if alert.status == "resolved" and alert.ends_at != _NEVER:
         times += " until " + alert.ends_at.partition(".")[0].rstrip("Z").replace("T", " ") + " UTC"
@@ -121,10 +121,10 @@ def _cut(text: str) -> str:
 
 
 class Receiver:
-    """Takes notifications from any thread, one at a time: prints, records, keeps the last ones.
+    """Prints and records notifications, and keeps the most recent; thread-safe.
 
-    *record* is opened for appending; each line is on the disk before the notification is acknowledged, so that a
-    test that kills processes never reads less than Alertmanager believes delivered. The file grows without bound.
+    *record* is opened for appending. Each line reaches the disk before the notification is acknowledged, so a test that
+    kills processes still sees everything that Alertmanager delivered. The file grows without bound.
     """
 
     def __init__(self, out: TextIO, clock: Clock, record: Path | None = None) -> None:
@@ -179,7 +179,7 @@ class ReceiverServer(BoundedServer):
         self.receiver = receiver
         super().__init__(address, _Handler, connections_max=CONNECTIONS_MAX)
 
-    def handle_error(self, request: Any, client_address: Any) -> None:  # noqa: ARG002, the base class calls it so
+    def handle_error(self, request: Any, client_address: Any) -> None:  # noqa: ARG002, inherited signature
         """Report a broken connection in one line. Nothing of its request was recorded."""
         self.receiver.refuse(f"connection from {client_address[0]} broke off: {sys.exc_info()[1]}")
 

@@ -1,6 +1,6 @@
-"""What a cluster of local processes looks like: its size, ports and intervals, and the agents' configuration.
+"""The settings of a local cluster: its size, ports and intervals, and the agents' configuration.
 
-Pure: says what the files hold, writes none.
+Pure: it returns file contents and writes nothing.
 """
 
 import json
@@ -17,16 +17,16 @@ LOCAL_FOLDER = Path(".outrider/local")
 """Where a cluster keeps its files, relative to the folder the command is run in."""
 
 PORTS_PER_AGENT = 10
-"""From one agent's first port to the next one's; HTTP, RPC, serf and Raft are the first four, as Nomad numbers them."""
+"""The size of each agent's port block. The first four are HTTP, RPC, serf and Raft, in Nomad's order."""
 SERVERS_MAX = 9
 RAFT_MULTIPLIER_MAX = 10
-"""What the configuration of an agent allows."""
+"""The highest value that an agent's configuration allows."""
 CLIENTS_MAX = 20
 PORT_MAX = 65_535
 
 
 class LocalRole(Enum):
-    """What a local process is; the value is the word in its name and on the screen."""
+    """The role of a local process. The value appears in its name and in the output."""
 
     SERVER = "server"
     CLIENT = "client"
@@ -63,7 +63,7 @@ class LocalAgent:
 
     @property
     def ports(self) -> dict[str, int]:
-        """The ports this agent listens on, by the word its configuration uses."""
+        """The ports this agent listens on, by their names in its configuration."""
         if self.role is LocalRole.CLIENT:
             return {"http": self.http}
         return {"http": self.http, "rpc": self.rpc, "serf": self.serf, "raft": self.raft}
@@ -71,9 +71,9 @@ class LocalAgent:
 
 @dataclass(frozen=True, slots=True)
 class TlsFiles:
-    """Where the certificates of a cluster that speaks TLS lie: those of each agent by its name, keys beside them.
+    """The paths of a TLS cluster's certificates and keys. An agent's files are named after the agent.
 
-    The authority and the pair of people and Prometheus have the names that `outrider tls` gives them.
+    The CA and the client certificate for users and Prometheus have the names that `outrider tls` gives them.
     """
 
     folder: Path
@@ -86,12 +86,12 @@ class TlsFiles:
 
     @property
     def authority_key(self) -> Path:
-        """Its key, for renewals; whoever has it can join the cluster."""
+        """The CA's key, kept for renewals. Anyone who has it can join the cluster."""
         return self.folder / "nomad-agent-ca-key.pem"
 
     @property
     def command_line(self) -> str:
-        """The name of the pair that people and Prometheus show."""
+        """The name of the client certificate and key for users and Prometheus."""
         return f"{self.region}-cli-nomad"
 
     def certificate(self, name: str) -> Path:
@@ -99,7 +99,7 @@ class TlsFiles:
         return self.folder / f"{name}.pem"
 
     def key(self, name: str) -> Path:
-        """Return the file of its key."""
+        """Return the path of the key for *name*."""
         return self.folder / f"{name}-key.pem"
 
 
@@ -113,13 +113,13 @@ def default_agent_command() -> tuple[str, ...]:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LocalSettings:
-    """Everything that decides a local cluster; ports are on 127.0.0.1.
+    """All settings of a local cluster. Ports are on 127.0.0.1.
 
-    Servers take blocks of `PORTS_PER_AGENT` from *port_base*, clients the blocks after them, servers of a second
-    region the last. Agents are spread over *zones*, their datacenters, in turn. Relays can stand between the
-    processes: *rpc_routes* names the port that a server advertises for RPC, with the two after it for serf and Raft,
-    *scrape_routes* the port by which Prometheus reaches an agent. *launchers* are the words before the commands of the
-    processes they name. Raises ValueError for sizes and ports that cannot be.
+    Blocks of `PORTS_PER_AGENT` ports start at *port_base*: first servers, then clients, then a second region's servers.
+    Agents are assigned round-robin to *zones*, their datacenters. With relays, *rpc_routes* has each server's
+    advertised RPC port, followed by its serf and Raft ports, and *scrape_routes* has the port at which Prometheus
+    reaches each agent. *launchers* maps process names to command prefixes. Raises ValueError for invalid sizes and
+    ports.
     """
 
     directory: Path = LOCAL_FOLDER
@@ -135,7 +135,7 @@ class LocalSettings:
     """Servers of a second region, watched by the same Prometheus."""
     far_region: str = "far"
     acl_token: str = ""
-    """With one, ACLs are enabled. It becomes the first token, and the second region replicates with it."""
+    """If set, ACLs are enabled with this bootstrap token. The second region also replicates with it."""
     labels_zones: bool = False
     """Whether the targets of Prometheus have the label `datacenter`."""
     port_base: int = 4646
@@ -143,7 +143,7 @@ class LocalSettings:
     alertmanager_port: int = 9093
     receiver_port: int = 9095
     exporter_port: int | None = None
-    """Where `outrider serve` watches the servers and their jobs; None for none."""
+    """The port of `outrider serve`; None to run without it."""
     second_exporter_port: int | None = None
     """Where a second `outrider serve` listens. It has its own state folder."""
     discovers_clients: bool = False
@@ -162,21 +162,21 @@ class LocalSettings:
     group_wait_seconds: float = 5.0
     group_interval_seconds: float = 60.0
     resend_delay_seconds: float | None = None
-    """How soon Prometheus repeats a firing alert to Alertmanager; None leaves Prometheus' own minute."""
+    """How soon Prometheus resends a firing alert to Alertmanager; None keeps its default of one minute."""
     tls: bool = False
-    """Whether agents speak TLS, mutual everywhere, with certificates of the cluster's own."""
+    """Whether agents use mutual TLS everywhere, with certificates generated for this cluster."""
     log_level: str = "INFO"
     raft_multiplier: int = 1
-    """How much slower Raft's times are: a machine that is used for much else costs a leader its lease of half a second."""
+    """Scales Raft's timeouts. On a busy machine, a leader can lose its default lease of half a second."""
     leave_on_interrupt: bool = False
     rpc_routes: Mapping[str, int] = field(default_factory=dict)
     scrape_routes: Mapping[str, int] = field(default_factory=dict)
     launchers: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     agent_command: tuple[str, ...] = field(default_factory=default_agent_command)
     nomad: Path | None = None
-    """The program of a real Nomad, which then runs as every agent; None for our own agent."""
+    """The path of a real Nomad binary to run for every agent; None for our own agent."""
     chroot_files: Mapping[str, str] = field(default_factory=dict)
-    """Files of this machine, and their paths for tasks of a real Nomad's exec driver; without any, that driver is off."""
+    """Maps host files to their chroot paths for a real Nomad's exec driver. If empty, that driver is disabled."""
     has_test_job: bool = False
     vault_url: str = ""
     """For a real Nomad: the Vault that gives tasks their secrets, and protects the servers' keyring."""
@@ -240,7 +240,7 @@ class LocalSettings:
 
     @property
     def client_agents(self) -> tuple[LocalAgent, ...]:
-        """Every agent that runs tasks; servers are among them where they are clients, too."""
+        """Every agent that runs tasks, including servers that are also clients."""
         both = self.server_agents if self.servers_are_clients else ()
         return (*both, *(agent for agent in self.agents if agent.role is LocalRole.CLIENT))
 
@@ -262,7 +262,7 @@ class LocalSettings:
 
     @property
     def tls_files(self) -> TlsFiles | None:
-        """Where its certificates lie; None for a cluster without TLS."""
+        """The paths of the cluster's certificates; None without TLS."""
         return TlsFiles(self.directory.absolute() / "tls", self.region) if self.tls else None
 
     @property
@@ -308,7 +308,7 @@ def server_config(
 ) -> str:
     """Return the agent file of *server*, called *name* if one is given.
 
-    Without *prometheus_metrics* it refuses to be scraped; one that does not *schedule* leaves evaluations to others.
+    Without *prometheus_metrics*, the server rejects scrapes. Without *schedules*, it runs no scheduler workers.
     """
     schedulers = "" if schedules else "  num_schedulers   = 0\n"
     raft = "" if settings.raft_multiplier == 1 else f"  raft_multiplier  = {settings.raft_multiplier}\n"
@@ -373,7 +373,7 @@ keyring "transit" {{
 
 
 def _client_blocks(settings: LocalSettings, *, has_docker: bool = False) -> str:
-    """Return what makes an agent a client."""
+    """Return the configuration blocks that make an agent a client."""
     servers = ", ".join(_quote(_rpc_address(settings, server)) for server in settings.server_agents)
     return f"""client {{
   enabled = true
@@ -398,13 +398,14 @@ consul {
   server_auto_join = false
 }
 """
-"""Keeps a real Nomad from asking its maker for updates, and Consul for its peers."""
+"""Disables a real Nomad's update check and its peer discovery through Consul."""
 
 
 def _alone(settings: LocalSettings, *, has_docker: bool) -> str:
-    """Return the options that keep a client of a real Nomad to itself.
+    """Return the options that isolate a real Nomad client from its environment.
 
-    Asking clouds, Consul and Vault takes minutes on some networks. The docker driver removes another Nomad's containers.
+    Fingerprinting clouds, Consul and Vault takes minutes on some networks. The docker driver removes another Nomad's
+    containers.
     """
     files = "".join(f"    {_quote(here)} = {_quote(there)}\n" for here, there in settings.chroot_files.items())
     chroot = f"  chroot_env {{\n{files}  }}\n" if files else ""
@@ -416,17 +417,17 @@ def _alone(settings: LocalSettings, *, has_docker: bool) -> str:
 
 
 def _rpc_address(settings: LocalSettings, server: LocalAgent) -> str:
-    """Return where clients and the other servers call *server*: past its relay where there is one."""
+    """Return the RPC address at which other agents reach *server*, through its relay if it has one."""
     return f"{LOOPBACK}:{settings.rpc_routes.get(server.name, server.rpc)}"
 
 
 def _common(settings: LocalSettings, agent: LocalAgent, *, prometheus_metrics: bool, name: str = "") -> str:
-    """Return what the files of servers and clients share."""
+    """Return the configuration that servers and clients share."""
     ports = "\n".join(f"  {name} = {port}" for name, port in agent.ports.items() if _knows(settings, name))
-    # As Nomad, an agent refuses to advertise loopback unless it is told to.
+    # Like Nomad, our agent advertises a loopback address only if it is set explicitly.
     addresses = dict.fromkeys(_ADVERTISED[agent.role], LOOPBACK)
     if agent.name in settings.rpc_routes:
-        # The others expect an agent's ports beside each other, so all three move.
+        # Peers expect an agent's three ports to be consecutive, so all three move.
         rpc = settings.rpc_routes[agent.name]
         addresses |= {name: f"{LOOPBACK}:{port}" for name, port in (("rpc", rpc), ("serf", rpc + 1), ("raft", rpc + 2))}
     advertised = "\n".join(
@@ -466,12 +467,12 @@ telemetry {{
 
 
 def _knows(settings: LocalSettings, port: str) -> bool:
-    """Tell whether the agents have a port called *port*: a real Nomad speaks Raft on the one for RPC."""
+    """Return whether the agents have a port called *port*. A real Nomad runs Raft on its RPC port."""
     return settings.nomad is None or port != "raft"
 
 
 def _tls_block(settings: LocalSettings, agent: LocalAgent) -> str:
-    """Return how *agent* speaks TLS; nothing where none is spoken."""
+    """Return the `tls` block of *agent*; empty without TLS."""
     files = settings.tls_files
     if files is None:
         return ""

@@ -1,7 +1,7 @@
-"""The certificates of a local cluster that speaks TLS: made when it begins, renewed, and shown to its agents.
+"""Creates and renews the certificates of a local TLS cluster, and supplies them to API clients.
 
-They are signed by an authority of the cluster's own, as `outrider tls` makes one, and lie below the cluster's folder. A
-file is replaced whole, so that nobody reads half of one.
+They are stored below the cluster's folder and signed by a per-cluster CA, like that of `outrider tls`. Files are
+replaced atomically.
 """
 
 import math
@@ -16,15 +16,15 @@ from telemetry.shared.whole_files import File, Way, write_files
 DAY_SECONDS = 86_400.0
 AUTHORITY_DAYS = 1_825
 CERTIFICATE_SECONDS = 365 * DAY_SECONDS
-"""Both as `outrider tls` makes them: no alert about their ends while a cluster is tried out."""
+"""Both lifetimes match `outrider tls`, so no expiry alert fires while someone tries out a cluster."""
 
 _ROLES = {LocalRole.SERVER: TlsRole.SERVER, LocalRole.CLIENT: TlsRole.CLIENT}
 
 
 def make_certificates(settings: LocalSettings, now: float) -> None:
-    """Make an authority and the certificates of all agents and of the command line; nothing where no TLS is spoken.
+    """Create a CA and certificates for all agents and the command line. Does nothing without TLS.
 
-    *now* is Unix seconds. Raises OSError when a file cannot be written.
+    *now* is Unix seconds. Raises OSError if a file cannot be written.
     """
     files = settings.tls_files
     if files is None:
@@ -37,9 +37,10 @@ def make_certificates(settings: LocalSettings, now: float) -> None:
 
 
 def renew_certificate(settings: LocalSettings, name: str, now: float, seconds: float = CERTIFICATE_SECONDS) -> None:
-    """Give the agent *name*, or the command line, a new key and a certificate that ends *seconds* after *now*.
+    """Give the agent *name*, or the command line, a new key and a certificate that expires *seconds* after *now*.
 
-    Who runs uses it once told to. Raises ValueError for a cluster without TLS, OSError when a file cannot be written.
+    A running agent uses it after a reload. Raises ValueError for a cluster without TLS, and OSError if a file cannot be
+    written.
     """
     files = files_of(settings)
     agents = {agent.name: agent for agent in settings.agents}
@@ -49,14 +50,14 @@ def renew_certificate(settings: LocalSettings, name: str, now: float, seconds: f
         else CertificateRequest(role=TlsRole.CLI, region=settings.region)
     )
     authority = Issued(files.authority.read_bytes(), files.authority_key.read_bytes())
-    # A certificate that ends earlier began earlier, because the alerts depend on its lifetime.
+    # Backdate a certificate that expires soon, because the alerts depend on its total lifetime.
     days = math.ceil(max(seconds, CERTIFICATE_SECONDS) / DAY_SECONDS)
     issued = issue_certificate(now + seconds - days * DAY_SECONDS, days, request, authority)
     _save(issued, files.certificate(name), files.key(name))
 
 
 def files_of(settings: LocalSettings) -> TlsFiles:
-    """Return where the certificates lie; raises ValueError for a cluster without TLS."""
+    """Return the certificate paths; raises ValueError for a cluster without TLS."""
     files = settings.tls_files
     if files is None:
         raise ValueError(f"the cluster in {settings.directory} does not use TLS")
@@ -64,7 +65,7 @@ def files_of(settings: LocalSettings) -> TlsFiles:
 
 
 def api_of(settings: LocalSettings, agent: LocalAgent, timeout_seconds: float) -> ApiSettings:
-    """Return how the API of *agent* is asked, with the certificate of the command line where TLS is spoken."""
+    """Return the API settings for *agent*. With TLS, they use the command line's certificate."""
     files = settings.tls_files
     if files is None:
         return ApiSettings(address=settings.url(agent), timeout_seconds=timeout_seconds, token=settings.acl_token)
@@ -79,7 +80,7 @@ def api_of(settings: LocalSettings, agent: LocalAgent, timeout_seconds: float) -
 
 
 def credential_flags(settings: LocalSettings) -> tuple[str, ...]:
-    """Return what a command is told so that agents answer it; nothing where no TLS is spoken."""
+    """Return the TLS flags that a command needs to reach the agents; empty without TLS."""
     files = settings.tls_files
     if files is None:
         return ()

@@ -23,14 +23,14 @@ EXPIRY = 240.0
 _DELIVERY = 30.0
 """A page may arrive this long after its cause has ended."""
 _LINGERS = 100.0
-"""Until a page ends: 90 s and a `group_interval` of 10 s, or 40 s and one of 60 s."""
+"""Time for a page to resolve: 90 s plus a 10 s `group_interval`, or 40 s plus a 60 s `group_interval`."""
 _NEW_OUTAGE = 20.0
-"""After a shorter recovery, the page of the outage before may go on."""
+"""If the cluster recovers for less than this, the previous outage's page may stay open."""
 _PROBE = 1.0
 """An outage begins up to this long after the last write that succeeded."""
 _CUT_OFF = "cut off"
 _RULES_FAIL = "OutriderRulesFailing"
-"""Only a warning, but no fault of the drill may make a rule fail."""
+"""This alert is only a warning, but it is judged because no fault may make a rule fail."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -42,11 +42,11 @@ class Duty:
     possible: Spans
     within: float
     blind: Spans
-    """The clock stands still meanwhile."""
+    """Periods that do not count towards the deadline."""
     covered: Spans = field(default_factory=Spans)
-    """Another page reports the outage meanwhile."""
+    """Periods in which another page reports the outage."""
     cut_off: Spans = field(default_factory=Spans)
-    """The first of `alerts` may page meanwhile, if it says that the monitoring may be cut off."""
+    """Periods in which the first of `alerts` may page, if it says that the monitoring may be cut off."""
 
 
 def _duties(record: Record, sight: Sight, pages: Sequence[Incident]) -> list[Duty]:
@@ -88,7 +88,7 @@ def _duties(record: Record, sight: Sight, pages: Sequence[Incident]) -> list[Dut
 
 
 def _is_raised_warning(record: Record, sight: Sight, page: Incident) -> bool:
-    """Tell whether a job had trouble, and its `meta` made all its alerts critical, such as NomadJobCrashLooping."""
+    """Return whether a job had trouble, and its `meta` made all its alerts critical, such as NomadJobCrashLooping."""
     job = page.first.job
     paged = next((notice.at for notice in page.notices if notice.severity == CRITICAL), page.opened)
     own = [act for act in record.acts if act.target == job]
@@ -103,7 +103,7 @@ def _is_raised_warning(record: Record, sight: Sight, page: Incident) -> bool:
 
 
 class ClusterJudge:
-    """The pages of one record."""
+    """Judges the cluster pages of one record."""
 
     def __init__(self, record: Record, sight: Sight, incidents: Sequence[Incident]) -> None:
         self._end, self._slower, self._ends_later = record.seconds, record.slower, record.ends_later
@@ -114,7 +114,7 @@ class ClusterJudge:
         self._duties = _duties(record, sight, self._pages)
 
     def violations(self) -> Iterator[Violation]:
-        """Return what broke a promise. A page that no duty knows is false."""
+        """Return the broken promises. A page that belongs to no duty is a false page."""
         for page in self._pages:
             duty = next((duty for duty in self._duties if page.alert in duty.alerts), None)
             if duty is None or not self._after(duty, self._causes(duty, page), _DELIVERY).has(page.opened):
@@ -129,7 +129,7 @@ class ClusterJudge:
                 yield from self._not_one_page(duty, start, end)
 
     def seconds_to_page(self) -> dict[str, list[float]]:
-        """Return for each duty how long the pages took that had to come; infinity for those that did not."""
+        """Return the latency of each required page, by duty; infinity for a page that never arrived."""
         return {
             " or ".join(duty.alerts): [self._paged(duty, start, end) - start for start, end, _ in self._musts(duty)]
             for duty in self._duties
@@ -175,7 +175,7 @@ class ClusterJudge:
             yield Violation(Promise.NO_LATE_PAGE, start, deadline, f"{what}, and came at {paged:.0f} s")
 
     def _not_one_page(self, duty: Duty, start: float, end: float) -> Iterator[Violation]:
-        """An outage opens one incident, which stays open until its end. The first page of the outage before may be late."""
+        """Check that an outage opens one incident, open until it ends. The previous outage's first page may be late."""
         until = min([end + self._slower, *(first for first, _ in duty.possible if first > end)])
         own = [page for page in self._of(duty) if start <= page.opened <= until]
         late = {self._paged(duty, first, last) for first, last in duty.certain if last < start}

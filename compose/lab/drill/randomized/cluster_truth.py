@@ -21,8 +21,11 @@ _SHARE = 0.2
 _ONE_OUTAGE = 600.0
 _YOUNGER = 10.0
 _REPLACED_AHEAD = 300.0
-"""The promise's limits: how many clients are many, how far apart the losses of one outage are, by how much a
-replacement is younger than the lost client, and how long before the loss it may register."""
+"""The promise's limits.
+
+_MANY and _SHARE define "many clients". Losses at most _ONE_OUTAGE apart are one outage. A replacement is at least
+_YOUNGER seconds newer than the lost client, and may register up to _REPLACED_AHEAD before the loss.
+"""
 _HEARTBEAT = 30.0
 """A client is lost up to this long before Nomad lists it as down."""
 _FAILOVER_TTL = 300.0
@@ -37,7 +40,7 @@ class _Loss:
 
 
 class ManyClients:
-    """One reading of when too many clients were missing. Every doubt counts against a loss if it *is_certain*."""
+    """Finds when too many clients were missing. With *is_certain*, doubtful losses do not count."""
 
     def __init__(self, record: Record, *, is_certain: bool) -> None:
         self._record = record = _with_unlisted_losses(record, is_certain=is_certain)
@@ -74,7 +77,7 @@ class ManyClients:
         return most >= _MANY and most / whole >= _SHARE
 
     def _unreplaced(self, losses: Sequence[_Loss], ready: Sequence[Listing], time: float) -> list[_Loss]:
-        """Give each loss the oldest client that can replace it, and return the losses that get none."""
+        """Match each loss with the oldest client that can replace it, and return the unmatched losses."""
         free = sorted(self._joined[each.client] for each in ready)
         # A new client may have taken the place of one that Nomad has purged since.
         gone = [] if self._is_certain else self._gone(time)
@@ -100,7 +103,7 @@ class ManyClients:
 
 
 def _with_unlisted_losses(record: Record, *, is_certain: bool) -> Record:
-    """Return the record with the clients as down that were dead while a new leader still listed them as ready."""
+    """Return the record with dead clients marked as down, even while a new leader still listed them as ready."""
     elections = during(record, Kind.LEADER_KILLED, Kind.SERVER_KILLED, Kind.QUORUM_LOST).moved(0, _FAILOVER_TTL)
     together = Spans((act.made + _HEARTBEAT, act.ended) for act in record.acts if act.part == WITH_LEADER)
     absent, listings = {host.name: _absent(record, host) for host in record.hosts}, []
@@ -131,7 +134,7 @@ def zones_down(record: Record, *, is_certain: bool) -> Spans:
 def _dead(record: Record, host: Host, *, is_certain: bool) -> Spans:
     if is_certain:
         return surely_during(record, *_KILLED, target=host.name)
-    # Nobody can tell a client that Nomad has lost from a dead one.
+    # A client that Nomad has lost is indistinguishable from a dead client.
     lost = Spans(
         (each.start, each.end) for each in record.listings if each.client == host.name and each.status != "ready"
     )

@@ -1,7 +1,7 @@
-"""A network namespace for one drill, and cuts in it.
+"""A network namespace for one drill, and firewall rules that cut connections in it.
 
-All processes share 127.0.0.1. Callers that can be cut run with their own group ID, which marks their connections.
-The drill's own connections have no mark, so no cut changes what it knows.
+All processes share 127.0.0.1. Callers that can be cut run with a separate group ID, which marks their connections. The
+drill's own connections have no mark, so cuts do not affect its observations.
 """
 
 import ctypes
@@ -28,7 +28,7 @@ class Caller(IntEnum):
 
     @property
     def launcher(self) -> tuple[str, ...]:
-        """The words before the command of such a process."""
+        """The command prefix that runs a process with this group ID."""
         return "setpriv", f"--regid={self.value}", "--keep-groups"
 
 

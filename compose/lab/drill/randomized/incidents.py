@@ -26,7 +26,7 @@ class Incident:
 
     @property
     def opened(self) -> float:
-        """When that arrived."""
+        """When the first notice arrived."""
         return self.first.at
 
     @property

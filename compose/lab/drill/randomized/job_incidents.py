@@ -1,4 +1,4 @@
-"""Judges the incidents about one task group: one for each outage, with the severity and the team of its start."""
+"""Judges a task group's incidents: each outage must open one, with the severity and team set when it began."""
 
 from collections.abc import Iterator, Sequence
 from itertools import pairwise
@@ -14,11 +14,11 @@ _EARLIEST_PAGE = 30.0 - MARGIN
 
 
 def violations(record: Record, truth: GroupTruth, incidents: Sequence[Incident]) -> Iterator[Violation]:
-    """Return the second pages and the wrong labels."""
+    """Return the duplicate pages and the wrong labels."""
     job, group = truth.job.key, truth.group.name
     own = [each for each in incidents if (each.alert, each.first.job, each.first.group) == (JOB_DOWN, job, group)]
     for outage in truth.unresolvable:
-        # An earlier page may be the delayed one of the outage before.
+        # A page before this time may be a late page for the previous outage.
         first = truth.blind.after(outage.start, _EARLIEST_PAGE)
         ended = max((each.end for each in truth.possible if each.end <= outage.stopped), default=0.0)
         # An update of a shared incident that began during an earlier outage is not a page about this one.

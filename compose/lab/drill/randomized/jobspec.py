@@ -21,7 +21,7 @@ _SCRIPT = """exec 3<>/dev/tcp/{host}/{port} || exit 9
 echo "$DRILL_TASK $NOMAD_ALLOC_ID $NOMAD_ALLOC_INDEX $DRILL_CLIENT" >&3
 read -r code <&3 || exit 9
 exit $code"""
-"""Only builtins: a task costs no CPU while it runs, and its connection closes however it dies."""
+"""The script uses only builtins, so a running task costs no CPU, and its connection closes however it dies."""
 _NEEDS: dict[str, dict[str, Any]] = {
     "": {},
     "vault": {"Vault": {}},
@@ -35,9 +35,9 @@ _TEMPLATE = {
 
 @dataclass(frozen=True, slots=True)
 class Release:
-    """What operations have changed in a job. A new `number` replaces every allocation.
+    """The changes that operations have made to a job. A new `number` replaces every allocation.
 
-    The main tasks of a bad release crash. A release with `slow_seconds` has a prestart task that takes so long.
+    The main tasks of a bad release crash. `slow_seconds` adds a prestart task of that duration.
     """
 
     number: int = 0
@@ -60,7 +60,7 @@ class Ports:
 
 
 def body(job: Job, number: int, release: Release, ports: Ports) -> dict[str, Any]:
-    """Return the request that registers *job*, which tasks and checks call by its *number*."""
+    """Return the request that registers *job*. Its tasks and checks identify the job by *number*."""
     meta = {
         "outrider_team": job.team,
         "outrider_alerts": "off" if release.alerts_off else "",

@@ -1,4 +1,4 @@
-"""Holds what the receivers got against the promises. It knows the promises, and nothing of how they are kept."""
+"""Checks the received notifications against the promises, without knowing how the promises are implemented."""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
@@ -37,7 +37,7 @@ TOGETHER = 10
 MUST_PAGE = DUE + 2 * MARGIN
 """Nomad's clients report a change some seconds late, so a certain outage gets two margins."""
 _DELIVERY = PAGED_WITHIN - DUE
-"""For a scrape, an evaluation and `group_wait`."""
+"""Time for a scrape, an evaluation and `group_wait`."""
 _SEEN_DOWN = 2.0
 """A client reports changes in batches, so Nomad may never show a shorter break."""
 _SERVE_DOWN = "OutriderExporterDown"
@@ -66,7 +66,7 @@ class Judgement:
     seconds_to_page: tuple[float, ...]
     blind_seconds: float
     cluster_pages: dict[str, list[float]]
-    """For each promise about the cluster, the seconds to each page that had to come."""
+    """The latency in seconds of each required page, by cluster promise."""
 
     @property
     def has_proof(self) -> bool:
@@ -141,12 +141,12 @@ def _deadline(truth: GroupTruth, outage: Outage, slower: float) -> float | None:
 
 
 def _may_page(outage: Outage) -> float | None:
-    """Return the first moment at which a page about a possible outage is true."""
+    """Return the earliest time at which a page about a possible outage is justified."""
     return next((start for start, _ in outage.down.within(outage.start + DUE - MARGIN, outage.end)), None)
 
 
 def _true_pages(truth: GroupTruth, delivery: float) -> Spans:
-    """Return when a page about the group is true, if it may take *delivery* seconds to arrive."""
+    """Return the periods in which a page about the group is justified, allowing *delivery* seconds to arrive."""
     true = Spans(
         (first, truth.blind.after(outage.end, delivery))
         for outage in truth.possible
@@ -165,7 +165,7 @@ class _Case:
     receiver: str
     pages: Sequence[Page]
     of_job: Sequence[GroupTruth]
-    """A list names the job while any of its groups is down."""
+    """All groups of the job. A list notification names the job while any of them is down."""
     slower: float
     threads: Sequence[Thread]
     ends_later: float
@@ -231,16 +231,19 @@ class _Case:
                 yield self._violation(Promise.NO_MISSED_PAGE, outage.stopped, deadline, what)
 
     def _began(self, outage: Outage) -> float:
-        """Return when the trouble began that may have lasted into *outage*, as far as Outrider could see."""
+        """Return the start of the trouble that, from Outrider's view, may have continued into *outage*."""
         joined = Spans((each.stopped, self.truth.blind.after(each.end, MARGIN)) for each in self.truth.possible)
         return next((start for start, end in joined if start <= outage.start <= end), outage.stopped)
 
     def _is_about(self, page: Page, outage: Outage) -> bool:
-        """A list stays open for minutes after its job is back. It neither reports nor resolves the job's next outage."""
+        """Return whether *page* covers *outage*. An older list does not, though it stays open minutes after a recovery."""
         return not page.is_listed or page.opened >= self._began(outage)
 
     def is_shared(self, outage: Outage, deadline: float) -> bool:
-        """Tell whether an incident paged in time, stayed open, and named the job. With a cause, its update may name it."""
+        """Return whether an incident paged in time, stayed open, and named the job.
+
+        If the incident has a known cause, naming the job in its update is enough.
+        """
         for each in self.threads:
             has_cause = "cause unknown" not in each.first.title
             named_by = self.sight.mute.after(deadline, UPDATE) if has_cause else deadline
@@ -251,7 +254,7 @@ class _Case:
         return False
 
     def _false(self, page: Page) -> Iterator[Violation]:
-        """A page needs an outage that lasted long enough, and must end after it."""
+        """Check that each page had a long enough outage, and resolved after it."""
         stale = self.ends_later * self._is_update(page)  # An update lists a job until its end reaches Alertmanager.
         if not _true_pages(self.truth, _DELIVERY + self.slower + stale).has(page.opened):
             what = f"a page came without an outage of {DUE - MARGIN:.0f} s"
@@ -283,14 +286,14 @@ class _Case:
                 yield self._violation(Promise.NO_FALSE_RESOLVED, outage.stopped, page.closed, what)
 
     def _is_superseded(self, page: Page, outage: Outage) -> bool:
-        """The end of a list says that a job which is down again has its own notification."""
+        """Return whether a list may resolve during *outage*: a job that is down again gets a separate notification."""
         others = any(each is not page and each.opened < page.closed < each.closed for each in self.pages)
         later = replace(self, threads=[each for each in self.threads if each.first.at > page.opened])
         return page.is_listed and (others or not self._is_about(page, outage) or later.is_shared(outage, page.closed))
 
 
 def _lacks(page: Page, truth: GroupTruth, slower: float) -> Iterator[str]:
-    """Return what the notification about one job does not say."""
+    """Yield the details that are missing from a notification about one job."""
     job, text = truth.job, words(page.first.text)
     if not names(words(page.first.title), job.key):
         yield "the title does not name the job"
@@ -317,7 +320,7 @@ def _only_cause(truth: GroupTruth, time: float, slower: float) -> str:
 
 
 def _wrong_grouping(record: Record, sight: Sight, readers: dict[str, Reader]) -> Iterator[Violation]:
-    """Operators get many jobs in one list, owners never, and every message names a job."""
+    """Check that operators get many jobs as one list, owners never get lists, and every message names a job."""
     got = {name: reader.pages for name, reader in readers.items()}
     for message in sorted({page.first for page in got[OWNERS] if page.is_listed}, key=lambda message: message.at):
         yield Violation(Promise.NAMES_WHAT_BROKE, message.at, message.at, f"{OWNERS}: got a list of jobs")

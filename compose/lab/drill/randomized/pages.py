@@ -27,7 +27,7 @@ Key = tuple[str, str, str]
 
 @dataclass(frozen=True, slots=True)
 class Page:
-    """What a receiver knows to be firing, from its first message until it is reported as over."""
+    """A firing alert as a receiver sees it, from its first message until it is reported as resolved."""
 
     alert: str
     job: str
@@ -54,7 +54,7 @@ class Thread:
 
 
 def incident_of(message: Message) -> str:
-    """Return the number of the shared incident that a message is about as a whole; nothing for other messages."""
+    """Return the incident number if the message is about a whole shared incident; otherwise ""."""
     found = _INCIDENT.search(message.text)
     is_whole = "Open the incident" in message.text or "Every alert of this incident" in message.text
     return found[1] if found and is_whole else ""
@@ -135,7 +135,7 @@ class Reader:
             self.nameless.append(message)
 
     def _set(self, keys: Iterable[Key], message: Message, *, is_firing: bool) -> None:
-        """The end of a job's earlier incident leaves its page open, if the message says so."""
+        """Open or close the pages for *keys*. A "resolved" that says it is about an earlier incident closes no page."""
         shared = _INCIDENT.findall(message.text)[:1]
         for key in keys:
             if is_firing:
@@ -146,7 +146,7 @@ class Reader:
 
 
 def _groups(job: Job, lines: Iterable[str]) -> list[Key]:
-    """Return the group that each line is about: the first that it names."""
+    """Return the first group that each line names."""
     pattern = re.compile("|".join(rf"\b{re.escape(group.name)}\b" for group in job.groups))
     return [(JOB_DOWN, job.key, found[0]) for line in lines if (found := pattern.search(line))]
 
@@ -157,7 +157,7 @@ def words(text: str) -> str:
 
 
 def names(text: str, *wanted: str) -> bool:
-    """Tell whether *text* has each of *wanted* as a whole name."""
+    """Return whether *text* has each of *wanted* as a whole name."""
     return all(re.search(rf"(?<![\w-]){re.escape(name)}(?![\w-])", text) for name in wanted)
 
 

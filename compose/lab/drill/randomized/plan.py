@@ -32,9 +32,9 @@ LATE_NAMESPACE = "late"
 """Created while the drill runs."""
 JOBS = 20
 WARM_UP_SECONDS = 35.0
-"""Until the first fault: jobs must have served."""
+"""The delay before the first fault, so that the jobs have started serving."""
 _CALM_SECONDS = 60.0
-"""A job that a scene breaks has no other step this long before and after."""
+"""If a scene breaks a job, no other step touches that job for this long before and after."""
 NAMES = (
     "billing", "search", "mailer", "ledger", "gateway", "resizer", "indexer", "checkout", "catalog", "reports",
     "uploads", "pricing", "tickets", "ratings", 'quo"te', "a&b<c>", "zählung+1", "team/api", "{{.x}}*", "back\\slash",
@@ -73,7 +73,7 @@ class Abilities:
 
     @property
     def left_out(self) -> list[str]:
-        """What a plan for these agents lacks, in words."""
+        """Names the features that plans for these agents leave out."""
         parts = (
             ("Nomad service checks", self.checks),
             ("primary and replica", self.pairs or not self.checks),

@@ -30,16 +30,16 @@ class Prober:
         self._marks: list[Mark] = []
         self._listings: list[Listing] = []
         self._current: dict[tuple[str, str, bool], int] = {}
-        """The place in `_listings` of each entry in Nomad's latest list."""
+        """The index in `_listings` of each entry in Nomad's latest list."""
         self.writes: list[float] = []
 
     def listings(self) -> tuple[Listing, ...]:
-        """Return every state of every client. Those that go on end now."""
+        """Return every state of every client. Ongoing states get the current time as their end."""
         now = self._now()
         return tuple(msgspec.structs.replace(each, end=min(each.end, now)) for each in tuple(self._listings))
 
     def marks(self) -> tuple[Mark, ...]:
-        """Return the times in which clients with jobs were not ready. Those that go on end now."""
+        """Return the periods in which clients with jobs were not ready. Ongoing periods end at the current time."""
         return (*self._marks, *(Mark(name, since, self._now()) for name, since in dict(self._down_since).items()))
 
     def run(self) -> None:

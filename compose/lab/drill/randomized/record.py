@@ -12,7 +12,7 @@ CHECK_SECONDS = 5.0
 """The interval of every service check."""
 
 CLIENTS = ("client-1", "client-2", "client-3")
-"""The clients that run jobs. All others are spares, which come and go without excusing a page about a job."""
+"""The clients that run jobs. All others are spares, whose arrival or loss never justifies a page about a job."""
 ZONES = ("dc1", "dc2", "dc3")
 SERVES = ("exporter", "exporter-2")
 CRITICAL, WARNING = "critical", "warning"
@@ -24,7 +24,7 @@ SIDECAR = "proxy"
 PRESTART = "migrate"
 PRIMARY = "db-primary"
 REPLICA = "db-replica"
-"""The check of the first passes on the allocation with index 0, that of the second on all others."""
+"""The primary's check passes on the allocation with index 0, and the replica's check on all others."""
 
 VARIABLE = "nomad/jobs"
 """Every task of a namespace may read this variable."""
@@ -32,7 +32,7 @@ REGISTRY = "registry.test"
 
 
 class Story(Enum):
-    """What a drill draws. The value is that of `--plan`."""
+    """The kind of plan, as given to `--plan`."""
 
     MIXED = "mixed"
     CASCADES = "cascades"
@@ -122,7 +122,7 @@ class Kind(Enum):
 
 
 PARTS = frozenset({Kind.SERVER_KILLED, Kind.CLIENT_TERMINATED})
-"""Never drawn: other steps record them, to name the hosts that they hit."""
+"""Kinds that are never planned directly. Other steps record them to name the affected hosts."""
 MIXED = frozenset(Kind) - {Kind.CASCADE, Kind.REBOOT, Kind.ROLLING_RESTART, Kind.SERVER_REPLACED}
 """The kinds of the default plan."""
 CUTS = frozenset({
@@ -183,7 +183,7 @@ class Step(msgspec.Struct, frozen=True, kw_only=True):
     runs: float = 0.0
 
     def is_near(self, other: "Step", seconds: float) -> bool:
-        """Tell whether the steps overlap, or are less than *seconds* apart."""
+        """Return whether the steps overlap, or are less than *seconds* apart."""
         return self.at < other.at + other.seconds + seconds and other.at < self.at + self.seconds + seconds
 
 
@@ -215,7 +215,7 @@ class Life(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Mark(msgspec.Struct, frozen=True):
-    """A time in which Nomad called a client down or disconnected."""
+    """A period in which Nomad listed a client as down or disconnected."""
 
     client: str
     start: float
@@ -289,11 +289,11 @@ class Record(msgspec.Struct, frozen=True, kw_only=True):
     notices: tuple[Notice, ...] = ()
     notes: tuple[str, ...] = ()
     failure: str = ""
-    """The error that broke the drill off, if any."""
+    """The error that aborted the drill, if any."""
     stack: str = ""
     """The stack that sent the messages; empty for the cluster's own Prometheus."""
     slower: float = 0.0
-    """By how many seconds the stack's promise for a page is longer than that of the default settings."""
+    """How many seconds later than the default settings this stack promises to page."""
     story: Story = Story.MIXED
 
     @property

@@ -98,7 +98,7 @@ class Region(Stage):
             super().send(each, number)
 
     def restart(self, name: str) -> None:
-        """Start a process again on its data, or both serve processes."""
+        """Restart a process, or both serve processes, with the existing data."""
         if name == EXPORTER:
             self.restart_serves(SERVES)
         else:

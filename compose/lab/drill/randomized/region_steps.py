@@ -10,7 +10,7 @@ from compose.lab.drill.randomized.region import Region
 from compose.lab.drill.randomized.steps import Change, Steps
 
 _AT_ONCE = 2
-"""Clients that are added or removed together. Losing as many must page."""
+"""How many clients are added or removed together. Losing this many must page."""
 _LOSS_PERCENT = 20
 _FIRST_LOSS_SECONDS = 48.0
 _BACK_SECONDS = 25.0
@@ -28,7 +28,7 @@ class RegionSteps:
         self._pause = pause
 
     def changes(self) -> dict[Kind, Change]:
-        """Return how each kind is made."""
+        """Return the implementation of each kind of step."""
         return {
             Kind.OLD_DEAD_CLIENT: self._old_dead_client,
             Kind.CLIENT_TERMINATED: self._terminated,

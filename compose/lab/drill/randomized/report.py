@@ -35,7 +35,7 @@ def time_line(record: Record, violation: Violation) -> list[Event]:
     first, last = violation.since - _BEFORE_SECONDS, min(violation.at + _AFTER_SECONDS, record.seconds)
     events = [(violation.at, f"VIOLATION: {violation.promise.value}")]
     for start, end, begins, ends in _lasting(record, violation.job):
-        # What began earlier and still lasts is part of the story.
+        # Include events that began before the window and are still ongoing.
         if start < last and end > first:
             events += [(start, begins), *([(end, ends)] if ends and end < last else [])]
     job = next((job for job in record.jobs if job.key == violation.job), None)
@@ -53,7 +53,7 @@ def _is_relevant(message: Message, job: Job | None) -> bool:
 
 
 def _lasting(record: Record, job: str) -> Iterator[tuple[float, float, str, str]]:
-    """Return the start and the end of everything that lasted, and words for both."""
+    """Return the start and end of every event with a duration, and a description of each."""
     keys = {each.key for each in record.jobs}
     for act in record.acts:
         if act.kind is not Kind.REGISTER and (act.target == job or act.target not in keys):

@@ -33,13 +33,13 @@ from telemetry.shared.clock import Clock
 _SAVE_SECONDS = 60.0
 _JOIN_SECONDS = 20.0
 _MAY_BE_REFUSED = frozenset({Kind.RESTART, Kind.ALLOC_STOP, Kind.PRESTART_HANGS})
-"""They name an allocation, which may be gone or out of reach by then. Any other refusal breaks the drill off."""
+"""These steps name an allocation, which may be gone or unreachable. Any other rejected step aborts the drill."""
 
 
 def abilities_of(version: str) -> Abilities:
     """Return what a version of Nomad supports; the empty version is Outrider's agent."""
-    # Earlier versions have no checks of their own, or do not put the allocation's ID into a check's path. Before 1.9.7
-    # an update in place takes that ID out again, and without it a primary cannot be told from a replica.
+    # Nomad before 1.6 has no native checks, or does not interpolate the allocation ID into a check's path. Before
+    # 1.9.7, an in-place update removes that ID, which is needed to distinguish a primary from a replica.
     return Abilities(checks=_is_at_least(version, 1, 6), disconnect=bool(version), pairs=_is_at_least(version, 1, 9, 7))
 
 
@@ -48,7 +48,7 @@ def _is_at_least(version: str, *numbers: int) -> bool:
 
 
 class RandomDrill:
-    """One drill on a cluster of its own."""
+    """One drill on a dedicated cluster."""
 
     def __init__(
         self, seed: int, seconds: float, version: str, settings: StageSettings, pause: Pause, clock: Clock
@@ -126,7 +126,7 @@ class RandomDrill:
         self._watched = self._now()
 
     def _expect_checks(self) -> None:
-        """The judge takes it that checks pass, so the drill must not go on if Nomad does not run them."""
+        """Abort the drill if Nomad runs no service checks, because the judge assumes that they pass."""
         if any(group.services for job in self._plan.jobs for group in job.groups) and not self._witness.is_checked:
             self._failure = f"at {self._now():.0f} s: no service check has reached the drill"
             self._pause.stop()
@@ -145,7 +145,7 @@ class RandomDrill:
             except Stopped:
                 pass
             except Exception as error:  # noqa: BLE001
-                # After a step that was half made, the record would not be the truth.
+                # Abort: after a half-finished step, the record would be inaccurate.
                 if not self._pause.is_stopped:
                     self._failure = f"at {self._now():.0f} s: {error!r} in {arguments}"
                     self._pause.stop()

@@ -14,12 +14,12 @@ from msgspec.structs import replace
 from compose.lab.drill.randomized.record import CLIENTS, NEW_FIRST, OLD_FIRST, SERVES, WITH_LEADER, ZONES, Kind, Step
 
 _ROUND_SECONDS = 1_800
-"""In this time every kind is drawn."""
+"""Every kind of step is drawn within this time."""
 _SCALING_ROUNDS = 3
 """A round adds four clients, and a local cluster has ports for 20."""
 _SCALING = {Kind.SCALE_OUT, Kind.SCALE_IN, Kind.CLIENTS_REPLACED}
 _APART_SECONDS = 15.0
-"""For a restarted process, before the next step that claims it."""
+"""Recovery time for a restarted process before the next step that claims it."""
 _TRIES = 500
 
 Scene = tuple[float, list[Step]]
@@ -27,7 +27,7 @@ Scene = tuple[float, list[Step]]
 
 
 class Claim(Enum):
-    """Parts of the cluster that only one step at a time may change. The value has the kinds that do."""
+    """Parts of the cluster that only one step at a time may change. The value lists the kinds that change the part."""
 
     CLIENTS = (
         Kind.CLIENT_KILLED, Kind.CLIENT_PAUSED, Kind.DRAIN, Kind.CLIENTS_LOST, Kind.ZONE_LOST, Kind.CLIENTS_CUT,
@@ -68,7 +68,7 @@ def _fits(step: Step, others: list[Step]) -> bool:
 
 
 def _whole(step: Step) -> Step:
-    """Return a step with all the time that it takes. The first of two losses, with the restart, is as long as the second."""
+    """Return *step* with its full duration. For a double quorum loss, the first loss and the restart double it."""
     return replace(step, seconds=2 * step.seconds) if step.kind is Kind.QUORUM_LOST_TWICE else step
 
 
@@ -88,7 +88,7 @@ def _step(kind: Kind, seconds: float = 0.0, *, at: float = 0.0, target: str = ""
 
 
 def _seeing(rng: random.Random) -> list[Scene]:
-    """Each begins with a pause, in which Outrider recovers from the scene before."""
+    """Return the scenes that do not blind Outrider. Each starts with a pause to recover from the previous scene."""
     between = rng.uniform
     return [
         (115, [_step(Kind.CLIENTS_LOST, between(60, 80), at=20, part=rng.choice(("", WITH_LEADER)))]),

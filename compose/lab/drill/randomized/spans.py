@@ -44,7 +44,7 @@ class Spans:
         return self & Spans([(start, end)])
 
     def has(self, time: float) -> bool:
-        """Tell whether *time* is in the set."""
+        """Return whether *time* is in the set."""
         return any(start <= time <= end for start, end in self)
 
     def moved(self, starts: float, ends: float) -> "Spans":
@@ -52,7 +52,7 @@ class Spans:
         return Spans((start + starts, end + ends) for start, end in self)
 
     def after(self, time: float, seconds: float) -> float:
-        """Return when *seconds* have passed since *time*, on a clock that stands still during these spans."""
+        """Return the time *seconds* after *time*, not counting time inside these spans."""
         for start, end in self:
             if end <= time:
                 continue

@@ -45,9 +45,9 @@ _NO_LEADER = (
     "no path to region",
     "shutdown",
 )
-"""Words of an error that passes with an election. Nomad answers 500 to a wrong request, too."""
+"""Substrings of errors that an election fixes. The status is no help: Nomad also returns 500 for bad requests."""
 _DONE = ("not found", "cannot find", "current version")
-"""Words of an error which says that an earlier attempt, whose answer was lost, took effect."""
+"""Substrings of errors that mean an earlier attempt succeeded, although its response was lost."""
 
 Ask = Callable[[NomadApi], Any]
 
@@ -61,7 +61,7 @@ class StageSettings:
     tools: Path
     nomad: Path | None = None
     stacks: tuple[Stack, ...] = ()
-    """If there are any, they watch the cluster instead of its own Prometheus."""
+    """If set, these stacks replace the cluster's own Prometheus."""
     stack_ports: int = 0
     firewall: Firewall | None = None
     """None if the drill has no network namespace."""
@@ -188,7 +188,7 @@ class Stage:
         self.ask(lambda api: api.put(f"/v1/namespace/{name}", {"Name": name}))
 
     def set_policy(self, *, reads_jobs: bool) -> None:
-        """Write the exporter's policy: the shipped one, or that without its rights in namespaces."""
+        """Write the exporter's shipped policy. Omit its namespace rules unless *reads_jobs* is set."""
         rules = _POLICY.read_text("utf-8")
         body = {"Name": _POLICY_NAME, "Rules": rules if reads_jobs else rules.partition('namespace "*"')[0]}
         self.ask(lambda api: api.put(f"/v1/acl/policy/{_POLICY_NAME}", body))
@@ -245,7 +245,7 @@ class Stage:
             stack.send(client, signal.SIGKILL)
 
     def restart(self, name: str) -> None:
-        """Start a process again on its data. For a part of the monitoring, return once it answers."""
+        """Restart a process with its existing data. For a monitoring process, wait until it responds."""
         is_of_stacks = self.stacks and name in _WATCHERS
         with self._lock:
             if not is_of_stacks:
@@ -262,7 +262,7 @@ class Stage:
 
 
 def mailbox(stack: str, receiver: str) -> str:
-    """Return the path at which the drill takes the messages of a stack for a receiver."""
+    """Return the URL path at which the drill receives a stack's messages for a receiver."""
     return f"{stack}.{receiver}" if stack else receiver
 
 

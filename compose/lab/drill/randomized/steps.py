@@ -24,11 +24,11 @@ from compose.lab.local.settings import LocalRole
 from telemetry.apis.nomad_api import ApiFailure
 
 NEVER = 1e9
-"""The time of what has not happened yet."""
+"""The timestamp of an event that has not happened yet."""
 _REPAIR_SECONDS = 25.0
-"""After a fault, a person deploys a job that has not come back in this time."""
+"""If a job has not recovered this long after a fault, the drill redeploys it, as a person would."""
 _ALLOCATION_SECONDS = 10.0
-"""For retries of a request about one allocation, whose client may be away for minutes."""
+"""The retry limit for a request about one allocation, whose client may be unreachable for minutes."""
 _MASS = 13
 
 Change = Callable[[Step], AbstractContextManager[object]]
@@ -101,11 +101,11 @@ class Steps:
         }
 
     def acts(self) -> tuple[Act, ...]:
-        """Return what was done so far, in the order of its start."""
+        """Return the steps performed so far, in start order."""
         return tuple(dict(self._acts).values())
 
     def perform(self, step: Step) -> None:
-        """Make a step, wait, and undo it. Raises ApiFailure, LocalError or Stopped."""
+        """Perform a step, wait, and undo it. Raises ApiFailure, LocalError or Stopped."""
         if step.kind in self._operations:
             with self._operating[step.target]:
                 self._recorded(step, self._operations[step.kind])
@@ -126,7 +126,7 @@ class Steps:
         self._of_cluster |= changes
 
     def part(self, kind: Kind, target: str = "") -> AbstractContextManager[None]:
-        """Make and record a step on the cluster as a part of another step, until the context ends."""
+        """Perform and record a sub-step on the cluster, and undo it when the context ends."""
         return self._during(Step(at=self._now(), kind=kind, target=target), self._of_cluster[kind])
 
     def _recorded(self, step: Step, change: Change) -> None:

@@ -21,9 +21,9 @@ from compose.lab.drill.randomized.record import (
 from compose.lab.drill.randomized.spans import Spans
 
 SHARE = 19 / 20
-"""Of the cascades, which must open exactly one incident that names the cause."""
+"""The share of cascades that must open exactly one incident that names the cause."""
 _DOWN = 45.0
-"""A job that runs nowhere for this long was down."""
+"""A job counts as down if it runs nowhere for this long."""
 _PAGED_WITHIN = 70.0
 _SLACK = 10.0
 _BEFORE_STEPS = {Kind.REGISTER, Kind.OLD_BROKEN_JOB, Kind.OLD_DEAD_CLIENT, Kind.CLIENT_TERMINATED}
@@ -38,7 +38,7 @@ class Result(NamedTuple):
 
 
 def judge_story(record: Record) -> Result:
-    """Return the result. A drill that broke off, or made nothing, proves nothing."""
+    """Return the result. A drill that was aborted or performed no steps does not pass."""
     lines, is_kept = (_cascades if record.story is Story.CASCADES else _working_day)(record)
     head = f"seed {record.seed}, {record.story.value}, {record.seconds / 60:.1f} minutes on Nomad {record.nomad}"
     return Result(

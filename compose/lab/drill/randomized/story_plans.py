@@ -8,10 +8,10 @@ from compose.lab.drill.randomized.plan import NAMES, NAMESPACES, Plan
 from compose.lab.drill.randomized.record import CLIENTS, NEW_FIRST, TEAM, ZONES, Cascade, Group, Job, Kind, Step, Story
 
 FIRST_SECONDS = 90.0
-"""Until the first step: the old breakage has been reported by then."""
+"""The delay before the first step, so that the pre-existing failures have been reported."""
 _APART_SECONDS = 150.0
 _LAST_SECONDS = 370.0
-"""After the last cascade, for its update."""
+"""The wait after the last cascade, so that its incident update arrives."""
 _JOBS = 12
 _GROUP, _TASK = "frontend", "app"
 
@@ -63,7 +63,7 @@ def _cascades(rng: random.Random, jobs: Sequence[Job], seconds: float) -> Iterat
         keys = " ".join(job.key for job in victims)
         yield Step(at=at, kind=Kind.CASCADE, seconds=rng.uniform(70, 80), target=target, group=keys, part=cascade.name)
         spared = [job for job in jobs if job not in victims and job is not unrelated]
-        # Nobody can tell an unrelated failure from a wave without a cause.
+        # An unrelated failure would be indistinguishable from a wave without a cause.
         unrelated = rng.choice(spared) if spared and cascade is not Cascade.WAVE else None
         if unrelated:
             yield _crash(unrelated, Kind.CRASH, at + rng.uniform(0, 20), 50)
@@ -73,7 +73,7 @@ def _cascades(rng: random.Random, jobs: Sequence[Job], seconds: float) -> Iterat
 def _victims(
     rng: random.Random, cascade: Cascade, jobs: Sequence[Job], just_paged: Job | None
 ) -> tuple[str, list[Job]]:
-    """Return what a cascade hits, and its jobs. A job that has just had its own page gets its own page again in a wave."""
+    """Return a cascade's target and jobs. A wave skips *just_paged*, which would get a separate page again."""
     clients = rng.sample(CLIENTS, {Cascade.CLIENTS: 2, Cascade.CUT: len(CLIENTS)}.get(cascade, 1))
     match cascade:
         case Cascade.VARIABLE:

@@ -1,4 +1,4 @@
-"""Makes the cascades and the chores of a working day on a real Nomad. Docker and Vault are stand-ins."""
+"""Performs the cascades and the routine operations of a working day on a real Nomad, with fake Docker and Vault."""
 
 import os
 import shutil
@@ -54,7 +54,7 @@ class StorySteps:
         self._pause = pause
 
     def prepare(self) -> dict[Kind, Change]:
-        """Create the variables and allow preemption; return how each kind is made."""
+        """Create the variables, enable preemption, and return the implementation of each kind of step."""
         for namespace in NAMESPACES:
             self._write(namespace, VARIABLE)
         config = {"SchedulerAlgorithm": "spread", "PreemptionConfig": {"ServiceSchedulerEnabled": True}}

@@ -1,7 +1,7 @@
 """Finds a group's outages from what its tasks recorded.
 
-Clocks, load and Nomad's own delays blur every limit, so the record is read twice. An outage is *certain* if it is one
-when every doubt counts as service: it must page. It is *possible* if it is one when no doubt does: it may page.
+Clocks, load and Nomad's own delays blur every limit, so the record is read twice. Counting all doubtful periods as up
+gives the *certain* outages, which must page. Counting them as down gives the *possible* outages, which may page.
 """
 
 import math
@@ -27,21 +27,24 @@ from compose.lab.drill.randomized.record import (
 from compose.lab.drill.randomized.spans import Spans, union
 
 MARGIN = 5.0
-"""For clocks and load, on either side of a promised limit."""
+"""Tolerance for clocks and load, on either side of a promised limit."""
 SERVED = 10.0
 STEADY = 30.0
 LOST_BEFORE = 15.0
 RECOVERY = 15.0
-"""The promises' limits: until a group has served, until an outage ends, by which a lost allocation is dated back, and
-until Outrider sees again after a fault."""
+"""The promises' limits.
+
+A group counts as working after SERVED. An outage ends after STEADY of service. A lost allocation is backdated by
+LOST_BEFORE. Outrider sees the cluster again RECOVERY after a fault.
+"""
 RESEND = 65.0
-"""Prometheus repeats an alert after a minute and an evaluation, also one that Alertmanager did not take."""
+"""Prometheus resends an alert after a minute plus an evaluation, even if Alertmanager did not accept it."""
 _WRITE_GAP = 2.5
-"""Between two writes of the prober, which writes every second."""
+"""The longest normal gap between two writes of the prober, which writes every second."""
 _CHECK_LAG = 2 * CHECK_SECONDS
-"""Until Nomad has run a check, and the exporter has read its result."""
+"""Time for Nomad to run a check and for the exporter to read its result."""
 _HANDOVER = 0.5
-"""A task reports its start a moment after Nomad does, so a shorter gap between two allocations may be none."""
+"""A task reports its start slightly after Nomad does, so a shorter gap between allocations may not be real."""
 _RECONNECT = 20.0
 """After a cut, a client of Nomad 1.11.3 took this long to report again."""
 _SAME_MOMENT = 1.5
@@ -61,9 +64,10 @@ ONE_SERVE_AWAY = (Kind.ONE_SERVE_KILLED, Kind.STATE_LOST)
 
 @dataclass(frozen=True, slots=True)
 class Outage:
-    """From when a group stopped serving until it has served steadily or is not wanted. `down` is when nothing served.
+    """An outage lasts until the group serves steadily again or is no longer wanted.
 
-    `start` is the end of the grace, if there was one, and `stopped` the end of the service.
+    `stopped` is when the service stopped. `start` is when the grace period, if any, ended. `down` has the periods in
+    which nothing served.
     """
 
     stopped: float
@@ -105,7 +109,7 @@ class Sight:
 
 
 class GroupTruth:
-    """Both readings of one task group."""
+    """The certain and the possible outages of one task group."""
 
     def __init__(self, record: Record, job: Job, group: Group, sight: Sight) -> None:
         self.job, self.group = job, group
@@ -125,18 +129,21 @@ class GroupTruth:
         self.serving = self._serving(
             {alloc: self._running(alloc) for alloc in self._allocs}, self._failing(lambda act: (act.made, act.undoing))
         )
-        """When the group served, by its tasks alone."""
+        """When the group served, judging only by its tasks."""
         self.certain = self._certain(LOST_BEFORE)
         self.unresolvable = self._certain(0.0)
-        """The certain outages for the end of a page: until a client is marked, Nomad says that its tasks run."""
+        """The certain outages during which a page must not resolve.
+
+        They are not backdated, because Nomad reports tasks as running until it marks their client down.
+        """
         self.possible = self._possible()
 
     def was_away(self, start: float, end: float) -> bool:
-        """Tell whether any client was killed, paused or marked between *start* and *end*."""
+        """Return whether any client was killed, paused or marked down between *start* and *end*."""
         return bool(self._any_away.within(start, end))
 
     def has_mass_crash(self, start: float, end: float) -> bool:
-        """Tell whether a task of the group crashed together with many jobs between *start* and *end*."""
+        """Return whether a task of the group crashed together with many jobs between *start* and *end*."""
         masses = Spans((act.began, act.ended) for act in self._record.acts if act.kind is Kind.MASS_CRASH)
         return any(masses.has(life.end) for life in self._crashes(start, end))
 
@@ -151,7 +158,7 @@ class GroupTruth:
         serving = serving.moved(0, _HANDOVER).moved(0, -_HANDOVER)
         # A group that broke before the monitoring started need not page.
         proof = self._surely_serving().within(self._record.watched, math.inf)
-        # Until a client is marked, Nomad reports service, and that can end an outage.
+        # Until Nomad marks a client down, it reports its tasks as running, and that can end an outage.
         reported = self._serving({alloc: self._maybe(alloc, 0.0) for alloc in self._allocs}, failing)
         serving |= Spans((start, start + STEADY - MARGIN) for start, end in reported if end - start >= STEADY)
         return self._outages(released, proof, SERVED + MARGIN, serving, STEADY - MARGIN, self._certain_grace)
@@ -172,7 +179,7 @@ class GroupTruth:
         steady: float,
         grace: Callable[[float], float],
     ) -> list[Outage]:
-        """Return the outages in *serving*, from when *proof* shows *served* seconds of service on."""
+        """Return the gaps in *serving* as outages, starting once *proof* shows *served* seconds of service."""
         found: list[Outage] = []
         for first, last in Spans([(0.0, self._record.seconds)]) - released:
             armed = next((start + served for start, end in proof.within(first, last) if end - start >= served), last)
@@ -203,7 +210,7 @@ class GroupTruth:
         return min((mark.start for mark in marks), default=math.inf)
 
     def _maybe(self, alloc: str, lost_before: float) -> Spans:
-        """Return when an allocation served, or Nomad could not know better."""
+        """Return when an allocation served, or when Nomad could not know that it had stopped."""
         running, marked = self._running(alloc), self._marked(alloc)
         away = self._away.get(self._allocs[alloc][0].client, Spans())
         unnoticed = Spans(span for span in away if running.within(span[0] - MARGIN, span[1]))
@@ -239,7 +246,7 @@ class GroupTruth:
     # Grace.
 
     def most_grace(self, stopped: float) -> float:
-        """Return the latest end of the grace for a service that ends at *stopped*; that time if there is none."""
+        """Return the latest end of the grace period for a service that stopped at *stopped*; without grace, *stopped*."""
         is_away = self.was_away(stopped - MARGIN, stopped + _PLACED)
         is_replaced = any(act.began - _PLACED * is_away <= stopped <= act.ended + _ROLLING for act in self._replacing())
         if not is_replaced or not (is_away or self._was_stopped(stopped)):
@@ -259,11 +266,11 @@ class GroupTruth:
         return min([end, *(life.end for life in crashes if life.task != SIDECAR)])
 
     def _certain_grace(self, time: float) -> float:
-        """Return `most_grace`, which also holds for a failing check that looks like the slow start of a replacement.
+        """Return `most_grace`, extended if a failing check looks like the slow start of a replacement.
 
-        Nomad keeps no history of checks. So it looks that way if it fails before it could be seen to pass on the
-        replacement, if the allocation is replaced before the failure could be read, or if the exporter was blind before
-        the page was due and until the allocation was replaced.
+        Nomad keeps no history of checks, so the two look alike in three cases. The check fails before it was seen to
+        pass on the replacement. The allocation is replaced before the failure is read. Or the exporter is blind from
+        before the page is due until the allocation is replaced.
         """
         if not any(act.kind is Kind.CHECK_FAILS and act.made + CHECK_SECONDS == time for act in self.acts):
             return self.most_grace(time)
@@ -279,7 +286,7 @@ class GroupTruth:
         return max([self.most_grace(time), *(until for stop in stops if (until := self.most_grace(stop)) > stop)])
 
     def _least_grace(self, stopped: float) -> float:
-        """Return its earliest end."""
+        """Return the earliest end of the grace period."""
         end = stopped + self.job.healthy_deadline - 2 * MARGIN
         is_sure = (
             self._was_stopped(stopped)
@@ -288,7 +295,7 @@ class GroupTruth:
             and not any(self._crashes(stopped - STEADY - MARGIN, stopped))
             and not self.was_away(stopped, end)
         )
-        # Stopping the replacement, too, is not covered by the promise.
+        # The promise does not cover a replacement that is also stopped.
         ends = [life.end for life in self.lives if life.start > stopped and self._is_main(life)]
         ends += [life.end for life in self._crashes(stopped, end)]
         ends += [act.began for act in self.acts if act.kind is Kind.CHECK_FAILS and act.began > stopped]

@@ -1,4 +1,4 @@
-"""What the judge finds."""
+"""The violations that the judge reports."""
 
 from dataclasses import dataclass
 from enum import Enum
@@ -20,7 +20,7 @@ class Promise(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Violation:
-    """A broken promise. Its story begins at `since`; `job` is empty if it is about the cluster."""
+    """A broken promise. Its timeline begins at `since`. `job` is empty for a promise about the cluster."""
 
     promise: Promise
     since: float

@@ -78,7 +78,7 @@ class Witness:
             server.server_close()
 
     def lives(self) -> tuple[Life, ...]:
-        """Return every run of a task so far. Those that go on end now."""
+        """Return every run of a task so far. Ongoing runs get the current time as their end."""
         with self._lock:
             return (*self._ended, *(replace(task.life, end=self._now()) for task in self._running))
 
@@ -99,7 +99,7 @@ class Witness:
 
     @contextmanager
     def broken(self, part: Part, runs: float = 0.0) -> Iterator[None]:
-        """Meanwhile a service fails its check, a prestart task hangs, and another task crashes after *runs* seconds."""
+        """Break *part* in this context: a check fails, a prestart task hangs, or a task crashes after *runs* seconds."""
         with self._lock:
             self._broken.append((part, runs))
         try:
@@ -139,7 +139,7 @@ class Witness:
             self._ended.append(replace(task.life, end=self._now()))
 
     def passes(self, number: int, group: str, service: str, alloc: str) -> bool:
-        """Tell whether the check of *service* passes on an allocation; on any of the group, if Nomad did not put its ID in."""
+        """Return whether the check of *service* passes on *alloc*, or anywhere in the group if Nomad sent no ID."""
         with self._lock:
             lives = (task.life for task in self._running if task.part[:2] == (self._jobs[number].key, group))
             lives = (life for life in lives if life.alloc == alloc or "NOMAD_ALLOC_ID" in alloc)
@@ -157,7 +157,7 @@ class Witness:
 
 
 def _closes(connection: socket.socket, seconds: float | None) -> bool:
-    """Wait for the end of a connection, for *seconds* at most, and tell whether it came."""
+    """Wait up to *seconds* for a connection to close, and return whether it did."""
     connection.settimeout(seconds)
     try:
         connection.recv(1)

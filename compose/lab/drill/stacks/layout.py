@@ -16,10 +16,10 @@ from compose.settings.file import Settings, parse_settings
 from telemetry.scrape.duration import format_duration
 
 PORTS = 40
-"""For one stack: four programs, and a scraper and a relay for each host of the largest cluster."""
+"""Ports per stack: four programs, plus a scraper and a relay for each host of the largest cluster."""
 STORAGE, VMALERT, ALERTMANAGER, RECEIVER = "storage", "vmalert", "alertmanager", "receiver"
 MONITORING = "monitoring"
-"""The host of every target that has no scraper of its own."""
+"""The host that scrapes every target without a dedicated scraper."""
 LOADED_RULES = "loaded-rules"
 """The folder from which rules are loaded. It is missing until series arrive."""
 _FIXED_PORTS = 4

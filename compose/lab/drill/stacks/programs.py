@@ -13,7 +13,7 @@ _PACKAGES = ("victoria-metrics", "prometheus", "prometheus-alertmanager")
 _PROGRAMS = ("victoria-metrics", "vmagent", "vmalert", "prometheus", "prometheus-alertmanager")
 _REMEDY = "`make drill-stacks` downloads the programs of all stacks and runs the drill with them"
 _OLDEST_PROMETHEUS = (3, 0)
-"""It has `--agent` and `rule_query_offset`."""
+"""This version has `--agent` and `rule_query_offset`."""
 
 
 def find_program(name: str, folder: Path) -> Path:

@@ -36,7 +36,7 @@ from telemetry.shared.clock import Clock
 from telemetry.shared.whole_files import File, write_files
 
 _READY_SECONDS = 300.0
-"""For a first scrape, a delay and a first evaluation of a minute each, on a busy machine."""
+"""Allows a minute each for the first scrape, the query delay and the first evaluation, on a busy machine."""
 _POLL_SECONDS = 1.0
 _ASK_SECONDS = 5.0
 _LOG_LINES = 5
@@ -78,7 +78,7 @@ class RunningStack:
         self._wait(lambda: self.observer.watchdogs > 0, "the receiver has no Watchdog")
 
     def stop(self) -> None:
-        """End every process; idempotent."""
+        """Stop every process; idempotent."""
         self.observer.stop()
         self._table.stop(self._table.names)
         self._writes.stop()
@@ -89,7 +89,7 @@ class RunningStack:
             self._table.signal(name, number)
 
     def restart(self, target: str) -> None:
-        """End the processes of *target* if they live, and start them again on their data."""
+        """Restart the processes of *target* with their existing data."""
         self._table.stop(self._processes_of(target))
         for name in self._processes_of(target):
             self._start_again(name)
@@ -119,7 +119,7 @@ class RunningStack:
             self._table.signal(name, signal.SIGCONT)
 
     def revive(self) -> None:
-        """Start every dead process again on its data."""
+        """Restart every dead process with its existing data."""
         for name in self._table.names:
             if self._table.state(name) is Running.DEAD:
                 self._start_again(name)
@@ -137,7 +137,7 @@ class RunningStack:
         self._table.restart(name, command)
 
     def _wait(self, condition: Callable[[], bool], complaint: str, needs: Sequence[str] = ()) -> None:
-        """Raise LocalError if *condition* stays false, or if a process ends: one of *needs*, by default any."""
+        """Wait for *condition*. Raise LocalError on a timeout, or if a process in *needs* (default: all) exits."""
         deadline = self._clock.monotonic() + _READY_SECONDS
         while not condition():
             for name in needs or self._table.names:
@@ -176,7 +176,7 @@ def layouts(stacks: Sequence[Stack], cluster: LocalSettings, first_port: int) ->
 
 
 def watched_by(stacks: Sequence[Stack], cluster: LocalSettings) -> LocalSettings:
-    """Return *cluster* without watchers of its own. All stacks scrape one `serve`, which gets the slowest settings."""
+    """Return *cluster* without built-in monitoring. All stacks scrape one `serve`, which gets the slowest settings."""
     if not stacks:
         return cluster
     slowest = max(layouts(stacks, cluster, 1), key=lambda each: each.settings().rules.times.scrape_interval_seconds)
