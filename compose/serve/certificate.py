@@ -10,7 +10,7 @@ log = logging.getLogger("outrider.serve")
 
 
 class Certificate:
-    """A certificate that cannot be read stops no alert: the last good one stays, and `problem` has the reason."""
+    """Keeps the last good certificate if reading fails, so that alerting continues. `problem` has the reason."""
 
     def __init__(self) -> None:
         self.context: ssl.SSLContext | None = None

@@ -1,4 +1,4 @@
-"""What `outrider serve` follows without a signal: its settings file, and servers that replace listed ones."""
+"""Detects changes that make `outrider serve` reload without a signal: edited settings and replaced servers."""
 
 from collections.abc import Mapping
 from dataclasses import replace
@@ -12,18 +12,18 @@ from telemetry.scrape.members import beside_listed
 
 
 class Changes:
-    """Tells when to reload. Make it before *file* is first read."""
+    """Decides when to reload. Create it before *file* is first read."""
 
     def __init__(self, file: Path) -> None:
         self._file = file
         self._loaded = self._seen = self._stamp()
 
     def note_reload(self) -> None:
-        """Take the file as read, so that an edit with a SIGHUP is one reload. Each reload pauses the judging."""
+        """Mark the file as loaded, so that an edit plus a SIGHUP reloads once. Each reload pauses alert evaluation."""
         self._loaded = self._seen = self._stamp()
 
     def are_due(self, service: Service) -> bool:
-        """Look once. A file counts when two looks find it the same, because half a file can be valid too."""
+        """Return whether to reload. An edit must be stable for two polls, because a half-written file can be valid."""
         before, self._seen = self._seen, self._stamp()
         if self._loaded != before == self._seen:
             self._loaded = before
@@ -39,11 +39,11 @@ class Changes:
 
 
 def with_successors(plan: Plan, service: Service) -> Plan:
-    """Return *plan* with the servers that the discovery of *service* found in the place of listed ones."""
+    """Return *plan* with departed servers replaced by the servers that *service* has discovered."""
     regions = dict(plan.regions)
     for key, each in plan.regions.items():
         discovery = service.regions[key].discovery if key in service.regions else None
-        # A token in clear text goes to no server that only gossip vouches for.
+        # Never send a token in clear text to a server that is known only from gossip.
         if discovery and (each.exporter.scheme == "https" or not plan.token):
             members = discovery.states[Place(*key, AgentRole.SERVER)].known.targets
             regions[key] = replace(each, exporter=replace(each.exporter, servers=successors(each.region, members)))
@@ -51,7 +51,7 @@ def with_successors(plan: Plan, service: Service) -> Plan:
 
 
 def successors(region: Region, members: Mapping[str, Target]) -> tuple[Target, ...]:
-    """Return the listed servers, with an unlisted member for each one that has left. Their number never changes."""
+    """Return the listed servers, replacing each that has left with an unlisted member. The count never changes."""
     new = iter(beside_listed(members.values(), region, AgentRole.SERVER))
     addresses = {each.address for each in members.values()}
     return tuple(

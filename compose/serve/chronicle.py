@@ -16,7 +16,7 @@ log = logging.getLogger("outrider.serve")
 
 KEPT_SECONDS = 30 * 86_400.0
 KEPT_MAX = 10_000
-"""Ended alerts, and submissions."""
+"""The maximum number of resolved alerts, and of job submissions, to keep."""
 BEFORE_SECONDS = 900.0
 """How long before an alert a submission counts as "just before"."""
 
@@ -41,12 +41,12 @@ class Incident:
 
     @property
     def ended_at(self) -> float:
-        """0 while it is open."""
+        """When the incident ended; 0 while it is open."""
         return max(each.ended_at for each in self.records) if all(each.ended_at for each in self.records) else 0.0
 
 
 class Chronicle:
-    """One thread writes it, and any thread reads."""
+    """A region's incident history. One thread writes it, and any thread may read it."""
 
     def __init__(self, file: Path) -> None:
         self._file = file
@@ -59,7 +59,7 @@ class Chronicle:
             log.warning("cannot read the past incidents, starting without them file=%s error=%r", file, error)
 
     def take(self, records: Iterable[Record], submitted: Mapping[JobKey, float], now: float) -> None:
-        """Keep the ended ones of the ledger's *records*. Raises NotWritten."""
+        """Store the ledger's *records* that have resolved. Raises NotWritten."""
         known = [each for each in self._with(records) if not 0 < each.ended_at < now - KEPT_SECONDS]
         starts = [*(each.opened_at for each in known), now]
 

@@ -122,7 +122,7 @@ def serve_files(settings: Settings) -> dict[str, str]:
 
 
 def _units(serve: ServeSettings, settings: Settings) -> dict[str, str]:
-    """Return the units by name. Secrets are credentials, because the service's user may read no private file."""
+    """Return the units by name. Secrets use systemd credentials, because the service user cannot read private files."""
     access = settings.description.access
     paths = {
         "token-file": serve.token_file or access.token_file,
@@ -142,7 +142,7 @@ def _units(serve: ServeSettings, settings: Settings) -> dict[str, str]:
 
 
 def _unit_path(path: str) -> str:
-    """Return *path* as a unit takes it: absolute, on one line, and without specifiers."""
+    """Return *path* in a form that is safe in a unit file: absolute, on one line, and with `%` escaped."""
     text = "".join(letter if letter.isprintable() and letter != "\\" else "?" for letter in path)
     return str(Path("/etc/outrider", text)).replace("%", "%%")
 
@@ -174,7 +174,7 @@ def build_warnings(settings: Settings) -> Iterator[str]:
 def _closed_to_prometheus(path: Path) -> str:
     """Return why a service with its own user cannot read *path*; empty if it probably can.
 
-    An owner or group other than ours and root's is taken for that of Prometheus.
+    An owner or group other than ours and root's is assumed to be Prometheus's.
     """
     real = path.resolve()
     for each in (real, *real.parents):

@@ -22,7 +22,7 @@ from telemetry.nomad.refusals import is_refusal
 from telemetry.shared.bounded_http import PLAIN
 
 REQUESTS_MAX = 8
-"""At a time. Requests that wait for Nomad or for the disk must leave connections for Prometheus."""
+"""The limit on concurrent requests. Requests that wait for Nomad or the disk must leave connections for Prometheus."""
 _PROBES_MAX = 3
 _NO_ACLS = frozenset({"anonymous", "acls-disabled"})
 """The accessors that Nomad reports for a request without a token, and for any request while ACLs are off."""
@@ -63,7 +63,7 @@ class HistoryEndpoint:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class KeptHistory(HistorySource):
-    """The same history for the incident's page, without a request to this process."""
+    """Reads the history in-process for the incident page, without an HTTP request to /history."""
 
     service: Service
     region: str
@@ -88,7 +88,7 @@ def _history(service: Service, query: Mapping[str, str], token: str) -> History:
             HTTPStatus.BAD_REQUEST, "request /history?namespace=NAME&job=ID, with a token in the X-Nomad-Token header"
         )
     keeper, own = _region(service, query)
-    # Also an empty token replaces that of `serve`.
+    # Always use the caller's token, even if it is empty, and never the token of `serve`.
     theirs = replace(own, api=replace(own.api, token=token)).reader()
     # Nomad answers with an empty list for a job that was purged, if the token may read its namespace.
     path = f"/v1/job/{quote(job, safe='')}/allocations"
@@ -147,9 +147,9 @@ def _why_no_logs(theirs: Reader, namespace: str) -> str:
 
 
 def _reads_logs(api: NomadApi, namespace: str) -> bool:
-    """Tell whether Nomad gives the token a log of *namespace*. Raises ApiFailure if Nomad refuses.
+    """Return whether the token may read logs in *namespace*. Raises ApiFailure if Nomad refuses.
 
-    The right is the same for a whole namespace, but Nomad tests it only for an allocation that still exists.
+    The capability applies to the whole namespace, but Nomad checks it only for an allocation that still exists.
     """
     if token_type(api) == "management" or _has_no_acls(api):
         return True

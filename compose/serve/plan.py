@@ -1,4 +1,4 @@
-"""From outrider.yaml and the command line to what `outrider serve` does in each region."""
+"""Builds the per-region plan of `outrider serve` from outrider.yaml and the command line."""
 
 import logging
 from collections.abc import Iterable, Iterator, Mapping
@@ -31,7 +31,7 @@ log = logging.getLogger("outrider.serve")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Options:
-    """What the command line and the environment say. *api* has their token and TLS files."""
+    """The options from the command line and the environment. *api* has their token and TLS files."""
 
     file: Path
     api: ApiSettings
@@ -58,7 +58,7 @@ class Plan:
 
     @property
     def history(self) -> HistorySettings:
-        """What is kept for `outrider why`."""
+        """The settings of the history for `outrider why`."""
         return self.settings.serve.history if self.settings.serve else HistorySettings()
 
     def with_token(self, token: str) -> "Plan":
@@ -94,7 +94,7 @@ def read_plan(options: Options) -> Plan:
 def exporters_of(
     regions: Iterable[Region], access: Access, api: ApiSettings, file: Path | None
 ) -> Iterator[ExporterSettings]:
-    """Yield how each region is watched. The *file* need not be complete. Raises SettingsError."""
+    """Yield the exporter settings of each region. The *file* need not be complete. Raises SettingsError."""
     consuls, job_defaults = (load_consuls(file), load_job_defaults(file)) if file else ({}, ())
     api, thresholds = (with_access(api, access, file), load_thresholds(file)) if file else (api, Thresholds())
     for region in regions:
@@ -132,12 +132,12 @@ def discovery_of(description: ClusterDescription, api: ApiSettings, scheme: str,
 
 
 def chosen_by(query: Mapping[str, str], keys: Iterable[Key]) -> list[Key]:
-    """Return the regions that `cluster` and `region` in *query* name. One that is left out matches all."""
+    """Return the regions that match `cluster` and `region` in *query*. An omitted parameter matches all."""
     return [key for key in keys if query.get("cluster", "") in {"", key[0]} and query.get("region", "") in {"", key[1]}]
 
 
 def peers_of(region: Region, cluster: str) -> tuple[str, ...]:
-    """Return where the processes that watch *region* show their state; nothing if there is only one."""
+    """Return the /state URLs of the exporters of *region*; empty if there is only one exporter."""
     query = urlencode({"cluster": cluster, "region": region.name})
     return tuple(f"http://{each.address}/state?{query}" for each in region.exporters if len(region.exporters) > 1)
 

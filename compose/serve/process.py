@@ -34,7 +34,7 @@ with_log_level = click.option(
 
 
 def start_log(level: str) -> None:
-    """Log to stderr from *level* on."""
+    """Log messages of *level* and above to stderr."""
     logging.basicConfig(level=level, format="%(asctime)s [%(levelname)s] %(name)s: %(message)s")
 
 
@@ -74,9 +74,9 @@ def listening(listen: str, make: Callable[[tuple[str, int]], T], flag: str = "--
 
 
 class Process:
-    """Takes SIGINT and SIGTERM from now on, and SIGHUP if there is a *reload*, which returns what is watched after it.
+    """Handles SIGINT and SIGTERM, and SIGHUP if *reload* is given. *reload* returns a summary for the log.
 
-    It also reloads whenever *is_due* says so.
+    It also reloads whenever *is_due* returns true.
     """
 
     def __init__(self, reload: Callable[[], str] | None = None, is_due: Callable[[], bool] = bool) -> None:
@@ -89,7 +89,7 @@ class Process:
         gc.set_threshold(GC_OBJECTS)
 
     def repeat(self, work: Callable[[], object], seconds: float) -> None:
-        """Do *work* now and then every *seconds*, until a signal stops the process."""
+        """Call *work* immediately and then every *seconds*, until a signal stops the process."""
         while True:
             work()
             try:

@@ -20,7 +20,7 @@ from telemetry.shared.bounded_http import BoundedHandler, BoundedServer
 CONNECTIONS_MAX = 64
 """Each Prometheus has up to three requests for each region at a time."""
 VISITORS_MAX = 16
-"""Requests for pages at a time. Further ones are refused at once, so that Prometheus always finds a connection."""
+"""The limit on concurrent page requests. More are rejected at once, so that Prometheus always gets a connection."""
 FORM_BYTES_MAX = 8_192
 
 _PAGES = ("/", "/incident")
@@ -29,7 +29,7 @@ _PATHS = f"Outrider: see /, /metrics, /targets, /history, {RUNBOOKS_PATH}, /heal
 
 
 class Server(BoundedServer):
-    """Listens at once, so that a port that is taken stops the start. Set `service` before it serves."""
+    """Binds immediately, so that startup fails if the port is in use. Set `service` before serving."""
 
     service: Service
     request_queue_size = CONNECTIONS_MAX
@@ -87,7 +87,7 @@ class _Handler(BoundedHandler):
         return isinstance(self.connection, ssl.SSLSocket) or self.headers.get("X-Forwarded-Proto") == "https"
 
     def _turns_away(self, path: str, query: Mapping[str, str]) -> bool:
-        """Answer a request that needs TLS or the job's login. TLS comes first, so that no browser sends a password without."""
+        """Turn away a request without the required TLS or login. Check TLS first, so that passwords stay encrypted."""
         serve = self._service.plan.settings.serve
         if path in _PAGES and serve and serve.tls and not self._is_secure:
             self.answer(HTTPStatus.SEE_OTHER, b"", headers={"Location": f"{serve.home}{path}?{urlencode(query)}"})

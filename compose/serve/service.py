@@ -41,7 +41,7 @@ class Following:
         return {place: state.known for place, state in self.discovery.states.items()}
 
     def stop(self) -> None:
-        """End after the current round."""
+        """Stop after the current round."""
         self._stop.set()
 
     def _run(self) -> None:
@@ -59,7 +59,7 @@ class Following:
                 has_failed = True
                 self._unsaved()
             except Exception:
-                # The list ages meanwhile, which OutriderDiscoveryStale reports.
+                # The list goes stale while this fails, and OutriderDiscoveryStale reports that.
                 log.exception("task failed task=discovery")
 
 
@@ -82,7 +82,7 @@ class Watched:
         return None if following is None else following.discovery
 
     def watch(self, plan: RegionPlan, description: ClusterDescription, history: HistorySettings | None = None) -> None:
-        """Follow *plan* from now on. What is known about jobs and agents stays."""
+        """Switch to *plan*, keeping the known state of jobs and agents."""
         history = history or HistorySettings()
         self.history.follow(plan.exporter if history.enabled else None, keeps_logs=history.logs)
         self.exporter.watch(replace(plan.exporter, state_file=self._state.checks_file, observer=self.history.offer))
@@ -105,7 +105,7 @@ class Watched:
             self._following.stop()
 
     def keep_incidents(self) -> None:
-        """Save the alerts that have ended. The ledger remembers only the last one of each subject, for a day."""
+        """Save the resolved alerts. The ledger keeps only the latest per subject, and only for a day."""
         board, was_unsaved, self._is_unsaved = self.exporter.board, self._is_unsaved, False
         now = self._clock.wall()
         # The chronicle has the older submissions that it needs.
@@ -119,7 +119,7 @@ class Watched:
             self.exporter.count_unsaved_state()
 
     def problems(self) -> list[str]:
-        """Return what it cannot see."""
+        """Describe the parts of the region that cannot be read."""
         states = self.discovery.states if self.discovery else {}
         stale = (
             f"{place.role.value}s are not listed: {each.problem}" for place, each in states.items() if each.problem
@@ -154,14 +154,14 @@ class Service:
             watched.stop()
 
     def tend(self) -> None:
-        """Do what is due every few seconds."""
+        """Run the housekeeping that is due every few seconds."""
         self.renew_token()
         self.certificate.follow(self.plan.settings.serve.tls if self.plan.settings.serve else None)
         for watched in self.regions.values():
             watched.keep_incidents()
 
     def renew_token(self) -> None:
-        """Use the token in its file if that has changed. The old token stays while the file cannot be read."""
+        """Reload the token if its file has changed. Keep the old token while the file is unreadable."""
         if self.plan.token_file is None:
             return
         try:

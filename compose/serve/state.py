@@ -21,7 +21,7 @@ log = logging.getLogger("outrider.serve")
 
 
 def default_folder(environment: Mapping[str, str], port: int) -> Path:
-    """Return the folder that systemd or Nomad provides, else one below the user's home for each *port*."""
+    """Return the state folder that systemd or Nomad provides, or else a per-port folder in the user's home."""
     if folders := environment.get("STATE_DIRECTORY"):
         return Path(folders.partition(":")[0])
     if allocation := environment.get("NOMAD_ALLOC_DIR"):

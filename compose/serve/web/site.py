@@ -1,4 +1,4 @@
-"""From a visitor's request to its answer. All links are relative, so that they work behind a proxy."""
+"""Handles requests for the web pages. All links are relative, so that they work behind a proxy."""
 
 import re
 from collections.abc import Mapping
@@ -22,7 +22,7 @@ HTML = "text/html; charset=utf-8"
 POLICY = "default-src 'none'; style-src 'self'; form-action 'self'; frame-ancestors 'none'"
 STYLE = files(__package__).joinpath("style.css").read_bytes()
 ROWS_MAX = 100
-"""Of each list on a page."""
+"""The maximum number of rows in each list on a page."""
 
 _COOKIE = "outrider_session"
 _TEMPLATES = Environment(
@@ -43,7 +43,7 @@ class Request:
 
     @property
     def session(self) -> str:
-        """Other programs on the host set cookies that `http.cookies` refuses."""
+        """The session ID. It is parsed by hand, because other programs set cookies that `http.cookies` rejects."""
         found = re.search(rf"(?:^|; *){_COOKIE}=([\w-]+)", self.cookies)
         return found[1] if found else ""
 
@@ -64,7 +64,7 @@ class Site:
         self._sessions = Sessions()
 
     def answer(self, service: Service, request: Request) -> Response:
-        """Answer from any thread."""
+        """Handle a request; thread-safe."""
         tokens = self._sessions.tokens(request.session, request.now)
         if request.form is None:
             return _page(service, request, tokens)

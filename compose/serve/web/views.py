@@ -26,7 +26,7 @@ _MATCHED = ("namespace", "exported_job", "instance", "datacenter", "server", "cl
 
 
 class RegionView:
-    """Asks Nomad only for what a template uses."""
+    """A region's data for the templates. It queries Nomad only for values that a template uses."""
 
     def __init__(self, service: Service, key: Key, token: str, now: float) -> None:
         self.cluster, self.region = key
@@ -43,7 +43,10 @@ class RegionView:
 
     @property
     def shows_servers(self) -> bool:
-        """Without a leader, no token may be verifiable. Nomad itself tells anybody that it has no leader."""
+        """Whether to show the servers. Always true without a leader.
+
+        Tokens may then be unverifiable, and Nomad itself tells anybody that it has no leader.
+        """
         return self.status.tolerated is None or self.rights.reads_agents
 
     @cached_property
@@ -65,12 +68,12 @@ class RegionView:
             return bool(record.shared) or all(query.get(name, value) == value for name, value in own.items())
 
         found = next((each for each in self.incidents if any(map(is_named, each.records))), None)
-        # The fall-back's alerts have no number. Their link must not show an earlier outage as resolved.
+        # Fallback alerts have no incident number. Their link must not show an earlier, resolved outage.
         is_stale = found and found.ended_at and "at" not in query and not found.first.incident
         return None if found and is_stale and not self.board.ledger.is_judged(BY_NAME[found.first.alert]) else found
 
     def title(self, incident: Incident) -> str:
-        """The title of a shared incident tells of all its parts, so it needs the right to see them."""
+        """Return the title. A shared incident's title describes all its alerts, so it requires access to all of them."""
         first = incident.first
         if first.shared and len(incident.records) < self._sizes[first.incident]:
             return f"{counted(len(incident.records), 'alert')} of a larger incident"
@@ -83,7 +86,7 @@ class RegionView:
         return "critical" if any(pages) else "warning" if pages else "resolved"
 
     def state(self, record: Record) -> str:
-        """Return how the job of *record* is now. It may be down again in another incident."""
+        """Return the current state of the job of *record*. It may be down again in another incident."""
         if record.ended_at:
             return "is down again" if record.job in self._down else "resolved"
         return BY_NAME[record.alert].phrase
@@ -103,7 +106,7 @@ class RegionView:
         return f"incident?{urlencode(self._labels(record) | more)}"
 
     def changes(self, incident: Incident) -> list[Submission]:
-        """Return the jobs that were submitted just before."""
+        """Return the jobs that were submitted just before *incident*."""
         before = self._watched.chronicle.before(incident.first.opened_at)
         return [each for each in before if self.rights.reads_jobs(each[1][0])][:CHANGES_MAX]
 

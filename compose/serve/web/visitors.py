@@ -47,10 +47,10 @@ class Rights:
     """The rights of one token in one region, for one request. Whatever cannot be verified is hidden."""
 
     def __init__(self, own: ExporterSettings, token: str, *, allows_anonymous: bool) -> None:
-        # Also an empty token replaces that of `serve`.
+        # Always use the visitor's token, even if it is empty, and never the token of `serve`.
         self.nomad = replace(own, api=replace(own.api, token=token)).reader()
         self.problem = ""
-        """Why no right can be verified."""
+        """The reason why permissions cannot be verified, if any."""
         self._answers: dict[tuple[str, str], bool] = {}
         if (own.api.client_cert or own.api.http_auth) and not allows_anonymous and not self.has_token():
             self.problem = self.problem or (
@@ -59,7 +59,7 @@ class Rights:
             )
 
     def has_token(self) -> bool:
-        """Say whether Nomad knows the token."""
+        """Return whether Nomad knows the token."""
         try:
             return bool(self.nomad.ask(token_type))
         except ApiFailure:
@@ -76,14 +76,14 @@ class Rights:
         return self._allows("/v1/job/-/allocations", namespace)
 
     def reads(self, record: Record) -> bool:
-        """Say whether the visitor may see *record*."""
+        """Return whether the visitor may see *record*."""
         if record.job:
             return self.reads_jobs(record.job[0])
         path = next((each.source.path for each in FIGURES if each.alert.name == record.alert), None)
         return self._allows(path) if path else self.reads_agents
 
     def cause(self, record: Record) -> str:
-        """Return the text of a record that the visitor may see; nothing if it can name what the visitor may not."""
+        """Return the cause of a visible *record*; empty if it could name a job that the visitor may not see."""
         return "" if BY_NAME[record.alert].names_any_job and not self._is_management() else record.cause
 
     def _is_management(self) -> bool:
