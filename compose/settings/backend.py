@@ -37,7 +37,7 @@ _PAIRS = (("username", "password_file"), ("cert_file", "key_file"))
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Login:
-    """How Outrider's commands identify themselves to the query API. An empty text means: not set."""
+    """The credentials of Outrider's commands for the query API. An empty string means unset."""
 
     tenant: str = ""
     tenant_header: str = "X-Scope-OrgID"
@@ -48,7 +48,7 @@ class Login:
     cert_file: str = ""
     key_file: str = ""
     ruler: str = ""
-    """The address that lists the rules, if the query API does not: that of vmalert. It gets the same login."""
+    """The address of vmalert, which lists the rules if the query API does not. It gets the same login."""
 
     def credentials(self) -> Credentials:
         """Return the login for a client of the query API. A file that cannot be read fails the request."""
@@ -115,9 +115,10 @@ def read_backend(top: Section) -> tuple[Backend, Times, Login]:
 
 
 def with_form(backend: Backend, times: Times, regions: Iterable[Region]) -> Backend:
-    """Return *backend*, with the standard form if only slow evaluations call for verdicts and those cannot work.
+    """Return *backend*, falling back to the standard form if verdicts from `serve` cannot work.
 
-    Release 0.1.0 built such settings, so they are not refused. `form_warnings` says what they cost.
+    The fallback applies only if slow evaluations are the sole reason to use verdicts. Such settings are valid in
+    release 0.1.0, so they are accepted. `form_warnings` describes the drawbacks.
     """
     evaluation = times.evaluation_interval_seconds
     is_open = backend.form is None and backend.is_plain_prometheus

@@ -16,9 +16,9 @@ _MEMORY_MIN_MB = 10
 """Nomad refuses less."""
 _RETENTION_SECONDS = 15 * 86_400.0
 SERIES_PER_SIZE = 100_000
-"""What Prometheus's default memory holds at 4 kB a series, with as much again for queries."""
+"""The series that fit in Prometheus's default memory, at 4 kB each plus the same amount for queries."""
 _GB_PER_SIZE = 16
-"""Those series for 15 days, every 5 s, at 0.6 bytes a sample."""
+"""Disk for SERIES_PER_SIZE series: 15 days of samples every 5 s, at 0.6 bytes per sample."""
 _MB_PER_SIZE = {"prometheus": 1024, "serve": 64}
 FILES = ("password_file", "cert_file", "key_file", "ca_file")
 
@@ -40,7 +40,7 @@ class Program:
     port: int
     memory_mb: int
     cpu_mhz: int = 200
-    """Its share of a busy client. An evaluation of the rules that starves is a late page."""
+    """The task's CPU share on a busy client. If rule evaluation is starved of CPU, pages are late."""
 
 
 SERVE = Program(name="serve", image=f"outrider:{version('outrider')}", program="outrider", port=4650, memory_mb=256)
@@ -97,7 +97,7 @@ class DeploySettings:
         )
 
     def scheme(self, program: str) -> str:
-        """Return how the port of *program* is reached."""
+        """Return the URL scheme of *program*."""
         return "https" if self.cert_file and program != SERVE.name else "http"
 
 

@@ -1,7 +1,7 @@
 """outrider.yaml: the one file from which every configuration is generated.
 
-One region can stand at the top level; several stand under `regions`. Secrets are never in the file, only the paths of
-files that hold them, as the program that uses them (Alertmanager) sees those paths.
+A single region can be at the top level; several go under `regions`. The file never has secrets, only the paths of
+secret files, as seen by the program that reads them (Alertmanager).
 """
 
 from dataclasses import dataclass, field, replace
@@ -37,7 +37,7 @@ class Settings:
     deploy: DeploySettings = field(default_factory=DeploySettings)
     login: Login = field(default_factory=Login)
     named_watchers: frozenset[str] = field(default=frozenset(), compare=False)
-    """Which of `prometheus` and `alertmanager` the file has. The other has its default address."""
+    """Which of `prometheus` and `alertmanager` the file sets. An unset key gets its default address."""
     source: str = field(default="", compare=False, repr=False)
     """The text of the file, which the Nomad jobs carry."""
 
@@ -135,7 +135,7 @@ def _check_rules(top: Section, rules: RuleSettings) -> None:
 
 
 def _addresses(top: Section, name: str, default: str) -> tuple[str, ...]:
-    """Return the address under *name*, or those of a list of several: host:port, or a URL where more is to be said."""
+    """Return the address or list of addresses under *name*. Each is host:port, or a URL if that is not enough."""
     given = top.texts(name, (default,))
     texts = []
     for text in given:
@@ -143,7 +143,7 @@ def _addresses(top: Section, name: str, default: str) -> tuple[str, ...]:
             texts.append(watcher(text).shown)
         except ValueError:
             url = f"https://{name}.example.com/{name}"
-            shown = text.rpartition("@")[2]  # without the password that may stand before it
+            shown = text.rpartition("@")[2]  # omit any password before the host
             raise top.error(
                 name,
                 f"is {shown!r}; write host:port, such as {default!r}, or a URL without a password, such as {url!r}",
@@ -169,7 +169,7 @@ def _with_certificate(serve: ServeSettings | None, deploy: DeploySettings) -> Se
 
 
 def _links(section: Section, serve: ServeSettings | None) -> Links:
-    # No address that nobody gave: a link that leads nowhere costs time when something is broken.
+    # There is no default URL, because a dead link wastes time during an incident.
     links = Links(
         dashboard_url=section.optional_text("dashboard") or "",
         serve_url=serve.home if serve else "",

@@ -1,4 +1,4 @@
-"""The part of outrider.yaml about the alerts of jobs whose own `meta` says nothing, which the exporter reads.
+"""The section `jobs` of outrider.yaml: alert defaults that the exporter uses unless a job's `meta` overrides them.
 
 jobs:
   - {namespace: shop, team: shop, down_after: 1m}
@@ -13,7 +13,7 @@ from telemetry.jobs.owner import SETTINGS, Default, problem_of
 
 
 def read_job_defaults(top: Section) -> tuple[Default, ...]:
-    """Return what holds for which jobs, in the order of the file: of several that match, the last one counts."""
+    """Return the job defaults in file order. If several match a job, the last wins."""
     defaults = []
     for section in top.sections("jobs"):
         settings = {name: section.text(name) for name in SETTINGS if section.has(name)}
@@ -33,5 +33,5 @@ def read_job_defaults(top: Section) -> tuple[Default, ...]:
 
 
 def load_job_defaults(path: Path) -> tuple[Default, ...]:
-    """Return them from the file at *path*; raises SettingsError."""
+    """Return the job defaults from the file at *path*; raises SettingsError."""
     return read_job_defaults(read_sections(read_text(path), str(path)))

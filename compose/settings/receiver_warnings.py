@@ -1,4 +1,4 @@
-"""Warns of receivers that will not deliver: a service that has ended or will, a setting that its Alertmanager trips over."""
+"""Warns about receivers that will not deliver: discontinued services, and settings that Alertmanager mishandles."""
 
 from collections.abc import Iterator
 
@@ -7,11 +7,11 @@ from alert_rules.choices.settings import Receiver, RuleSettings
 from alert_rules.choices.versions import AlertmanagerVersion
 
 _IMPLICIT_TLS = AlertmanagerVersion(0, 31)
-"""The first that asks for no STARTTLS on port 465, where TLS begins with the first byte."""
+"""The first version that skips STARTTLS on port 465, which uses implicit TLS."""
 
 
 def receiver_warnings(rules: RuleSettings) -> Iterator[str]:
-    """Yield a sentence with the remedy for each receiver that is to be changed; all are built as they are."""
+    """Yield a warning with a remedy for each problem receiver. The receivers are still built unchanged."""
     for receiver in rules.receivers:
         for problem in _problems(receiver, rules.alertmanager_version):
             yield f"receiver {receiver.name}: {problem}"

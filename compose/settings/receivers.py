@@ -1,6 +1,6 @@
 """The receivers and mute times of outrider.yaml, read into `alert_rules.choices.receivers`.
 
-What a channel may say is read from the annotations of its type, so that file, type and reference page cannot differ.
+A channel's options come from the annotations of its type, so the file, the type and the reference page always agree.
 """
 
 import re
@@ -28,7 +28,7 @@ from compose.settings.yaml_reader import Section
 _SEVERITIES = {severity.value: severity for severity in NOTIFYING} | SEVERITY_ALIASES
 _CHANNELS = {channel.kind: channel for channel in TYPED_CHANNELS}
 KINDS = (*_CHANNELS, Raw.kind)
-"""The words by which a receiver names its channel."""
+"""The keys that select a receiver's channel."""
 
 _TIME = re.compile(r"(?:[01]\d|2[0-3]):[0-5]\d\Z|24:00\Z")
 _WEEKDAYS = ("sunday", "monday", "tuesday", "wednesday", "thursday", "friday", "saturday")
@@ -37,7 +37,7 @@ _MONTHS = (
     "july", "august", "september", "october", "november", "december",
 )  # fmt: skip
 _RANGES = {
-    # Alertmanager's week begins with Sunday, and no range goes over its end.
+    # Alertmanager's week begins on Sunday, and a range cannot wrap around.
     "weekdays": ({name: place for place, name in enumerate(_WEEKDAYS, 1)}, '"monday:friday" or saturday'),
     "days_of_month": ({str(day): day for day in (*range(1, 32), *range(-31, 0))}, '"1:5" or -1, the last day'),
     "months": (
@@ -46,11 +46,11 @@ _RANGES = {
     ),
     "years": ({str(year): year for year in range(1970, 10_000)}, '"2027:2028" or 2027'),
 }
-"""What each list may hold, with its order, and examples."""
+"""For each list: the allowed values with their order, and examples."""
 
 
 def read_version(top: Section) -> AlertmanagerVersion:
-    """Return the Alertmanager that will read the configuration; raise SettingsError for one that is too old."""
+    """Return the target Alertmanager version; raise SettingsError if it is too old."""
     text = top.optional_text("alertmanager_version")
     if text is None:
         return OLDEST
@@ -66,7 +66,7 @@ def read_version(top: Section) -> AlertmanagerVersion:
 def read_receivers(
     top: Section, version: AlertmanagerVersion, mute_times: tuple[MuteTime, ...]
 ) -> tuple[Receiver, ...]:
-    """Return the receivers; raise SettingsError for what cannot be, is newer than *version*, or holds a secret."""
+    """Return the receivers. Raise SettingsError if one is invalid, needs a newer *version*, or contains a secret."""
     receivers: list[Receiver] = []
     known = [mute.name for mute in mute_times]
     for section in top.sections("receivers"):
@@ -138,7 +138,7 @@ def _typed(parent: Section, channel: type[TypedChannel], receiver: str, version:
 def _check_version(
     parent: Section, section: Section, channel: type[TypedChannel], receiver: str, version: AlertmanagerVersion
 ) -> None:
-    """Raise SettingsError that names the first Alertmanager with all that is asked for, when *version* is older."""
+    """Raise SettingsError, naming the required Alertmanager version, if *version* is too old for the options."""
     given = [each for each in options_of(channel) if each.key in section.names() and each.option.since is not None]
     newest = max(given, key=lambda each: each.option.since or channel.since, default=None)
     since = None if newest is None else newest.option.since
@@ -149,7 +149,7 @@ def _check_version(
 
 
 def _value(section: Section, field: OptionField) -> Any:
-    """Return the value of one option, as the type of its field says."""
+    """Return the value of one option, parsed according to its field's type."""
     key = field.key
     if field.type is bool:
         return section.boolean(key, default=field.default)

@@ -51,7 +51,7 @@ _ROLES = {
 
 
 def windows_of(top: Section, times: Times) -> Windows:
-    """Return how far back the rules look; none may hold fewer than four scrapes."""
+    """Return the rules' range windows. Each must cover at least four scrapes."""
     shipped, least = Windows(), window_seconds(times)
     if times.gap_seconds or times.scrape_interval_seconds > FAST_SECONDS:
         shipped = Windows(**{name: max(seconds, least) for name, seconds in asdict(shipped).items()})
@@ -77,7 +77,7 @@ def windows_of(top: Section, times: Times) -> Windows:
 
 
 def manifest_of(top: Section) -> Manifest:
-    """Return how the PrometheusRule is to be called and labelled."""
+    """Return the name, namespace and labels of the PrometheusRule."""
     section = top.fields("kubernetes")
     manifest = Manifest(
         name=section.optional_text("name") or DEFAULT_NAME,
@@ -95,7 +95,7 @@ def label_texts(top: Section, name: str) -> dict[str, str]:
 
 
 def rule_choices(top: Section) -> dict[str, Choice]:
-    """Return what `rules` chooses, by alert; raise SettingsError for an alert, number or value that cannot be."""
+    """Return the overrides under `rules`, by alert. Raise SettingsError for an invalid alert, parameter or value."""
     section = top.fields("rules")
     choices = {}
     for name in section.names():
@@ -146,7 +146,7 @@ _EXAMPLES = {
 
 
 def _read(text: str, number: Number) -> float | None:
-    """Return the value of *text* in the number's unit, None when it is none."""
+    """Parse *text* in the unit of *number*; None if it is invalid."""
     try:
         match number.unit:
             case Unit.SECONDS:
@@ -177,7 +177,7 @@ _RESERVED = {"alertname", "alertstate", "severity", CLUSTER, REGION, INSTANCE}
 
 
 def label_names(top: Section) -> dict[str, str]:
-    """Return what targets call `cluster`, `region` and `instance`, where they call it otherwise; empty for none."""
+    """Return the custom names of the labels `cluster`, `region` and `instance`. "" means that targets omit the label."""
     section = top.fields("labels")
     names = {}
     for label in (CLUSTER, REGION, INSTANCE):

@@ -1,4 +1,4 @@
-"""The parts of outrider.yaml about scraping: `discovery` and a section for each of its words, `scrape`, `consul_checks`.
+"""The parts of outrider.yaml about scraping: `discovery`, one section per mechanism, `scrape`, `consul_checks`.
 
 discovery: consul
 consul: {server: "127.0.0.1:8500", token_file: /etc/prometheus/consul-token}
@@ -25,7 +25,7 @@ DEFAULT_ENDPOINT = "http://127.0.0.1:4651/targets"
 """Where `outrider discovery serve` listens."""
 OLDEST_PROMETHEUS = (2, 42)
 HTTP_HEADERS_SINCE = (2, 55)
-"""The first Prometheus that sends headers of the operator's; 2.42 refuses the whole file for them."""
+"""The first Prometheus that supports custom HTTP headers. Version 2.42 rejects the whole file if it has any."""
 
 _DISCOVERIES = {discovery.value: discovery for discovery in Discovery}
 _SECTIONS = tuple(each.value for each in Discovery if each not in {Discovery.STATIC, Discovery.FILE})
@@ -34,24 +34,24 @@ _SCHEMES = {"http": False, "https": True}
 _SERVICES = {"servers": "server", "clients": "client", "exporters": "exporter"} | {
     name: name for name in ("prometheus", "alertmanager")
 }
-"""The word in outrider.yaml, and the role or job it is for."""
+"""Maps each key in outrider.yaml to its role or job."""
 _VERSION = re.compile(r"v?(\d+)\.(\d+)(?:\.\d+)?\Z")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Lookups:
-    """What finds targets beside those that are listed."""
+    """The service discovery that adds to the listed targets."""
 
     discovery: Discovery
     lookup: Lookup | None
     checks: ConsulSettings | Literal[False] | None = None
     """The nearest section `consul_checks`: False if it is not enabled, None if there is none."""
     endpoints: tuple[str, ...] = ()
-    """The lists of `outrider serve`, which `discovery: http` asks unless it has a `url`."""
+    """The target list URLs of `outrider serve`. `discovery: http` uses them unless it has a `url`."""
 
     @property
     def consul(self) -> ConsulSettings | None:
-        """The Consul whose checks the exporter reads: that of `consul_checks`, or else that of the discovery."""
+        """The Consul whose checks the exporter reads, from `consul_checks` or else from the discovery."""
         if self.checks is None and isinstance(self.lookup, ConsulLookup):
             return ConsulSettings(
                 server=self.lookup.server, datacenter=self.lookup.datacenter, access=self.lookup.access
@@ -60,7 +60,7 @@ class Lookups:
 
     @property
     def finds_servers(self) -> bool:
-        """Tell whether a region without a list of servers has any."""
+        """Return whether the discovery finds servers, so that a region need not list them."""
         return self.lookup is not None and self.lookup.finds("server")
 
 
@@ -74,7 +74,7 @@ class ScrapeSettings:
 
 
 def read_lookups(section: Section, outer: Lookups | None, endpoints: tuple[str, ...] = ()) -> Lookups:
-    """Return what finds the targets of the whole file, or with *outer* given, of one cluster or region of it."""
+    """Return the discovery settings of the whole file or, if *outer* is given, of one cluster or region."""
     endpoints = outer.endpoints if outer else endpoints
     found = replace(_finding(section, outer, endpoints), endpoints=endpoints)
     own = section.section("consul_checks")
@@ -109,14 +109,14 @@ def _finding(section: Section, outer: Lookups | None, endpoints: tuple[str, ...]
     if own is None and outer is not None:
         return outer
     if own is None and discovery is Discovery.DNS:
-        # It may stand in each region instead, which is asked for when a region has none.
+        # Each region may have this section instead. A region without it raises an error later.
         return Lookups(discovery=discovery, lookup=None)
     lookup = _lookup(discovery, own if own is not None else section.empty(discovery.value), endpoints)
     return Lookups(discovery=discovery, lookup=lookup)
 
 
 def read_scrape(top: Section, interval_seconds: float) -> ScrapeSettings:
-    """Return how agents are scraped; raise SettingsError for what cannot be."""
+    """Return the scrape settings; raise SettingsError if they are invalid."""
     newest = _prometheus_version(top)
     section = top.fields("scrape")
     timeout = section.seconds("timeout", interval_seconds) if section.has("timeout") else None
@@ -141,7 +141,7 @@ def read_scrape(top: Section, interval_seconds: float) -> ScrapeSettings:
 
 
 def read_access(top: Section) -> Access:
-    """Return how agents are reached, and look at nothing else under `scrape`; raise SettingsError for what cannot be."""
+    """Return only the connection settings under `scrape`; raise SettingsError if they are invalid."""
     section = top.fields("scrape")
     return _access(section, token_header=section.optional_text("token_header") or "")
 
@@ -218,7 +218,7 @@ def _services(section: Section, shipped: Mapping[str, str]) -> dict[str, str]:
 
 
 def _access(section: Section, *, is_https: bool | None = None, token_header: str = "") -> Access:
-    """Return scheme, TLS and token in *section*; with *is_https* given, a URL has said the scheme."""
+    """Return the scheme, TLS and token in *section*. Pass *is_https* if a URL already sets the scheme."""
     texts = {
         name: section.optional_text(name) or ""
         for name in ("ca_file", "cert_file", "key_file", "server_name", "token_file")

@@ -14,7 +14,7 @@ DEFAULT_ADDRESS = f"127.0.0.1:{DEFAULT_PORT}"
 RUNBOOKS_PATH = "/runbooks"
 
 _NAMESPACE = re.compile(r"[a-zA-Z0-9-]{1,128}")
-"""What Nomad allows. The name becomes part of an ACL policy, where `*` would match other namespaces."""
+"""The names that Nomad allows. The name goes into an ACL policy, where `*` would match other namespaces."""
 _NEED_IMAGE = ("docker", "podman")
 
 
@@ -31,23 +31,23 @@ class HistorySettings:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ServeSettings:
-    """*addresses* are as Prometheus reaches each process, and *url* is as people reach one of them."""
+    """The section `serve`. Prometheus reaches each process at its entry in *addresses*, and people use *url*."""
 
     addresses: tuple[str, ...] = (DEFAULT_ADDRESS,)
     url: str = ""
-    """Empty for the first address."""
+    """If empty, the first address is used."""
     token_file: str = ""
     name: str = "serve"
     history: HistorySettings = HistorySettings()
     test_job: SyntheticJob | None = None
     elastic_node_pools: tuple[str, ...] = ()
-    """Node pools whose clients may go without a warning."""
+    """Node pools whose clients may disappear without causing a warning."""
     tls: tuple[str, str] | None = None
     """The files of the certificate and its key, for visitors. Prometheus uses plain HTTP on the same port."""
 
     @property
     def home(self) -> str:
-        """Where people reach it."""
+        """The URL that people use."""
         return self.url or f"{'https' if self.tls else 'http'}://{self.addresses[0]}"
 
     @property
@@ -71,7 +71,7 @@ class ServeSettings:
 
     @property
     def listen(self) -> str:
-        """The default of --listen. Any host but loopback may be a name, or be translated on the way."""
+        """The default of --listen: all interfaces unless the host is loopback, since it may be a DNS name or use NAT."""
         host, _, port = self.addresses[0].rpartition(":")
         if is_loopback(host):
             return self.addresses[0]
@@ -79,7 +79,7 @@ class ServeSettings:
 
 
 def is_loopback(host: str) -> bool:
-    """Tell whether only this machine reaches *host*."""
+    """Return whether only this machine reaches *host*."""
     try:
         return ipaddress.ip_address(host.strip("[]")).is_loopback
     except ValueError:
@@ -178,10 +178,10 @@ def _url(section: Section) -> str:
     except ValueError:
         is_url = False
     else:
-        # It becomes part of a template in the rules.
+        # The URL becomes part of a template in the rules.
         is_url = "://" in text and text.isprintable() and set(text).isdisjoint(" {}")
     if not is_url:
-        shown = text.rpartition("@")[2]  # without the password that may stand before it
+        shown = text.rpartition("@")[2]  # omit any password before the host
         raise section.error(
             "url", f"is {shown!r}; write a URL without a password, such as https://outrider.example.com"
         )

@@ -1,8 +1,8 @@
-"""How the rules tell targets apart: regions by their labels, servers from clients by the label `role` or by selectors.
+"""How the rules distinguish targets: regions by label, and servers from clients by `role` or by selectors.
 
-Most Prometheus configurations scrape all agents in one job, so that no label says which of them are servers. What an
-agent exports says it only while it lives; its label `instance` stays. So the rules know the servers by the names and
-addresses in outrider.yaml.
+Most Prometheus configurations scrape all agents in one job, so no label marks the servers. An agent's metrics show its
+role only while it is up, but its `instance` label stays. So the rules identify servers by the names and addresses in
+outrider.yaml.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -23,9 +23,9 @@ from telemetry.scrape.description import AgentRole, Region, Target
 
 
 def refuse_same_labels(top: Section, names: Mapping[str, str], cluster: str, regions: Sequence[Region]) -> None:
-    """Raise SettingsError where two regions have the same labels: their servers would count as those of one.
+    """Raise SettingsError if two regions have the same labels, because their servers would be counted together.
 
-    *names* has what targets call the labels `cluster` and `region`; empty for one they lack.
+    *names* has the targets' names for the labels `cluster` and `region`; "" if targets do not have that label.
     """
     seen: dict[tuple[str, str], tuple[str, str]] = {}
     for region in regions:
@@ -46,9 +46,9 @@ def refuse_same_labels(top: Section, names: Mapping[str, str], cluster: str, reg
 def selectors_apart(
     top: Section, chosen: Mapping[str, str], instance: str, regions: Sequence[Region]
 ) -> dict[str, str]:
-    """Return the selectors *chosen* by the operator, so that none takes servers for clients or clients for servers.
+    """Return the operator's *chosen* selectors, narrowed so that they do not confuse servers and clients.
 
-    *instance* is what targets call that label. Raises SettingsError where the servers are not listed.
+    *instance* is the name of the instance label. Raises SettingsError if this needs a server list and there is none.
     """
     both = [target for region in regions for target in region.servers_and_clients]
     found = {**(SELECTORS_WITH_BOTH if both else {}), **chosen}

@@ -11,12 +11,12 @@ from telemetry.judging.alerts import BY_NAME, Thresholds
 
 
 def thresholds_of(settings: RuleSettings) -> Thresholds:
-    """Return what *settings* choose for the alerts that `serve` decides."""
+    """Return the thresholds in *settings* for the alerts that `serve` evaluates."""
     return _thresholds(settings.choices)
 
 
 def load_thresholds(path: Path) -> Thresholds:
-    """Return the same from the file at *path*, which need not be complete. Raises SettingsError."""
+    """Return the thresholds from the file at *path*, which need not be complete. Raises SettingsError."""
     return _thresholds(rule_choices(read_sections(read_text(path), str(path))))
 
 

@@ -20,7 +20,7 @@ DEFAULT_REGION = "global"
 
 
 def read_text(path: Path) -> str:
-    """Return what *path* holds; raise SettingsError when it cannot be read."""
+    """Return the content of *path*; raise SettingsError if it cannot be read."""
     try:
         return read_saved(path, BYTES_MAX)
     except FileNotFoundError:
@@ -32,7 +32,7 @@ def read_text(path: Path) -> str:
 
 
 def load_regions(path: Path) -> tuple[tuple[Region, ...], Access]:
-    """Return the regions in outrider.yaml, each with its cluster, and how agents are reached; look at nothing else in it.
+    """Read only the regions, each with its cluster, and the connection settings from outrider.yaml.
 
     Raises SettingsError, one sentence with file, line, field, value and remedy.
     """
@@ -98,7 +98,7 @@ def read_clusters(top: Section, lookups: Lookups) -> tuple[str, tuple[Region, ..
 
 
 def _refuse_same_agents(top: Section, lookups: Lookups, cluster: str, regions: Sequence[Region]) -> None:
-    """Raise SettingsError where two regions are looked up alike: every agent would be a target, and count, in both."""
+    """Raise SettingsError if two regions have the same discovery query, because every agent would count in both."""
     asked: dict[str, Region] = {}
     for region in regions:
         for role in AgentRole:
@@ -142,7 +142,7 @@ def _region(section: Section, name: str, cluster: str, lookups: Lookups) -> Regi
     if not servers and not lookups.finds_servers:
         raise section.error("servers", "is missing or empty; list each server with `name` and `address`")
     if not servers and not section.has("expected_servers"):
-        # A size that is measured shrinks with the losses.
+        # The size must be configured: a discovered count would shrink as servers fail.
         raise section.error("expected_servers", "is missing; give the number of servers here, or list the servers")
     expected = section.integer("expected_servers", len(servers))
     if expected < 1:

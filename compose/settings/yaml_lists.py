@@ -17,12 +17,12 @@ import yaml
 from compose.settings.yaml_loader import YamlError, load_nodes, pairs_of
 
 Edit = Callable[[list[yaml.Node]], list[yaml.Node]]
-"""Takes the items of a list, and returns the items that stay among new ones."""
+"""Takes the items of a list and returns the edited list, with kept and new items."""
 
 _TEXT, _LIST, _MAPPING = (f"tag:yaml.org,2002:{kind}" for kind in ("str", "seq", "map"))
 _LINE_WIDTH = 120
 _MASK = "\0"
-"""Replaces each `#` that begins no comment. YAML allows this character nowhere."""
+"""Replaces each `#` that does not start a comment. This character cannot occur in valid YAML."""
 _LINE = re.compile(r"([^\r\n]*)(\r\n?|\n)")
 
 
@@ -107,7 +107,7 @@ def items_at(mapping: yaml.Node | None, *path: str) -> list[yaml.Node]:
 
 
 def text_at(mapping: yaml.Node | None, *path: str) -> str:
-    """Return the scalar at *path* as it is written, without a path the node itself; empty if it is none."""
+    """Return the scalar at *path*, or the node itself without a path, as written; empty if it is not a scalar."""
     found = node_at(mapping, *path) if path else mapping
     return str(found.value) if isinstance(found, yaml.ScalarNode) else ""
 
@@ -152,7 +152,7 @@ def _spliced(lines: list[str], parent: Any, path: Sequence[str], items: list[yam
     if not meant.value:
         return [*lines[:first], *lines[_end(lines, value) :]]
     if not is_block:
-        # Nothing, `null` or `[a, b]` is replaced by a block; a comment behind it stays.
+        # Replace an empty value, `null` or `[a, b]` with a block list, and keep a trailing comment.
         last = min(value.end_mark.line, len(lines) - 1)
         head = lines[first][: key.end_mark.column] + ":" + lines[last][value.end_mark.column :]
         return [*lines[:first], head, *_lines(meant, key.start_mark.column + 2), *lines[last + 1 :]]
@@ -163,9 +163,9 @@ def _spliced(lines: list[str], parent: Any, path: Sequence[str], items: list[yam
 
 
 def _list_lines(lines: list[str], old: list[yaml.Node], items: list[yaml.Node]) -> Iterator[str]:
-    """Yield *lines*, a block list of the items *old*, with *items* instead. An item takes the comments above it along."""
+    """Yield *lines*, a block list, with *items* instead of *old*. The comments above an item move with it."""
     column = next((line.index("-") for line in lines if line.lstrip().startswith("-")), 0)
-    # By the dashes, because an alias has the place of its anchor.
+    # Find the items by their dashes, because an alias node reports the position of its anchor.
     starts = [_above_comments(lines, at) for at, line in enumerate(lines) if line.startswith(" " * column + "-")]
     spans = {
         id(item): lines[start:end] for item, (start, end) in zip(old, pairwise([*starts, len(lines)]), strict=False)
@@ -181,7 +181,7 @@ def _list_lines(lines: list[str], old: list[yaml.Node], items: list[yaml.Node]) 
 def _end(lines: list[str], node: yaml.Node) -> int:
     """Return the number of the line after the last one of *node*."""
     if isinstance(node, yaml.CollectionNode) and not node.flow_style:
-        # Its end mark is at the next token, behind the comments that belong to that token.
+        # A block's end mark is at the next token, after the comments that belong to that token.
         end = min(node.end_mark.line, len(lines))
         if end < len(lines) and lines[end][: node.end_mark.column].strip():
             return end + 1

@@ -13,7 +13,7 @@ import yaml
 
 BYTES_MAX = 4 * 1024 * 1024
 VALUES_MAX = 200_000
-"""Keys, values, lists and mappings. An outrider.yaml that lists 10,000 clients has 50,000, in 0.5 MB."""
+"""Limit on keys, values, lists and mappings together. An outrider.yaml with 10,000 clients has 50,000, in 0.5 MB."""
 DEPTH_MAX = 100
 """Python stops at 1,000 nested calls, and a walk takes up to three for each level."""
 
@@ -26,11 +26,11 @@ _NUMBER_LENGTH_MAX = 100
 _TYPED = {f"tag:yaml.org,2002:{kind}" for kind in ("int", "float", "bool", "null")}
 _MERGE = "tag:yaml.org,2002:merge"
 _CLOSING = {"flow mapping": "} or comma", "flow sequence": "] or comma", "a quoted scalar": "closing quote"}
-"""By the construct that the parser was reading."""
+"""The expected closing token for each construct that the parser may be reading."""
 
 
 class YamlError(ValueError):
-    """A text is no YAML, or is beyond a limit; *problem* includes the remedy."""
+    """The text is not valid YAML, or exceeds a limit. *problem* includes the remedy."""
 
     def __init__(self, line: int, problem: str) -> None:
         super().__init__(f"line {line}: {problem}")
@@ -89,7 +89,7 @@ def load_values(text: str) -> Any:
 
 
 def value_of(node: yaml.Node) -> object:
-    """Return the value of *node*. Dates stay texts, and so does 10:30, which only YAML 1.1 takes for a number."""
+    """Return the value of *node*. Dates stay strings, and so does 10:30, which only YAML 1.1 reads as a number."""
     match node:
         case yaml.MappingNode():
             return {str(key.value): value_of(value) for key, value in pairs_of(node)}
@@ -103,7 +103,7 @@ def value_of(node: yaml.Node) -> object:
 
 
 def pairs_of(node: yaml.MappingNode) -> list[tuple[yaml.Node, yaml.Node]]:
-    """Return the keys and values of *node*, with those that `<<` merges in. Its own win, then the first merged."""
+    """Return the pairs of *node*, including `<<` merges. Explicit keys take precedence, then earlier merges."""
     pairs, merged = [], []
     for key, value in node.value:
         sources = value.value if isinstance(value, yaml.SequenceNode) else [value]
@@ -132,7 +132,7 @@ def _composed(text: str, loader: Any) -> yaml.Node | None:
 
 
 def _measure(events: Iterable[Any]) -> None:
-    """Raise YamlError at the first event that exceeds a limit, closes a cycle, or makes a key of a list or mapping."""
+    """Raise YamlError at the first event that exceeds a limit, closes a cycle, or uses a list or mapping as a key."""
     values = characters = 0
     opened = [_Open(None, False, 0, 0)]
     anchored: dict[str | None, tuple[int, int, int]] = {}
@@ -143,7 +143,7 @@ def _measure(events: Iterable[Any]) -> None:
             anchored[event.anchor] = size = (1, len(event.value), 0)
         elif kind is yaml.AliasEvent:
             if event.anchor not in anchored:
-                # Without its name: a password that begins with * is read as an alias.
+                # Leave the alias name out of the error: a password that begins with * is parsed as an alias.
                 is_cycle = any(each.anchor == event.anchor for each in opened)
                 problem = (
                     "refers to itself through its anchor; remove the alias"

@@ -33,7 +33,7 @@ class Section:
         self._known: list[str] = []
         self._values: dict[str, yaml.Node] = {}
         self._lines: dict[str, int] = {}
-        """Of every field, those that are null included: null is "not given", as tools write it for an unset value."""
+        """The line of every field, including null fields. Null means "not given", as tools write it for unset values."""
         for key, value in pairs_of(node) if node is not None else ():
             name = str(key.value)
             line = key.start_mark.line + 1
@@ -44,7 +44,7 @@ class Section:
                 self._values[name] = value
 
     def empty(self, name: str) -> "Section":
-        """Return the section that *name* would be if it were given without a field; errors name this one's line."""
+        """Return an empty subsection called *name*. Its errors point to this section's line."""
         return Section(self._file, self.field(name), None, self._line)
 
     def field(self, name: str) -> str:
@@ -52,7 +52,7 @@ class Section:
         return f"{self._path}.{name}" if self._path else name
 
     def error(self, name: str, problem: str) -> SettingsError:
-        """Make the error that says *problem* of field *name*."""
+        """Return an error that reports *problem* for the field *name*."""
         return SettingsError(f"{self._file}:{self._lines.get(name, self._line)}: {self.field(name)} {problem}")
 
     def refuse_none_or_repeated(self, name: str, values: Sequence[str], noun: str) -> None:
@@ -64,19 +64,19 @@ class Section:
                 raise self.error(name, f"contains {value!r} more than once; list each {noun} only once")
 
     def refuse_secrets(self, *names: str) -> None:
-        """Raise if one of *names* is given, where only the path of its file may be."""
+        """Raise if one of the secrets *names* is given inline instead of as a file path."""
         for name in filter(self.has, names):
             raise self.error(
                 name, f"must not be in outrider.yaml; put the secret into a file and set {name}_file to the file's path"
             )
 
     def has(self, name: str) -> bool:
-        """Say whether *name* is given, and mark it as known."""
+        """Return whether *name* is given, and mark it as known."""
         self._known.append(name)
         return name in self._values
 
     def is_null(self, name: str) -> bool:
-        """Say whether *name* is written as null, and mark it as known."""
+        """Return whether *name* is written as null, and mark it as known."""
         self._known.append(name)
         return name in self._lines and name not in self._values
 
@@ -140,12 +140,12 @@ class Section:
         return seconds
 
     def choice(self, name: str, choices: Mapping[str, _T], default: _T) -> _T:
-        """Return what the word under *name* stands for."""
+        """Return the entry of *choices* that the field *name* selects."""
         value = self.optional_text(name)
         return default if value is None else self._chosen(name, value, choices)
 
     def choices(self, name: str, choices: Mapping[str, _T], default: tuple[_T, ...]) -> tuple[_T, ...]:
-        """Return what each word of the list under *name* stands for."""
+        """Return the entries of *choices* that the list *name* selects."""
         if not self.has(name):
             return default
         return tuple(self._chosen(name, str(item.value), choices) for item in self._items(name))
@@ -192,16 +192,16 @@ class Section:
             yield Section(self._file, f"{self.field(name)}[{number}]", item)
 
     def is_list(self, name: str) -> bool:
-        """Say whether what stands under *name* is a list, and mark it as known."""
+        """Return whether the field *name* is a list, and mark it as known."""
         return self.has(name) and isinstance(self._values[name], yaml.SequenceNode)
 
     def plain(self, name: str) -> object:
-        """Return what stands under *name* as YAML has it: mappings, lists, texts, numbers."""
+        """Return the field *name* as plain Python values: mappings, lists, strings, numbers."""
         self._known.append(name)
         return value_of(self._values[name])
 
     def error_at(self, path: Sequence[str | int], problem: str) -> SettingsError:
-        """Make the error that says *problem* of what *path*, which begins with a key of this section, leads to."""
+        """Return an error that reports *problem* for the nested value at *path*, relative to this section."""
         node, line, field = self._values[str(path[0])], self._lines[str(path[0])], self.field(str(path[0]))
         for step in path[1:]:
             if isinstance(step, int) and isinstance(node, yaml.SequenceNode):
@@ -213,7 +213,7 @@ class Section:
         return SettingsError(f"{self._file}:{line}: {field} {problem}")
 
     def finish(self) -> None:
-        """Raise when the section has a key that nobody asked for."""
+        """Raise if the section has an unknown key."""
         for name in self._lines:
             if name in self._known:
                 continue
@@ -246,7 +246,7 @@ class Section:
 
 
 def _is_null(node: yaml.Node) -> bool:
-    """Tell whether *node* is the word null; where nothing is written, a value was forgotten."""
+    """Return whether *node* is an explicit null. An empty value counts as forgotten, not as null."""
     return isinstance(node, yaml.ScalarNode) and node.tag == "tag:yaml.org,2002:null" and node.value != ""
 
 
