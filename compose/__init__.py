@@ -1,4 +1,4 @@
-"""The commands of `outrider`, and what they write, read, run and ask."""
+"""The `outrider` commands and the code behind them."""
 
 from compose.former import FORMER_NAMES
 from telemetry.former_names import keep_importable

@@ -1,4 +1,4 @@
-"""How commands reach the agents that outrider.yaml names: as its `scrape` section says, unless they are told otherwise."""
+"""Connection settings for the agents in outrider.yaml. Commands use its `scrape` section unless overridden."""
 
 import re
 from collections.abc import Callable, Iterator
@@ -27,10 +27,10 @@ _NOMADS_NAME = re.compile(r"(?:server|client)(\..+\.nomad)")
 
 
 def with_access(given: ApiSettings, access: Access, file: Path) -> ApiSettings:
-    """Return *given* with the TLS files and the token of *access* where it has none; what an operator gives comes first.
+    """Return *given* with missing TLS files and token filled in from *access*.
 
-    *file* is the settings that *access* stands in. Raises SettingsError for a file that cannot be read here: there they
-    are named as Prometheus sees them.
+    *file* is the settings file that defines *access*. Its paths are those that Prometheus sees, so they may not be
+    readable on this machine. That raises SettingsError.
     """
     trusts = bool(given.ca_cert or given.ca_path or given.tls_skip_verify)
     has_pair = bool(given.client_cert)
@@ -56,9 +56,9 @@ def with_access(given: ApiSettings, access: Access, file: Path) -> ApiSettings:
 
 
 def with_serve_token(given: ApiSettings, settings: Settings, note: Callable[[str], object]) -> ApiSettings:
-    """Return *given* with the token in `serve.token_file`, unless it has a token. For commands that only read.
+    """Return *given* with the token in `serve.token_file`, unless it has a token. Read-only commands use this.
 
-    The file may be on another machine or belong to another user, so a failure goes to *note* and is no error.
+    The file may be on another machine or belong to another user, so a failure is only reported to *note*.
     """
     path = settings.serve.token_file if settings.serve else ""
     if given.token or not path:
@@ -93,7 +93,7 @@ def servers_beside(url: str, settings: Settings) -> list[str] | None:
 
 
 def is_named(url: str, settings: Settings) -> bool:
-    """Tell whether *settings* name *url* as their Prometheus."""
+    """Return whether *settings* name *url* as their Prometheus."""
     try:
         return watcher(url) in map(watcher, settings.description.prometheus_servers)
     except ValueError:
@@ -106,7 +106,10 @@ def credentials_for(url: str, settings: Settings | None) -> Credentials:
 
 
 def alertmanagers_for(url: str | None, settings: Settings | None) -> Alertmanagers:
-    """Return the Alertmanager at *url*, or else those of *settings*. Only those get the login of `outrider deploy`."""
+    """Return the Alertmanager at *url*, or else those in *settings*.
+
+    The login of `outrider deploy` is sent only to Alertmanagers that the settings list.
+    """
     listed = [watcher(address).url for address in settings.description.alertmanagers] if settings else []
     login = settings.deploy.login.credentials() if settings and (not url or url.rstrip("/") in listed) else None
     return Alertmanagers([url] if url else listed, login)
@@ -128,7 +131,7 @@ def client_name(given: ApiSettings) -> str:
 
 
 def prometheus_token_files(description: ClusterDescription) -> dict[str, str]:
-    """Return the token files that Prometheus reads, each with why it cannot use the file; empty if it can.
+    """Map each of Prometheus's token files to the reason why it is unusable, or to "" if it is usable.
 
     Files that cannot be read here are left out, because Prometheus may run on another machine.
     """

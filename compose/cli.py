@@ -87,7 +87,7 @@ class LazyGroup(click.Group):
                 formatter.write_dl([(name, text) for name, (_, text) in commands.items()])
 
     def invoke(self, ctx: click.Context) -> object:
-        """Run a command; exits with a sentence when it cannot write a file, or the agent's packages are missing."""
+        """Run a command. Exit with a short message if a file cannot be written or the agent's packages are missing."""
         try:
             return super().invoke(ctx)
         except click.UsageError as error:

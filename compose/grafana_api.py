@@ -1,8 +1,8 @@
 """A client for Grafana's HTTP API: folders and dashboards, by uid.
 
-Source: Grafana's HTTP API for folders and dashboards, which 11, 12 and 13 all answer: 13 deprecates `/api` and leaves it
-as it is. A dashboard that somebody saved in the newer form, which 12 can and 13 does, is not given out there (406): the
-answer names the address where it is.
+Source: Grafana's HTTP API for folders and dashboards. Grafana 11, 12 and 13 all serve it; 13 deprecates `/api` but does
+not change it. Grafana 12 can save dashboards in a newer format, and 13 does so. For such a dashboard, this API returns
+406 and the URL to read it from.
 """
 
 import re
@@ -25,17 +25,17 @@ _REMEDIES = {
     412: "another dashboard in the folder has the same title: rename or remove that dashboard",
     413: "a proxy in front of Grafana refuses requests of this size: raise its limit to 1 MB",
 }
-"""What to do about a refusal, by its status."""
+"""The remedy for each HTTP error status."""
 
 
 class GrafanaError(Exception):
-    """Grafana did not answer, or refused: one sentence with its address, what it said and the remedy."""
+    """Grafana did not respond, or rejected a request. The message has the address, response and remedy."""
 
 
 class Grafana:
-    """One Grafana at *url*, asked with a token. Redirects are not followed, because they could send the token elsewhere.
+    """A client for the Grafana at *url*. It follows no redirects, because they could leak the token.
 
-    Raises GrafanaError when *url* is no address of the web.
+    Raises GrafanaError if *url* is not an HTTP or HTTPS URL.
     """
 
     def __init__(self, url: str, token: str) -> None:
@@ -47,13 +47,13 @@ class Grafana:
         self._session.headers.update({"Authorization": f"Bearer {token}", "Accept": "application/json"})
 
     def has_folder(self, uid: str) -> bool:
-        """Say whether the token sees a folder with this *uid*. Only an Admin gets 404 for a missing one, others get 403."""
+        """Return whether the token can see the folder *uid*. For a missing folder, an Admin gets 404 and others 403."""
         path = f"/api/folders/{uid}"
         answer = self._send("GET", path, None)
         return answer.status_code != _FORBIDDEN and self._read(answer, "GET", path) is not None
 
     def make_folder(self, uid: str, title: str) -> None:
-        """Make a folder at the top."""
+        """Create a top-level folder."""
         answer = self._send("POST", "/api/folders", {"uid": uid, "title": title})
         if answer.status_code in _EXISTS:
             raise GrafanaError(
@@ -64,9 +64,9 @@ class Grafana:
         self._read(answer, "POST", "/api/folders")
 
     def dashboard(self, uid: str) -> dict[str, Any] | None:
-        """Return the dashboard with this *uid* as `dashboard`, and what Grafana knows of it as `meta`; None without one.
+        """Return the dashboard *uid* as `dashboard` and its metadata as `meta`; None if it does not exist.
 
-        Of one that was saved in the newer form `dashboard` has the tags alone, and `newer_form` is its version.
+        If it was saved in the newer format, `dashboard` has only the tags, and `newer_form` is the format's version.
         """
         path = f"/api/dashboards/uid/{uid}"
         answer = self._send("GET", path, None)
@@ -96,7 +96,7 @@ class Grafana:
         )
 
     def _ask(self, method: str, path: str, body: Any = None) -> dict[str, Any] | None:
-        """Return the answer, None when there is no such thing; raise GrafanaError for anything else."""
+        """Return the response, or None for 404; raise GrafanaError for other failures."""
         return self._read(self._send(method, path, body), method, path)
 
     def _send(self, method: str, path: str, body: Any) -> requests.Response:

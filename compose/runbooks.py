@@ -1,4 +1,4 @@
-"""Runbooks for the clusters of outrider.yaml: their addresses, the alerts that fire, and the page as HTML."""
+"""Fills runbooks with the addresses in outrider.yaml and the labels of firing alerts, and renders them as HTML."""
 
 import html
 import re

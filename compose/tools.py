@@ -24,7 +24,7 @@ TOOLS_FOLDER = Path(".outrider/tools")
 
 PACKAGES = ("prometheus", "prometheus-alertmanager")
 OPTIONAL_PACKAGES = ("promtool", "amtool")
-"""Newer Debians ship the checkers on their own; older ones inside the two packages above."""
+"""Newer Debian releases package the checkers separately. Older releases include them in the two packages above."""
 
 APT_TIMEOUT_SECONDS = 240.0
 _DEBIAN_KEYS = "/usr/share/keyrings/debian-archive-keyring.gpg"
@@ -50,7 +50,7 @@ class Tool(Enum):
 
     @property
     def oldest(self) -> tuple[int, int]:
-        """The oldest version that takes our files; Ubuntu 22.04 has older ones."""
+        """The oldest version that accepts our files. Ubuntu 22.04 ships older versions."""
         return OLDEST_PROMETHEUS if self.package == "prometheus" else (OLDEST.major, OLDEST.minor)
 
 
@@ -59,7 +59,7 @@ class ToolError(Exception):
 
 
 class OldToolError(ToolError):
-    """A program is there, and too old for the files that we write."""
+    """A program is installed, but too old for the generated files."""
 
 
 def find_tool(tool: Tool, folder: Path = TOOLS_FOLDER) -> Path:
@@ -80,26 +80,26 @@ def find_tool(tool: Tool, folder: Path = TOOLS_FOLDER) -> Path:
 
 
 def has_start_delay(alertmanager: Path) -> bool:
-    """Say whether this Alertmanager knows `--dispatch.start-delay`."""
+    """Return whether this Alertmanager knows `--dispatch.start-delay`."""
     return (version_of(alertmanager) or (0, 0)) >= (0, 30)
 
 
 def web_assets(prometheus: Path) -> Path | None:
-    """Return the folder of Debian's web pages beside an unpacked *prometheus*, None for one that has its own."""
+    """Return the folder of Debian's web assets for an unpacked *prometheus*; None if it needs no such folder."""
     pages = prometheus.parent.parent / "share" / "prometheus" / "web"
     return pages if prometheus.parent.parent != Path("/usr") and pages.is_dir() else None
 
 
 def fetch(folder: Path = TOOLS_FOLDER) -> list[Path]:
-    """Unpack Debian's packages into *folder* and return the four programs; does nothing when all are found.
+    """Unpack Debian's packages into *folder* and return the four programs; does nothing if all are found.
 
-    Needs no root: where the machine's package lists are missing or old, lists of its own are fetched.
-    Raises ToolError where apt is missing or cannot download, with apt's last lines, and where the programs are too old.
+    Needs no root: if the machine's package lists are missing or outdated, it fetches private copies. Raises ToolError
+    if apt is missing, a download fails (with apt's last lines), or the programs are too old.
     """
     try:
         return _found(folder)
     except OldToolError:
-        raise  # the distribution's packages are no newer than what was installed or unpacked from them
+        raise  # downloading the distribution's packages again would not give a newer version
     except ToolError:
         pass
     for program in ("apt-get", "dpkg-deb"):
@@ -124,7 +124,7 @@ def fetch(folder: Path = TOOLS_FOLDER) -> list[Path]:
 
 
 def fetch_package(name: str, folder: Path) -> None:
-    """Unpack one more of Debian's packages, without those that it depends on, into *folder*; raises ToolError as `fetch`."""
+    """Unpack one more Debian package into *folder*, without its dependencies; raises ToolError like `fetch`."""
     folder.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(dir=folder, prefix="download-") as scratch:
         for package in _Apt(Path(scratch)).download(name):
@@ -168,7 +168,7 @@ def version_of(program: Path) -> tuple[int, int] | None:
 
 
 def _too_old(tool: Tool, program: Path) -> str:
-    """Return what is wrong with the version of *program*; empty where it is new enough, or does not say."""
+    """Return an error text if *program* is too old; empty if it is new enough or its version is unknown."""
     found = version_of(program)
     if found is None or found >= tool.oldest:
         return ""
@@ -178,7 +178,7 @@ def _too_old(tool: Tool, program: Path) -> str:
 
 
 class _Apt:
-    """Downloads packages into a folder, with the machine's package lists or, failing that, lists of its own."""
+    """Downloads packages into a folder, using the machine's package lists or, if that fails, private copies."""
 
     def __init__(self, scratch: Path) -> None:
         self._scratch = scratch
@@ -186,8 +186,8 @@ class _Apt:
         self._has_own_lists = False
 
     def download(self, *names: str) -> list[Path]:
-        """Return the downloaded files; raises ToolError with apt's last lines when one of *names* is not to be had."""
-        # A short name: where the path of the folder has 300 letters, apt downloads into the root of the file system.
+        """Return the downloaded files; raises ToolError with apt's last lines if one of *names* is unavailable."""
+        # Keep the name short: if the folder's path has 300 characters, apt downloads into the file system's root.
         target = Path(tempfile.mkdtemp(dir=self._scratch))
         result = self._run(target, "download", *names)
         if result.returncode != 0 and not self._has_own_lists:
@@ -210,7 +210,7 @@ class _Apt:
         self._fetch_own_lists()
 
     def _fetch_own_lists(self) -> None:
-        """Fetch package lists beside the machine's own, which only root may renew."""
+        """Fetch private package lists, because only root may update the machine's lists."""
         lists = (self._scratch / "lists").resolve()
         (lists / "partial").mkdir(parents=True)
         own = (f"Dir::State::Lists={lists}", "Dir::Cache::pkgcache=", "Dir::Cache::srcpkgcache=")
@@ -235,7 +235,7 @@ class _Apt:
 
 
 def _fetch_web_scripts(apt: _Apt, packages: list[Path], folder: Path) -> None:
-    """Unpack what Prometheus' web page needs; without it everything but that page works, so failing is no error."""
+    """Unpack the scripts for Prometheus's web UI. A failure is ignored, because only the UI needs them."""
     depends = "".join(
         subprocess.run(["dpkg-deb", "-f", str(package), "Depends"], capture_output=True, text=True, check=True).stdout
         for package in packages
@@ -265,9 +265,9 @@ def _unpack(package: Path, folder: Path) -> None:
 def relocate(program: Path, folder: Path) -> None:
     """Make an unpacked *program* find its templates in *folder* instead of /usr/share.
 
-    Debian's Alertmanager reads its default templates from an absolute path and ends when they are not there; no flag
-    moves it. The path in a copy of the program is replaced by one of the same length, below a file descriptor on
-    which a small script opens the unpacked folder. Programs on PATH are never touched.
+    Debian's Alertmanager reads its default templates from a fixed absolute path, and exits if they are missing. So a
+    copy of the binary is patched with a path of the same length that goes through a file descriptor. A wrapper script
+    opens the unpacked folder on that descriptor. Programs on PATH are never touched.
     """
     if not program.is_relative_to(folder.resolve()):
         return

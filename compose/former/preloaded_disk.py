@@ -63,7 +63,7 @@ int fdatasync(int fd) {
 
 
 def environments(self: Disks, names: Iterable[str]) -> dict[str, Mapping[str, str]]:
-    """Return what the agents *names* need in their environment. Compiles the library; raises Unable if that fails."""
+    """Return the environment variables for the agents *names*. Compiles the library; raises Unable if that fails."""
     folder = self._folder.absolute()
     source, library = folder / "preloaded.c", folder / "disk.so"
     if not library.exists() and (compiler := next(filter(shutil.which, _COMPILERS), None)):  # else `prepare` raises

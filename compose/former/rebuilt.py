@@ -51,5 +51,5 @@ def expected_alerts() -> frozenset[str]:
 
 
 def look_at(self: Drill, stage: Watched) -> None:
-    """Take the versions of the programs on *stage*, unless the drill has some already."""
+    """Record the versions of the programs on *stage*, unless they are already recorded."""
     self._versions = self._versions or versions_of(stage.prometheus_url, stage.alertmanager_url)

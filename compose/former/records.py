@@ -19,7 +19,7 @@ def make_facts(
     has_unheard_pages: bool = False,
     **fields: Any,
 ) -> None:
-    """Fill *self*. The shipped settings, with the expected regions in each of *clusters*, stand for a settings file."""
+    """Fill *self*. In place of a settings file, use the defaults with the expected regions in each of *clusters*."""
     if has_settings or clusters:
         sizes = {name: each.servers for name, each in fields.get("expected", {}).items()} or {"global": 1}
         regions = (
@@ -32,7 +32,7 @@ def make_facts(
 def make_prometheus_facts(
     self: PrometheusFacts, *, rules: Iterable[str] = (), unhealthy_rules: Iterable[tuple[str, str]] = (), **fields: Any
 ) -> None:
-    """Fill *self* from the names of the *rules*, and the name and the error of each that fails."""
+    """Fill *self* from the names in *rules*, and the name and error of each failing rule."""
     errors = dict.fromkeys(rules, "") | dict(unhealthy_rules)
     loaded = tuple(LoadedRule(name=name, error=error) for name, error in errors.items())
     PrometheusFacts.__init__(self, rules=loaded, **fields)

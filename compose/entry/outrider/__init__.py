@@ -1,1 +1,1 @@
-"""The `outrider` command and the Python API. It is installed beside the other packages, under a name that is ours alone."""
+"""The `outrider` command and the Python API, installed beside the other packages under a unique name."""

@@ -1,7 +1,7 @@
-"""Starts the command line with Outrider's own packages, also where others have the same names.
+"""Starts the command line with Outrider's packages, even if other packages have the same names.
 
-`compose`, `agent` and `telemetry` are common names. Another package can come first on the path, or be installed into the
-same folder, as docker-compose is.
+`compose`, `agent` and `telemetry` are common names. Another package can come first on the path, or be installed into
+the same folder, as docker-compose is.
 """
 
 import sys
@@ -12,12 +12,12 @@ from pathlib import Path
 
 PACKAGES = ("agent", "alert_rules", "compose", "dashboards", "telemetry")
 _OURS = find_spec("alert_rules")
-"""The one of them whose name is rare."""
+"""Locates our packages: this name is unlikely to clash."""
 _HOME = Path((_OURS and _OURS.origin) or __file__).parent.parent
 
 
 class _OwnPackages:
-    """Finds our packages in their own folder, whatever the path says."""
+    """Finds our packages in their install folder, regardless of `sys.path`."""
 
     def find_spec(self, name: str, _path: Sequence[str] | None = None, _target: object = None) -> ModuleSpec | None:
         if name == "compose.cli":

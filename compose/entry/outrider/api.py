@@ -111,12 +111,12 @@ def build(
     for kind, names in (("alerts", [each.name for each in own]), ("panels", [each.title for each in graphs])):
         if twice := [name for name, count in Counter(names).items() if count > 1]:
             raise SettingsError(f"two {kind} are called {twice[0]!r}; rename one")
-    # Both files are written also when they are empty, so that what you remove is gone from them.
+    # Write both files even if they are empty, so that removed alerts and panels disappear.
     files = generate.artefacts(settings) | {
         _RULES_FILE: _rule_file(own, settings.rules),
         f"{FOLDER}/{_VIEW.uid}.json": _dashboard(graphs, settings.rules),
     }
-    # Prometheus refuses all rule files if one has a fault.
+    # Prometheus rejects all rule files if one is invalid.
     with tempfile.TemporaryDirectory() as scratch:
         verdict = generate.check_rules(*generate.write({_RULES_FILE: files[_RULES_FILE]}, Path(scratch)))
     if verdict.passed is False:
@@ -162,7 +162,7 @@ def _rule(alert: Alert, settings: RuleSettings) -> dict[str, Any]:
 
 
 def _labels_of(alert: Alert) -> frozenset[str]:
-    """Return the labels that every series of *alert* has; none if it reads a metric that the catalogue lacks."""
+    """Return the labels that every series of *alert* has; none if it reads a metric outside the catalogue."""
     try:
         return resolve(alert.expr).shape.labels
     except QueryError:
@@ -170,7 +170,7 @@ def _labels_of(alert: Alert) -> frozenset[str]:
 
 
 def _dashboard(panels: Sequence[Panel], settings: RuleSettings) -> str:
-    # Our own panels take only metrics of the catalogue. So each is laid out with a constant, and gets its query after.
+    # Our panel types accept only catalogue metrics. So lay out each panel with a constant, then insert its query.
     constant = (drawn.Series("vector(0)", "value"),)
     laid_out = tuple(
         drawn.Panel(
