@@ -81,7 +81,7 @@ _ANSWERING = foremost(
     f"count_over_time(outrider:client_silent{{{WHERE}, {PICKED}}}[$__range] @ end())"
     f" or on (cluster, region, instance) 0 * up{{{_MINE}}} @ end()",
 )
-"""The clients with the longest outages in the time range, filled up with others."""
+"""The clients with the longest outages in the time range. Other clients fill any remaining slots."""
 
 
 _CLIENTS = Row(

@@ -54,7 +54,7 @@ _NUMBERS = (
         shows_name=True,
         when_empty="no leader",
         steps=((None, Color.BAD), (1, Color.GOOD)),
-        # Not a link to the server, which could be "no leader".
+        # Do not link to the server, because the value may be "no leader".
         leads=(_TO_RAFT,),
         width=4,
     ),
@@ -67,7 +67,7 @@ _NUMBERS = (
         unit=Unit.SECONDS,
         series=(
             Series(
-                # 0 in its first minute, then the time since it took the lead, and a day if it did so earlier.
+                # 0 in the leader's first minute, then the time since its election, capped at one day.
                 f"(0 * ({took_the_lead('1m')}) or time() - max_over_time(timestamp({took_the_lead('1m')})[1d:1m])"
                 f" or {_DAY} * outrider:leader{{{WHERE}}}) {LED}",
                 "{{instance}}",

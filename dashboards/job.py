@@ -32,10 +32,10 @@ from telemetry.catalogue.metric import Unit
 
 _RUNS = "(/(periodic|dispatch)-.*)?"
 _OF = f'{WHERE}, namespace="$namespace", exported_job=~`${{job:regex}}{_RUNS}`'
-"""The job, and the runs that a periodic or parameterized one started.
+"""Selects the job and, for a periodic or parameterized job, its runs.
 
-Grafana's format `regex` puts one backslash before each special character. Only a string in backticks takes that, and it
-also takes quotes and line breaks.
+Grafana's `regex` format puts one backslash before each special character. Only a backtick string accepts that, and it
+also accepts quotes and line breaks.
 """
 _OF_TASKS = f'{WHERE}, namespace="$namespace", exported_job=~`(${{job:regex}}|${{alias:regex}}){_RUNS}`'
 """The same for the series of clients, which carry the job's name and not its ID."""
@@ -44,7 +44,7 @@ _TASK = f"{_ALLOCATION}, instance"
 
 
 def _shortened(expr: str) -> str:
-    """Return PromQL for *expr* with the label `allocation`: the first letters of its id, as the commands show it."""
+    """Return PromQL that adds the label `allocation` to *expr*: the short ID, as in Nomad's CLI."""
     return f'label_replace({expr}, "allocation", "$1", "alloc_id", "(.{{8}}).*")'
 
 
@@ -81,15 +81,15 @@ _STATES = (
     (1, "running", Color.GOOD, _of_tasks("memory_allocated")),
     (2, "unknown", Color.CAUTION, _within_the_hour("restart")),
 )
-"""Nomad exports no status of a task, so the first of these series that a task has decides. The number sorts the table.
+"""Nomad exports no task status, so the first of these series that exists sets it. The value sorts the table.
 
-A client exports a counter for a minute after its event, and the resources of a task for a minute after it stopped.
+A client exports a counter for a minute after its event, and a task's resources for a minute after the task stops.
 """
 _STATUS = " or ".join(f"{value} * group by (alloc_id, task, instance) ({expr})" for value, _, _, expr in _STATES)
 _task_column = partial(column, rows=f"group by ({_TASK}) ({_shortened(_STATUS)})", by=_TASK)
 
 _MISSING = f"clamp_min(({wanted(_OF)}) - ({running(_OF)}), 0)"
-"""Of each group. A canary in one group does not make up for an allocation that another lacks."""
+"""Missing allocations per group, so that a canary in one group does not hide a shortfall in another."""
 _RUNNING, _WANTED = f"sum({running(_OF)})", f"sum({wanted(_OF)})"
 
 _SUMS = Row(
@@ -99,7 +99,7 @@ _SUMS = Row(
             title="Running allocations",
             description="Allocations that run, of those that the job asks for. If it is red, look at the task groups below.",
             unit=Unit.NONE,
-            # -1 for a job that asks for none, such as a periodic job between two runs.
+            # -1 for a job that wants no allocations, such as a periodic job between two runs.
             series=(out_of(_RUNNING, _WANTED, f"sum({_MISSING}) - ({_WANTED} == bool 0)", "no such job"),),
             shows_name=True,
             steps=((None, Color.CAUTION), (-1, Color.PLAIN), (0, Color.GOOD), (1, Color.BAD)),

@@ -44,7 +44,7 @@ _column = partial(column, rows=_ROWS, by=_BY_JOB)
 
 def _each(expr: str) -> str:
     """Return PromQL for the sum of *expr* for each job. Runs count under their parent, which the job dashboard lists."""
-    # Without a label of their own, the runs of one job would be duplicates.
+    # Without a distinguishing label, the runs of one job would be duplicate series.
     apart = f'label_replace({expr}, "run", "$1", "exported_job", "(.+/(periodic|dispatch)-.+)")'
     return f'sum by ({_BY_JOB}) (label_replace({apart}, "exported_job", "$1", "run", "(.+?)/(periodic|dispatch)-.+"))'
 
@@ -60,12 +60,12 @@ def _by_id(expr: str) -> str:
 
 
 def _share(used: str, reserved: str) -> str:
-    """Return PromQL for the share of what each job reserves that it uses."""
+    """Return PromQL for each job's usage as a share of its reservation."""
     return _by_id(" / ".join(_each(f"sum by ({_BY_JOB}) ({series}{{{_ALL}}})") for series in (used, reserved)))
 
 
 def _restarts() -> str:
-    """Return PromQL for the restarts of each job: 0 only where they would be found, by the job's ID or name."""
+    """Return PromQL for each job's restarts. It is 0 only if restarts could be matched to the job by ID or name."""
     reported = f"0 * outrider:task_memory_reserved_bytes{{{_ALL}}}"
     counts = _by_id(_each(f"{restarts(_ALL, _BY_JOB)} or {reported}"))
     return f"{counts} or 0 * group by ({_BY_JOB}) (outrider_job_wanted{{{_ALL}}})"

@@ -1,8 +1,8 @@
-"""Finds in a dashboard's JSON what keeps it from answering a question, or what Grafana 11 to 13 would refuse or migrate.
+"""Lints dashboard JSON for panels that would not work, and for keys that Grafana 11 to 13 reject or migrate.
 
-It judges the document alone, as Grafana will read it, and knows nothing of how it was made. There are no exclusions: a
-finding is mended in the dashboard or, where a rule is wrong, in the rule.
-Source: Grafana's dashboard JSON model, schema version 39 and later, and the panels that Grafana 12 dropped with Angular.
+It checks only the document, as Grafana reads it, regardless of how it was generated. There are no exclusions: fix the
+dashboard, or fix the rule if it is wrong. Source: Grafana's dashboard JSON model, schema version 39 and later, and the
+Angular panels that Grafana 12 dropped.
 """
 
 import json
@@ -52,7 +52,7 @@ _INSTANT = frozenset({"stat", "table", "bargauge", "gauge"})
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """What is wrong in one place of a dashboard, and what to do; *place* is empty for the dashboard as a whole."""
+    """A problem in a dashboard, with its remedy. *place* is empty if it concerns the whole dashboard."""
 
     dashboard: str
     place: str
@@ -63,7 +63,7 @@ class Finding:
 
 
 def lint(document: Document) -> list[Finding]:
-    """Return every finding in *document*, the dashboard's own first."""
+    """Return every finding in *document*, dashboard-level findings first."""
     name = str(document.get("uid") or document.get("title") or "a dashboard without uid")
     return [Finding(name, place, text) for rule in _RULES for place, text in rule(document)]
 
@@ -99,7 +99,7 @@ def _links(document: Document) -> _Found:
 
 def _dead(document: Document) -> _Found:
     yield from foreign_keys(document)
-    # The lowest step of thresholds is the one place in which null says something.
+    # Null is meaningful only as the value of the lowest threshold step.
     for name in sorted(set(_nulls(document)) - {"value"}):
         yield "", f"its key {name!r} is null; leave it out"
 
@@ -200,7 +200,7 @@ def _dates(document: Document) -> _Found:
 
 
 def _states(document: Document) -> _Found:
-    """Yield the time lines of states whose values would be joined by thresholds, whatever their words are."""
+    """Yield the state timelines that would merge values by threshold and ignore their value mappings."""
     for panel in _panels(document):
         defaults = (panel.get("fieldConfig") or {}).get("defaults") or {}
         by_thresholds = (defaults.get("color") or {}).get("mode") == "thresholds"
@@ -212,7 +212,7 @@ def _states(document: Document) -> _Found:
 
 
 def _no_value_problems(document: Document) -> _Found:
-    """Yield the panels that have no word, or a wrong one, where their queries find nothing."""
+    """Yield the panels that show no message, or a wrong message, when their queries return no data."""
     for panel in _panels(document):
         shows_names = panel["type"] == "stat" and (panel.get("options") or {}).get("textMode") == "name"
         if shows_names and not any(" or " in (target.get("expr") or "") for target in panel.get("targets") or []):
@@ -270,7 +270,7 @@ def _of_query(expr: str) -> Iterator[str]:
 
 
 def _names_kept(tree: Node) -> Iterator[str]:
-    """Yield the name that the series of each alternative of a query keep, "no name" for one whose series lose it."""
+    """Yield the metric name that each `or` branch of a query keeps, or "no name" if the branch drops it."""
     match tree:
         case Selector():
             yield tree.name
@@ -286,7 +286,7 @@ def _names_kept(tree: Node) -> Iterator[str]:
 
 
 def _is_of_cluster(selector: Selector) -> bool:
-    """Say whether *selector* keeps to the chosen cluster, or asks for Prometheus and Alertmanager, which have none."""
+    """Return whether *selector* filters by cluster, or selects Prometheus or Alertmanager, which have no cluster."""
     values = [matcher.value for matcher in selector.matchers]
     if VARIABLES["$cluster"] in values or selector.name.startswith(_OF_WATCHERS):
         return True
@@ -375,5 +375,5 @@ def _inputs(document: Document) -> set[str]:
 
 
 def _plain(expr: str) -> str:
-    """Return *expr* with variables that are written in braces written without."""
+    """Return *expr* with each `${name}` written as `$name`."""
     return re.sub(r"\$\{(\w+)\}", r"$\1", expr)

@@ -1,8 +1,8 @@
-"""The keys that a dashboard of today may have, at each place: what is not among them Grafana migrates, or never reads.
+"""The keys allowed at each level of a dashboard. Grafana migrates or ignores outdated keys.
 
-Only the kinds of panels that are ours. What is allowed is the part of Grafana's model that these dashboards use, so that
-a key which crept in is found, be it dead, misspelt or of an Angular panel.
-Source: Grafana's published dashboard, panel and options schemas, versions 11 to 13.
+The lists cover only the panel types and the part of Grafana's model that our dashboards use. So any stray key is found,
+whether obsolete, misspelt or from an Angular panel. Source: Grafana's published dashboard, panel and options schemas,
+versions 11 to 13.
 """
 
 from collections.abc import Iterator
@@ -118,7 +118,7 @@ _CUSTOM = {
 
 
 def foreign_keys(document: dict[str, Any]) -> Iterator[tuple[str, str]]:
-    """Yield for each key that does not belong its place, empty for the dashboard as a whole, and what to do."""
+    """Yield the location and remedy for each key that is not allowed. The location is empty at the top level."""
     yield from _foreign("", document, _DASHBOARD)
     for link in document.get("links") or []:
         yield from _foreign("link", link, _LINK)

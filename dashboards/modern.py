@@ -1,8 +1,7 @@
-"""From grafanalib's document to what today's Grafana writes itself: without what is dead, in the shapes read today.
+"""Converts grafanalib's output to Grafana's current schema.
 
-grafanalib writes the schema of 2016 and keys that are dead since; what is dropped and renamed here is what Grafana would
-migrate at each load.
-Source: Grafana's dashboard JSON model, schema version 39.
+grafanalib writes the 2016 schema, with obsolete keys. This module drops and renames the keys that Grafana would
+otherwise migrate on every load. Source: Grafana's dashboard JSON model, schema version 39.
 """
 
 from typing import Any
@@ -30,11 +29,11 @@ _DEAD_PANEL_KEYS = {
 }
 _DEAD_TARGET_KEYS = {"format", "hide", "interval", "intervalFactor", "metric", "query", "step", "target"}
 _INSTANT = {"stat", "table", "bargauge"}
-"""Kinds of panels that show how it is now."""
+"""Panel types that show only current values."""
 
 
 def modernized(document: dict[str, Any], made: dict[int, dict[str, Any]]) -> dict[str, Any]:
-    """Return *document* in today's shape; *made* has for the id of each panel its options, fields and transformations."""
+    """Return *document* in the current schema. *made* maps panel IDs to options, fields and transformations."""
     return _without(document, _DEAD_DASHBOARD_KEYS) | {
         "links": [_link(link) for link in document["links"]],
         "panels": [_panel(panel, made.get(panel["id"], {})) for panel in document["panels"]],
@@ -65,7 +64,7 @@ def _choice(choice: dict[str, Any]) -> dict[str, Any]:
         kept |= {"datasource": DATASOURCE, "definition": choice["query"], "sort": choice["sort"]}
         kept["query"] = {"query": choice["query"], "refId": f"choice-{choice['name']}"}
     if choice["includeAll"]:
-        # Also what lacks the label is meant by "All", and no list of a thousand names goes into each query.
+        # With `.*`, "All" also matches series without the label, and queries do not list a thousand names.
         kept |= {"allValue": ".*", "current": {"selected": True, "text": ["All"], "value": ["$__all"]}}
     return kept
 

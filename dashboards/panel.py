@@ -1,4 +1,4 @@
-"""What a dashboard is: rows of panels whose every query parses and resolves against the catalogue when constructed.
+"""The dashboard model: rows of panels. Each query is parsed and checked against the catalogue on construction.
 
 The unit comes from the metrics that a panel queries. Queries are plain PromQL with Grafana's variables. Nothing here
 knows Grafana's JSON.
@@ -42,15 +42,15 @@ VARIABLES = {
     "$alias": "alias",
     "${alias:regex}": "alias",
 }
-"""Grafana's variables that a query may hold, with a value that stands for each when the query is checked."""
+"""The Grafana variables that a query may use, each with a placeholder value for checking the query."""
 
 _UNKNOWN_VARIABLE = re.compile(r"\$\{?[A-Za-z_]\w*")
-"""Not `$1`, which `label_replace` reads and Grafana leaves as it is."""
+"""Does not match `$1`, which belongs to `label_replace` and which Grafana leaves unchanged."""
 _LEGEND_LABEL = re.compile(r"\{\{\s*(\w+)\s*\}\}")
 
 
 class PanelError(ValueError):
-    """A panel or dashboard that cannot be right; the message names it."""
+    """A panel or dashboard is invalid; the message names it."""
 
 
 class PanelKind(Enum):
@@ -66,7 +66,7 @@ class PanelKind(Enum):
 
 
 class Color(Enum):
-    """What a value means; the value is Grafana's word."""
+    """The meaning of a color. The value is Grafana's color name."""
 
     GOOD = "green"
     CAUTION = "orange"
@@ -86,10 +86,10 @@ def _same(value: float, settings: RuleSettings) -> float:
 
 @dataclass(frozen=True, slots=True)
 class Limit:
-    """The line of an alert, read from the settings of its rule: *number* of *spec*, as the operator chose it.
+    """A threshold line, taken from the operator's setting *number* of the alert *spec*.
 
-    *at* turns it into the line where the alert reckons with it, or fires only beyond it. On the bad side of the line
-    values have *color*; that is above, unless *is_floor* says below. An alert that is switched off draws no line.
+    *at* converts the setting to the line's position, for alerts that derive their threshold from it or fire only beyond
+    it. Values above the line get *color*, or values below it if *is_floor* is set. A disabled alert draws no line.
     """
 
     spec: AlertSpec
@@ -99,17 +99,17 @@ class Limit:
     at: Callable[[float, RuleSettings], float] = _same
 
     def value(self, settings: RuleSettings) -> float | None:
-        """Return where the line is, None when the alert is off."""
+        """Return the line's position; None if the alert is disabled."""
         choice = settings.choices.get(self.spec.alert, AlertChoice())
         return self.at(self.spec.chosen(choice)[self.number], settings) if choice.enabled else None
 
 
 @dataclass(frozen=True, slots=True)
 class Series:
-    """One query of a panel and the name its series get; `{{label}}` in *legend* stands for a label's value.
+    """One query of a panel and its legend. `{{label}}` in *legend* is replaced by the label's value.
 
-    In a table *legend* is the name of the column, which may have a *unit*, *steps* and *words* of its own. *per* is a
-    number of an alert by which the values are divided, as the operator chose it: what comes of it is in the panel's unit.
+    In a table, *legend* names the column, which may override *unit*, *steps* and *words*. *per* names an alert setting
+    to divide the values by. The quotient is in the panel's unit.
     """
 
     expr: str
@@ -120,7 +120,7 @@ class Series:
     per: tuple[AlertSpec, str] | None = None
 
     def divisor(self, settings: RuleSettings) -> float:
-        """Return what the values are divided by."""
+        """Return the configured value of *per*, or 1 if it is unset."""
         if self.per is None:
             return 1.0
         spec, number = self.per
@@ -129,9 +129,9 @@ class Series:
 
 @dataclass(frozen=True, slots=True)
 class Lead:
-    """A link from a value to a dashboard, whose variables are filled from the labels of the value.
+    """A data link to another dashboard, whose variables are filled from the clicked value's labels.
 
-    *labels* are among those of the view; the variables of this dashboard fill the others.
+    *labels* is a subset of the view's labels. This dashboard's variables fill the rest.
     """
 
     title: str
@@ -141,14 +141,13 @@ class Lead:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Panel:
-    """A rectangle of a dashboard, *width* columns and *height* grid units of 30 pixels large.
+    """A dashboard panel, *width* columns wide and *height* grid units of 30 pixels high.
 
     *description* says in one or two sentences what is drawn, then what to do when it looks wrong. *unit* is needed only
-    where the queries do not tell it. *steps* are (from this value on, color), lowest first; *limits* are the lines of
-    alerts, above the steps; *words* give values a name and a color. *columns* are the labels of a table. *runbook_label*
-    is the label with the name of an alert, whose runbook is linked.
-    Raises PanelError for a query that does not resolve, a legend label that no series surely has, a limit in another
-    unit, or sizes that do not fit.
+    if it cannot be derived from the queries. *steps* are (lower bound, color) pairs, lowest first. *limits* are alert
+    threshold lines, above the steps. *words* map values to a name and a color. *columns* are the labels of a table.
+    *runbook_label* is the label that holds an alert name, for a runbook link. Raises PanelError for a query that does
+    not resolve, a legend label that may be missing, a limit in another unit, or sizes that do not fit.
     """
 
     title: str
@@ -165,9 +164,9 @@ class Panel:
     leads: tuple[Lead, ...] = ()
     runbook_label: str = ""
     highest_first: tuple[str, ...] = ()
-    """For a `TABLE`: the legends of the queries that order its rows, the first before the others."""
+    """For a `TABLE`: the legends of the columns to sort by, primary key first."""
     shows_name: bool = False
-    """For a `STAT`: show the name of the series, not its value. Where none is found it shows nothing at all."""
+    """For a `STAT`: show the series name instead of its value. The panel is blank if there is no series."""
     when_empty: str = "no data"
     stacks: bool = False
 
@@ -198,7 +197,7 @@ class Panel:
                 raise PanelError(f"panel {self.title!r}: {series.expr} does not surely have the label {label!r}")
         if self.kind is not PanelKind.TABLE:
             return
-        # What has no grouping keeps its name, and Grafana joins no rows of different names.
+        # A query without aggregation keeps its metric name, and Grafana does not merge rows with different names.
         is_grouped = isinstance(parse(substituted(series.expr)), Aggregation)
         if not is_grouped or query.shape.labels != set(self.columns):
             raise PanelError(
@@ -211,7 +210,7 @@ class Panel:
         return self.shown_unit if series.unit is None else series.unit
 
     def steps_by(self, settings: RuleSettings) -> _Steps:
-        """Return from which value on which color is shown: by the lines of alerts, where the panel has such."""
+        """Return the threshold steps as (lower bound, color), using the panel's alert limits if it has any."""
         lines = sorted(
             ((value, limit) for limit in self.limits if (value := limit.value(settings)) is not None),
             key=lambda line: line[0],
@@ -252,9 +251,8 @@ stat = partial(Panel, kind=PanelKind.STAT, height=4)
 class Row:
     """Panels under a heading, placed from the left and wrapped at the grid's width.
 
-    *is_ours* says that a real Nomad has nothing to show in it: its series come from Outrider's agent or exporter, which
-    the heading then tells. Raises PanelError for a panel with such series in another row, unless its description names
-    the exporter.
+    *is_ours* marks a row whose series come only from Outrider's agent or exporter, and adds that to the heading. Raises
+    PanelError for such a panel in an unmarked row, unless its description names the exporter.
     """
 
     title: str
@@ -272,7 +270,7 @@ class Row:
 
     @property
     def heading(self) -> str:
-        """The title, and whose series the row needs."""
+        """The title, with a note if the row needs Outrider's agent or exporter."""
         return f"{self.title} (only with Outrider's agent or exporter)" if self.is_ours else self.title
 
 
@@ -280,8 +278,8 @@ class Row:
 class Choice:
     """A variable at the top of a dashboard, filled from the values of *label* on *series*.
 
-    *has_all* adds "All", which is chosen at first, and lets several be chosen: queries match it with `=~`. One that
-    *is_hidden* follows from the choices before it.
+    *has_all* adds "All" as the default and allows multiple values, so queries must use `=~`. With *is_hidden*, the
+    value follows from the preceding variables.
     """
 
     name: str
@@ -304,7 +302,7 @@ class Choice:
 
 @dataclass(frozen=True, slots=True)
 class Note:
-    """Marks on the time axis of every panel, where *expr* has a value; *title* and *text* may hold `{{label}}`."""
+    """An annotation on every panel, wherever *expr* has a value. *title* and *text* may contain `{{label}}`."""
 
     name: str
     expr: str
@@ -324,9 +322,9 @@ class Note:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Dashboard:
-    """A page of Grafana, at the address of *view*.
+    """A Grafana dashboard, at the URL of *view*.
 
-    Raises PanelError when two panels have one title, or when the variables that links fill are not among its choices.
+    Raises PanelError if two panels have the same title, or if links set a variable that is not among its choices.
     """
 
     view: View
@@ -346,12 +344,12 @@ class Dashboard:
 
     @property
     def title(self) -> str:
-        """What it is called."""
+        """The dashboard's title."""
         return self.view.title
 
     @property
     def uid(self) -> str:
-        """Part of its address, which must stay what it was once links point there."""
+        """The ID in the dashboard's URL. It must not change, because links depend on it."""
         return self.view.uid
 
     @property
@@ -366,7 +364,7 @@ def _resolved(expr: str) -> Query:
 
 
 def _needs_ours(tree: Node) -> bool:
-    """Say whether a query finds nothing without Outrider's agent or exporter."""
+    """Return whether a query is empty without Outrider's agent or exporter."""
     if isinstance(tree, Selector):
         return tree.name.startswith("outrider_")
     needs = map(_needs_ours, operands(tree))

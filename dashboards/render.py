@@ -1,8 +1,8 @@
-"""From dashboards to the JSON that today's Grafana loads: grafanalib's output, brought up to date.
+"""Renders dashboards as JSON for current Grafana versions, by updating grafanalib's output.
 
-The same dashboards and settings give the same bytes. A dashboard has two forms: one for provisioning and the API, whose
-data source is a variable, and one for a person who imports it by hand, which asks for the data source.
-Source: Grafana's dashboard JSON model, schema version 39, and its provisioning of dashboards.
+The same dashboards and settings give the same bytes. Each dashboard has two forms. The form for provisioning and the
+API has a data source variable. The form for manual import prompts for the data source. Source: Grafana's dashboard JSON
+model, schema version 39, and its provisioning of dashboards.
 """
 
 import json
@@ -44,12 +44,12 @@ DASHBOARDS = (
     TELEMETRY_HEALTH,
     REVIEW,
 )
-"""Every dashboard there is, from the whole to the parts."""
+"""All dashboards, from overview to detail."""
 
 TAG = "outrider"
 FOLDER = "dashboards"
 BY_HAND_FOLDER = "dashboards-by-hand"
-"""Beside the other and not in it: what is provisioned from a folder is read from all folders below."""
+"""Not inside FOLDER, because Grafana also provisions dashboards from subfolders."""
 _TAGS = ("nomad", TAG)
 _ROW_HEIGHT = 1
 _INPUT = "DS_PROMETHEUS"
@@ -64,7 +64,7 @@ _CLASSES = {
 
 
 def dashboard_files(settings: RuleSettings) -> dict[str, str]:
-    """Return each dashboard in both forms as path, to its text, for the labels and limits that *settings* name."""
+    """Map file paths to JSON for both forms of each dashboard, using the labels and limits in *settings*."""
     files = {f"{FOLDER}/{dashboard.uid}.json": render(dashboard, settings) for dashboard in DASHBOARDS}
     by_hand = {f"{BY_HAND_FOLDER}/{board.uid}.json": render_by_hand(board, settings) for board in DASHBOARDS}
     return files | by_hand
@@ -78,7 +78,7 @@ def render_all(out: Path, settings: RuleSettings) -> list[Path]:
 
 
 def render(dashboard: Dashboard, settings: RuleSettings) -> str:
-    """Return the JSON text of *dashboard*, ending in a newline; a choice of a label that is lacking falls away."""
+    """Return the JSON of *dashboard*, ending in a newline. Variables for labels that targets do not have are omitted."""
     return _text(document_of(dashboard, settings))
 
 
@@ -110,7 +110,7 @@ def render_by_hand(dashboard: Dashboard, settings: RuleSettings) -> str:
 
 def document_of(dashboard: Dashboard, settings: RuleSettings) -> dict[str, Any]:
     """Return *dashboard* as the document that Grafana loads."""
-    # Which cluster is meant is the reader's choice.
+    # Do not restrict queries to the configured clusters: the viewer selects the cluster.
     free = replace(settings.dialect, clusters=())
     placed = list(_placed(dashboard.rows))
     former = list(_former(dashboard, max((place.y + place.h for _, _, place in placed), default=0)))
@@ -145,14 +145,14 @@ def _text(document: dict[str, Any]) -> str:
 
 
 def _there(dashboard: Dashboard, dialect: Dialect) -> Iterator[Choice]:
-    """Yield the choices of labels that targets have."""
+    """Yield the variables whose labels exist on the targets."""
     for choice in dashboard.choices:
         if dialect.label(choice.label) and not (choice.label == ROLE and dialect.tells_roles_otherwise):
             yield choice
 
 
 def _placed(rows: tuple[Row, ...]) -> Iterator[tuple[int, Row | Panel, core.GridPos]]:
-    """Yield rows and panels with an id each, rows from 1 in reading order, and their place in the grid."""
+    """Yield each row and panel with its ID and grid position. Rows are numbered from 1 in reading order."""
     top = 0
     for number, row in enumerate(rows, start=1):
         yield number, row, core.GridPos(_ROW_HEIGHT, GRID_WIDTH, 0, top)
@@ -213,10 +213,10 @@ def _choice(choice: Choice, dialect: Dialect) -> core.Template:
 
 
 def _ways(dashboard: Dashboard, dialect: Dialect) -> Iterator[core.DashboardLink]:
-    """Yield a link to each other dashboard, with the data source, the times and the choices that are the same there.
+    """Yield a link to each other dashboard, with the data source, the time range and identically defined variables.
 
-    One link by tag would pass every variable by its name: an `instance` is a server here and a client there, and "All"
-    clusters of the fleet are none where one has to be chosen.
+    A link by tag would pass every variable by name. But `instance` is a server on one dashboard and a client on
+    another, and the fleet's "All" clusters matches nothing on a single-cluster dashboard.
     """
     for other in DASHBOARDS:
         if other is not dashboard:

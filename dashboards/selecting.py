@@ -39,7 +39,7 @@ def marked(alerts: str) -> str:
 
 
 def alerts_note(matchers: str, text: str = "{{severity}}") -> Note:
-    """Return the marks of the critical and warning alerts that *matchers* select."""
+    """Return the annotation for the critical and warning alerts that *matchers* select."""
     firing = f'ALERTS{{alertstate="firing", severity=~"critical|warning", {matchers}}}'
     return Note("Alerts", marked(firing), "{{alertname}}", text)
 
@@ -81,7 +81,7 @@ def counted(found: str, where: str, by: tuple[str, ...] = ()) -> str:
 
 
 def none_is_good(otherwise: Color) -> tuple[tuple[float | None, Color], ...]:
-    """Return the steps of a number that is good at 0, *otherwise* from 1 on, and suspicious when it is missing."""
+    """Return threshold steps for a count: good at 0, *otherwise* from 1 up, and caution if it is missing."""
     return (None, Color.CAUTION), (0, Color.GOOD), (1, otherwise)
 
 
@@ -90,7 +90,7 @@ UNKNOWN = -1
 
 
 def column(series: Series, *, rows: str, by: str, otherwise: int = UNKNOWN) -> Series:
-    """Return *series* with the value *otherwise* for each of *rows* that it lacks. Both have only the labels *by*.
+    """Return *series* with missing *rows* filled in as *otherwise*. Both have only the labels *by*.
 
     Grafana joins the queries of a table by the labels that all results have. An empty result has none, so Grafana would
     compare every row with every other.
@@ -102,7 +102,8 @@ def column(series: Series, *, rows: str, by: str, otherwise: int = UNKNOWN) -> S
 def out_of(part: str, whole: str, verdict: str, otherwise: str) -> Series:
     """Return the series of a stat that reads "2 of 3"; the value of *verdict* gives its color.
 
-    Each of the three queries has one series without labels. Where they find none, it reads *otherwise* with the value -2.
+    Each of the three queries returns one series without labels. Without data, the stat reads *otherwise* and has the
+    value -2.
     """
     both = f'count_values("part", {part}) * on () group_left (whole) count_values("whole", {whole})'
     found = f'label_join({both}, "text", " of ", "part", "whole") * on () group_left () ({verdict})'
@@ -132,7 +133,7 @@ def foremost(expr: str, ranked: str, by: str = _THE_INSTANCE, pick: str = "topk"
 def highest(made: Callable[[Seen], str], by: str = _THE_INSTANCE, pick: str = "topk") -> str:
     """Return PromQL for the `SHOWN_MAX` series with the highest last value, or the lowest with "bottomk".
 
-    *made* builds the query. It is called twice: for current values, and for last values, which series that ended have too.
+    *made* builds the query. It is called twice: for current values, and for last values, so that ended series rank too.
     """
     return foremost(made(_as_it_is), made(last), by, pick)
 
@@ -155,8 +156,9 @@ SILENT_CLIENTS = foremost(
 def mean(series: str, matchers: str, keeping: str = "") -> str:
     """Return PromQL for the recent mean of the summary *series*; *keeping* filters it, such as `LED`.
 
-    The mean is a sum by a count. Nomad's quantiles cover only ten seconds and are NaN when nothing was measured. A series
-    starts with its first measurement and ends a minute after its last. A new one has no rate yet, so its totals count.
+    The mean is `_sum` divided by `_count`. Nomad's quantiles cover only ten seconds and are NaN when nothing was
+    measured. A series appears at its first measurement and expires a minute after its last. A new series has no rate
+    yet, so its totals are used.
     """
     total, count = (f"{series}_{part}{{{matchers}}}" for part in ("sum", "count"))
     rate = f"rate({total}[$__rate_interval]) / (rate({count}[$__rate_interval]) > 0)"
@@ -164,15 +166,15 @@ def mean(series: str, matchers: str, keeping: str = "") -> str:
     return " or ".join(f"{each} {keeping}".strip() for each in (rate, new))
 
 
-# Jobs. *of* are the matchers that pick them.
+# Queries about jobs. *of* has the matchers that select the jobs.
 
 _GROUP = "namespace, exported_job, task_group"
 
 
 def wanted(of: str) -> str:
-    """Return PromQL for how many allocations each task group is to have.
+    """Return PromQL for the desired number of allocations of each task group.
 
-    The exporter knows. Nomad's own series lack allocations that failed and are not placed again yet.
+    It prefers the exporter's series, because Nomad's series omit failed allocations that are not rescheduled yet.
     """
     placed = " + ".join(f"nomad_nomad_job_summary_{state}{{{of}}}" for state in ("running", "starting", "queued"))
     return _of_groups(f"outrider_job_wanted{{{of}}}", placed)
@@ -200,7 +202,7 @@ def task_memory(of: str, seen: Seen = _as_it_is) -> str:
 
 
 MEMORY_STEPS = ((None, Color.GOOD), (0.9, Color.CAUTION), (1, Color.BAD))
-"""Of the share of its reserved memory that a task uses; CPU beyond what is reserved harms nobody but may be taken away."""
+"""Thresholds for a task's memory use as a share of its reservation. Excess CPU is harmless, but may be throttled."""
 
 DEPLOYMENT_WORDS = (
     (0, "complete", Color.GOOD),

@@ -1,4 +1,4 @@
-"""What a panel looks like in Grafana's words: its options, its fields with units, thresholds and links, its columns.
+"""Builds a panel's Grafana JSON: options, columns, and fields with units, thresholds and links.
 
 Source: the options and field configuration that Grafana 11 to 13 write for each kind of panel.
 """
@@ -29,17 +29,19 @@ UNITS = {
     Unit.INDEX: "none",
     Unit.TERM: "none",
 }
-"""Grafana's word for each unit of the catalogue."""
+"""Grafana's unit ID for each unit of the catalogue."""
 
 _TIMES = {Unit.UNIX_SECONDS: 1_000}
-"""What a value is multiplied by for Grafana, whose dates are milliseconds."""
+"""Multipliers that convert values for Grafana, whose timestamps are in milliseconds."""
 
 _WITH_FIELDS = {"id": "filterFieldsByName", "options": {"include": {"pattern": "/.*/"}}}
-"""Takes away what Prometheus answers when it finds nothing, a frame without fields: a state timeline would say of it
-"Data does not have a time field", and not the panel's word for none."""
+"""Drops the frame without fields that an empty query result produces.
+
+Otherwise a state timeline shows "Data does not have a time field" instead of the panel's "No value" text.
+"""
 
 _HEADINGS = {"alertname": "alert", "exported_job": "job", "task_group": "group"}
-"""What a column is called whose label has a name for machines."""
+"""Readable column headings for technical label names."""
 
 _SEVERITY = "severity"
 
@@ -48,7 +50,7 @@ _LIST = {"displayMode": "list", "placement": "bottom", "showLegend": True}
 
 
 def shape(panel: Panel, settings: RuleSettings, dialect: Dialect) -> dict[str, Any]:
-    """Return options, field configuration and transformations of *panel*, as they stand in the document."""
+    """Return the JSON for the options, field configuration and transformations of *panel*."""
     made: dict[str, Any] = {"options": _options(panel), "fieldConfig": _fields(panel, settings, dialect)}
     if panel.kind is PanelKind.TABLE:
         made["transformations"] = list(_joined(panel, dialect))
@@ -58,7 +60,7 @@ def shape(panel: Panel, settings: RuleSettings, dialect: Dialect) -> dict[str, A
 
 
 def query(panel: Panel, series: Series, settings: RuleSettings, dialect: Dialect) -> str:
-    """Return the PromQL of *series* for that Prometheus, in what Grafana takes the unit of its values for."""
+    """Return the PromQL of *series* in *dialect*, scaled to the unit that Grafana expects."""
     expr = dialect.expression(series.expr)
     if series.per is not None:
         expr = f"({expr}) / {series.divisor(settings):.15g}"
@@ -67,7 +69,7 @@ def query(panel: Panel, series: Series, settings: RuleSettings, dialect: Dialect
 
 
 def legend(text: str, dialect: Dialect) -> str:
-    """Return *text* with its labels named as that Prometheus names them; one that is lacking is left out."""
+    """Return *text* with its labels renamed for *dialect*. Labels that the dialect does not have are removed."""
     for name in ("cluster", "region", "instance"):
         theirs = dialect.label(name)
         text = text.replace(f"{{{{{name}}}}}", f"{{{{{theirs}}}}}" if theirs else "")
@@ -96,7 +98,7 @@ def _options(panel: Panel) -> dict[str, Any]:
                 "valueMode": "color",
             }
         case PanelKind.TABLE:
-            # "critical" comes before "warning" in the alphabet, too.
+            # Alphabetical order puts "critical" before "warning".
             order = [{"displayName": _SEVERITY, "desc": False}] if _SEVERITY in panel.columns else []
             order += [{"displayName": name, "desc": True} for name in panel.highest_first]
             return {"cellHeight": "sm", "showHeader": True, "sortBy": order}
@@ -134,12 +136,13 @@ def _fields(panel: Panel, settings: RuleSettings, dialect: Dialect) -> dict[str,
 
 
 def _color(panel: Panel) -> dict[str, Any]:
-    """Return where colors come from, unless a value has a word with its own."""
+    """Return the panel's color mode. Value mappings can override it."""
     match panel.kind:
         case PanelKind.TIMESERIES:
             return {"mode": "palette-classic"}
         case PanelKind.STATE_TIMELINE:
-            # Not "thresholds": a state timeline would join all values between two of them, and forget their words.
+            # Not "thresholds": a state timeline would merge all values between two thresholds and ignore their
+            # mappings.
             return {"mode": "fixed", "fixedColor": Color.PLAIN.value}
         case PanelKind.STAT | PanelKind.TABLE | PanelKind.BAR_GAUGE:
             return {"mode": "thresholds"}
@@ -148,7 +151,7 @@ def _color(panel: Panel) -> dict[str, Any]:
 
 
 def _has_many(panel: Panel) -> bool:
-    """Say whether a query gives a line for each of something: areas below those would hide one another."""
+    """Return whether a query draws one line per label value. Filled areas would then hide each other."""
     return any("{{" in series.legend for series in panel.series)
 
 
@@ -178,7 +181,7 @@ def _custom(panel: Panel) -> dict[str, Any]:
 
 
 def _columns(panel: Panel, settings: RuleSettings, dialect: Dialect) -> Iterator[dict[str, Any]]:
-    """Yield what is said of single columns: unit, colors and words of a query's, the runbook behind an alert's name."""
+    """Yield the column overrides: each query's unit, colors and value mappings, and runbook links on alert names."""
     for label in dialect.grouping(panel.columns):
         # Grafana formats text that looks like a number in the panel's unit, also in links: the job 2024 would be "2.02 K".
         matcher = {"id": "byName", "options": _HEADINGS.get(label, label)}
@@ -206,7 +209,7 @@ def _of_column(series: Series, unit: Unit) -> Iterator[dict[str, Any]]:
 
 
 def _joined(panel: Panel, dialect: Dialect) -> Iterator[dict[str, Any]]:
-    """Yield what makes one table of the queries: rows of the same labels are one, columns are named and in order."""
+    """Yield the transformations that merge the queries' rows by label, and rename and order the columns."""
     labels = dialect.grouping(panel.columns)
     values = [f"Value #{ref_id(place)}" if len(panel.series) > 1 else "Value" for place in range(len(panel.series))]
     names = [series.legend for series in panel.series]
@@ -223,7 +226,7 @@ def _joined(panel: Panel, dialect: Dialect) -> Iterator[dict[str, Any]]:
 
 
 def ref_id(place: int) -> str:
-    """Return the letter by which Grafana knows the query at *place*."""
+    """Return Grafana's refId letter for the query at index *place*."""
     return chr(ord("A") + place)
 
 
@@ -245,7 +248,7 @@ def _thresholds(steps: tuple[tuple[float | None, Any], ...], unit: Unit) -> dict
 
 
 def _data_link(lead: Lead, panel: Panel, dialect: Dialect) -> dict[str, Any]:
-    """Return the link from a value: the dashboard with the value's labels, and the time and data source of this one."""
+    """Return a data link to another dashboard, passing the value's labels, the time range and the data source."""
     # Without a format, Grafana leaves `&`, `#` and `+` in a name as they are.
     place = "__data.fields" if panel.kind is PanelKind.TABLE else "__field.labels"
     filled = [

@@ -39,7 +39,7 @@ def server_state(matchers: str, width: int, height: int) -> Panel:
 
 
 def more_than_servers(elections: float, settings: RuleSettings) -> float:
-    """Return from how many elections on a leader flaps: more than *elections*, and more than there are servers."""
+    """Return the lowest election count that means flapping: above both *elections* and the number of servers."""
     return max(elections, settings.smallest_region) + 1
 
 
@@ -56,7 +56,7 @@ def elections_won(height: int) -> Panel:
 
 
 def elections_started(servers: str, height: int) -> Panel:
-    """Return the panel of the elections that the servers started which the matchers *servers* select."""
+    """Return the panel of elections started by the servers that the matchers *servers* select."""
     return Panel(
         title="Elections started",
         description=(

@@ -1,7 +1,7 @@
-"""The panels that links of release 0.1.0 open by a number that their dashboard has lost.
+"""Keeps panel links from release 0.1.0 working, although their panel IDs no longer exist.
 
-Grafana cannot redirect a link. So each such dashboard ends with a collapsed row, which has the successor of each panel
-under the former number. Grafana runs the queries of a collapsed row only when a link or a person opens it.
+Grafana cannot redirect a link. So each affected dashboard ends with a collapsed row, which has each panel's successor
+under the old ID. Grafana runs the queries of a collapsed row only when a link or a person opens it.
 """
 
 from collections.abc import Mapping

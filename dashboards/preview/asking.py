@@ -1,4 +1,4 @@
-"""Asks Prometheus what a dashboard asks, as Grafana would: variables in their order, then every panel at once."""
+"""Runs a dashboard's queries as Grafana would: the variables in order, then all panels concurrently."""
 
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -14,7 +14,7 @@ from dashboards.preview.variables import Chosen, asked, choose, fixed_values, in
 from telemetry.apis.prometheus_api import Prometheus, PrometheusFailure
 
 AT_ONCE_MAX = 6
-"""Queries that are asked together; a browser asks no more of Grafana."""
+"""The limit on concurrent queries. A browser has the same limit towards Grafana."""
 
 _PER_ROW_MAX = 4
 _T = TypeVar("_T")
@@ -23,7 +23,7 @@ _T = TypeVar("_T")
 def ask(
     prometheus: Prometheus, board: Board, shown: Range, wanted: Mapping[str, Sequence[str]], scrape_seconds: float
 ) -> Page:
-    """Return *board* over the range *shown*; *wanted* are values by variable. What Prometheus refuses is said in the page."""
+    """Query *board* over the range *shown*, with the variable values *wanted*. Query errors appear on the page."""
     chosen = _choices(prometheus, board, shown, wanted)
     sections = [(section, expanded(section, chosen)) for section in board.sections]
     with ThreadPoolExecutor(max_workers=AT_ONCE_MAX, thread_name_prefix="preview") as threads:
@@ -41,9 +41,9 @@ def ask(
 
 
 def expanded(section: Section, chosen: Mapping[str, Chosen]) -> list[tuple[Panel, Mapping[str, Chosen]]]:
-    """Return the panels of a section, one that repeats once for each value with that value alone chosen.
+    """Return the panels of a section, with one copy of a repeating panel for each value of its variable.
 
-    Copies stand side by side, four a line; what is below them moves down.
+    Copies are placed side by side, four per row. The panels below them move down.
     """
     found: list[tuple[Panel, Mapping[str, Chosen]]] = []
     down = 0
@@ -94,7 +94,7 @@ def _panel(
     reckoned = steps(shown, panel.width, scrape_seconds)
     special = specials(shown, reckoned)
     step = reckoned.interval_seconds
-    # As Grafana does, so that points stay where they are when the page is asked again.
+    # Align to the step, as Grafana does, so that points do not move on refresh.
     start, end = (int(at // step) * step for at in (shown.start, shown.end))
 
     def asked_all() -> list[Series]:
@@ -113,7 +113,7 @@ def _panel(
 
 
 def specials(shown: Range, reckoned: Steps) -> dict[str, str]:
-    """Return what Grafana's own variables stand for."""
+    """Return the values of Grafana's built-in variables."""
     milliseconds = reckoned.interval_seconds * 1_000
     return {
         "__interval": interval_text(reckoned.interval_seconds),
@@ -144,7 +144,7 @@ def _marks(
 
 
 def _runs(points: Sequence[tuple[float, float]], step: float, end: float) -> Iterator[tuple[float, float]]:
-    """Yield the stretches in which there is a value that is not 0."""
+    """Yield the periods with a non-zero value."""
     began = last = None
     for at, value in points:
         if not value:

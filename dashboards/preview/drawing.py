@@ -1,7 +1,7 @@
-"""Panels with a time axis as figures of plotly: lines, areas, bars, points and states. Pure.
+"""Draws panels with a time axis as plotly figures: lines, areas, bars, points and states. Pure.
 
-Colors of text and grid are the page's, so that light and dark share a figure. Values and ticks are written here, in the
-panel's unit: plotly's own formats know neither durations nor powers of 1,024.
+Text and grid use the page's colors, so one figure works in light and dark mode. Values and ticks are formatted here in
+the panel's unit, because plotly supports neither durations nor powers of 1,024.
 """
 
 import itertools
@@ -20,7 +20,7 @@ from dashboards.preview.units import formatted, ticks
 _FLAT = "rgba(0,0,0,0)"
 _NAME_LETTERS_MAX = 22
 _WIDE_NAME_LETTERS_MAX = 30
-"""Letters of a name in a hint and beside narrow panels, and beside wide ones; a phone has room for these too."""
+"""Name length limits: the first for tooltips and narrow panels, the second for wide panels. Both fit on a phone."""
 _LINE = {"linear": "linear", "smooth": "spline", "stepBefore": "vh", "stepAfter": "hv"}
 _DASHES = {"dash": "dash", "dot": "dot", "solid": "solid"}
 
@@ -35,7 +35,7 @@ def lines(panel: Panel, series: Sequence[Series], shown: Range, step: float, mar
     values = ticks(low, high, unit)
     decimals = panel.defaults.get("decimals")
     figure.update_yaxes(
-        # A line at the top is drawn whole.
+        # Add headroom, so that a line at the top is not clipped.
         range=[values[0], values[-1] + 0.02 * (values[-1] - values[0])],
         tickvals=values,
         ticktext=[formatted(value, unit, decimals) for value in values],
@@ -51,7 +51,7 @@ def lines(panel: Panel, series: Sequence[Series], shown: Range, step: float, mar
 
 
 def states(panel: Panel, series: Sequence[Series], shown: Range, step: float, marks: Sequence[Mark]) -> dict[str, Any]:
-    """Return the figure of a state timeline: a line of colored stretches for each series, the first on top."""
+    """Return the figure of a state timeline: a row of colored segments for each series, the first on top."""
     figure = go.Figure()
     names = _unique([each.name for each in series])
     letters = min(_WIDE_NAME_LETTERS_MAX, max(_NAME_LETTERS_MAX, 2 * panel.width))
@@ -95,7 +95,7 @@ def states(panel: Panel, series: Sequence[Series], shown: Range, step: float, ma
 
 
 def _state_color(panel: Panel, series: Series, value: float) -> str:
-    """Return the color of a state: its word's, except where Grafana joins the values between thresholds."""
+    """Return a state's color from its value mapping, or from the thresholds if Grafana would merge by threshold."""
     is_joined = (series.config.get("color") or {}).get("mode") == "thresholds" and panel.options.get(
         "mergeValues", True
     )
@@ -146,7 +146,7 @@ def _is_stacked(custom: Mapping[str, Any]) -> bool:
 
 
 def _sizes(values: Sequence[float | None], custom: Mapping[str, Any]) -> list[float]:
-    """Return the size of each point: 0, as a line shows it, but for a value without neighbors or where all are wanted."""
+    """Return each point's marker size. It is 0 unless the point is isolated or the panel shows all points."""
     size = max(4.0, float(custom.get("pointSize") or 5))
     if custom.get("showPoints") == "always" or custom.get("drawStyle") == "points":
         return [size] * len(values)
@@ -158,7 +158,7 @@ def _sizes(values: Sequence[float | None], custom: Mapping[str, Any]) -> list[fl
 
 
 def _with_gaps(series: Series, step: float, *, spans: bool) -> tuple[list[float], list[float | None]]:
-    """Return times and values with a None where points are further apart than a step and a half, or no number."""
+    """Return times and values, with None for non-numbers and for gaps of more than one and a half steps."""
     times: list[float] = []
     values: list[float | None] = []
     for at, value in series.result.points:
@@ -171,7 +171,7 @@ def _with_gaps(series: Series, step: float, *, spans: bool) -> tuple[list[float]
 
 
 def _extent(panel: Panel, series: Sequence[Series]) -> tuple[float, float]:
-    """Return the least and the greatest value of the axis, as the panel sets them or its series need them."""
+    """Return the minimum and maximum of the axis, from the panel's settings or else from its series."""
     custom = panel.custom
     if _is_stacked(custom) and (custom.get("stacking") or {}).get("mode") == "percent":
         return 0.0, 100.0
@@ -196,7 +196,7 @@ def _extent(panel: Panel, series: Sequence[Series]) -> tuple[float, float]:
 
 
 def _stretches(series: Series, step: float, end: float) -> list[tuple[float, float, float]]:
-    """Return (start, end, value): points of one value that follow each other are one stretch."""
+    """Return (start, end, value) segments, merging consecutive points with the same value."""
     found: list[list[float]] = []
     for at, value in series.result.points:
         joins = bool(found) and at - found[-1][1] <= 0.5 * step
@@ -227,7 +227,7 @@ def _lay_out(figure: Any, shown: Range) -> None:
 
 
 def _add_thresholds(figure: Any, panel: Panel, low: float, high: float) -> None:
-    """Draw the panel's thresholds as lines or areas, where it wants them."""
+    """Draw the panel's thresholds as lines or areas, if enabled."""
     mode = str((panel.custom.get("thresholdsStyle") or {}).get("mode", "off"))
     steps = (panel.defaults.get("thresholds") or {}).get("steps") or ()
     if mode == "off" or not steps:
@@ -247,7 +247,7 @@ def _add_thresholds(figure: Any, panel: Panel, low: float, high: float) -> None:
 
 
 def _add_marks(figure: Any, marks: Sequence[Mark], shown: Range, bottom: float | None) -> None:
-    """Draw what annotations mark: a faint stretch, and on the axis of values a point that says what it is."""
+    """Draw each annotation as a faint band and a marker with its text."""
     for mark in marks:
         figure.add_vrect(
             x0=iso(max(mark.start, shown.start)),
@@ -277,7 +277,7 @@ def _as_json(figure: Any) -> dict[str, Any]:
 
 
 def _faded(color: str, opacity: float) -> str:
-    """Return a color of six hexadecimal digits with an opacity from 0 to 1; others as they are."""
+    """Apply an opacity from 0 to 1 to a #rrggbb color. Return other colors unchanged."""
     if len(color) != len("#rrggbb") or not color.startswith("#"):
         return color
     red, green, blue = (int(color[at : at + 2], 16) for at in (1, 3, 5))
@@ -285,7 +285,7 @@ def _faded(color: str, opacity: float) -> str:
 
 
 def _unique(names: Sequence[str]) -> list[str]:
-    """Return *names* with a number behind those that came before: each is a line of its own."""
+    """Return *names* with duplicates numbered, so that each gets a separate row."""
     seen: dict[str, int] = {}
     found = []
     for name in names:
@@ -299,5 +299,5 @@ def _cut(name: str, letters: int = _NAME_LETTERS_MAX) -> str:
 
 
 def _shown(text: str) -> str:
-    """Return *text* as plotly shows it: it reads a few tags and `%{}` in what it is given."""
+    """Escape *text* for plotly, which interprets some HTML tags and `%{}`."""
     return text.replace("&", "&amp;").replace("<", "&lt;").replace(">", "&gt;").replace("%{", "%&#123;")

@@ -1,4 +1,4 @@
-"""What a series looks like in a panel: its name, unit, color, words for values, one value out of many. Pure.
+"""How a panel displays a series: name, unit, color, value mappings and reducers. Pure.
 
 Source: Grafana, "Configure value mappings", "Configure thresholds", "Configure field overrides", "Calculation types".
 """
@@ -61,7 +61,7 @@ _UNKNOWN = "#8e8e8e"
 
 @dataclass(frozen=True, slots=True)
 class Series:
-    """One result of a query with the name it is shown by, and the properties that hold for it."""
+    """One query result, with its display name and field configuration."""
 
     name: str
     ref: str
@@ -70,12 +70,12 @@ class Series:
 
     @property
     def unit(self) -> str:
-        """Grafana's word for the unit."""
+        """Grafana's unit ID."""
         return str(self.config.get("unit") or "")
 
     @property
     def custom(self) -> Mapping[str, Any]:
-        """What concerns this kind of panel alone."""
+        """The field options specific to this panel type."""
         return self.config.get("custom") or {}
 
     @property
@@ -84,7 +84,7 @@ class Series:
         return [value for _, value in self.result.points]
 
     def text(self, value: float | None) -> str:
-        """Return *value* as it is shown: its word, else its number in the unit."""
+        """Return the display text of *value*: its mapped text, or else the number with its unit."""
         if value is None:
             return str(self.config.get("noValue") or "-")
         word = mapped(value, self.config)
@@ -95,7 +95,7 @@ class Series:
 
 
 def series_of(panel: Panel, results: Sequence[tuple[int, Result]], legend: Callable[[str], str]) -> list[Series]:
-    """Return *results*, each with the place of its query in *panel*, as series; *legend* puts variables into a name."""
+    """Convert *results*, each with its query's index in *panel*, to series. *legend* interpolates variables."""
     found = []
     for place, result in results:
         target = panel.targets[place]
@@ -106,7 +106,7 @@ def series_of(panel: Panel, results: Sequence[tuple[int, Result]], legend: Calla
 
 
 def named(legend: str, labels: Mapping[str, str]) -> str:
-    """Return the name of a series: its legend with labels in it, else its labels as PromQL writes them."""
+    """Return the name of a series: its interpolated legend, or else its labels in PromQL notation."""
     if legend and legend != "__auto":
         return _LABEL.sub(lambda found: labels.get(found[1], ""), legend)
     inner = ", ".join(f'{name}="{value}"' for name, value in sorted(labels.items()) if name != "__name__")
@@ -117,7 +117,7 @@ def named(legend: str, labels: Mapping[str, str]) -> str:
 
 
 def overridden(panel: Panel, name: str, ref: str) -> dict[str, Any]:
-    """Return the properties that hold for the series or column *name* of query *ref*."""
+    """Return the field configuration, with overrides, of the series or column *name* of query *ref*."""
     config = dict(panel.defaults)
     custom = dict(panel.custom)
     for override in panel.overrides:
@@ -144,7 +144,7 @@ def _matches(override: Override, name: str, ref: str) -> bool:
 
 
 def mapped(value: float, config: Mapping[str, Any]) -> Mapping[str, Any] | None:
-    """Return the text and color that the panel's words give *value*, None where they have none."""
+    """Return the text and color of the value mapping for *value*; None if no mapping matches."""
     for mapping in config.get("mappings") or ():
         options = mapping.get("options") or {}
         match mapping.get("type"):
@@ -166,7 +166,7 @@ def mapped(value: float, config: Mapping[str, Any]) -> Mapping[str, Any] | None:
 
 
 def mapped_text(value: str, config: Mapping[str, Any]) -> Mapping[str, Any] | None:
-    """Return the same for a text, such as a label in a table."""
+    """Return the value mapping for a string, such as a label in a table."""
     for mapping in config.get("mappings") or ():
         if mapping.get("type") == "value" and value in (mapping.get("options") or {}):
             return dict(mapping["options"][value])
@@ -174,7 +174,7 @@ def mapped_text(value: str, config: Mapping[str, Any]) -> Mapping[str, Any] | No
 
 
 def threshold_color(value: float, config: Mapping[str, Any]) -> str:
-    """Return the color of the step that *value* is in, as CSS has it."""
+    """Return the CSS color of the threshold step that *value* is in."""
     thresholds = config.get("thresholds") or {}
     if thresholds.get("mode") == "percentage":
         low, high = float(config.get("min") or 0), float(config.get("max") or 100)
@@ -187,7 +187,7 @@ def threshold_color(value: float, config: Mapping[str, Any]) -> str:
 
 
 def value_color(value: float, config: Mapping[str, Any]) -> str:
-    """Return the color that a value stands in: its word's, the fixed one, or that of its step."""
+    """Return the color of *value*: from its value mapping, or else the fixed color, or else its threshold step."""
     word = mapped(value, config)
     if word is not None and word.get("color"):
         return css(str(word["color"]))
@@ -198,7 +198,7 @@ def value_color(value: float, config: Mapping[str, Any]) -> str:
 
 
 def series_color(series: Series, place: int) -> str:
-    """Return the color of a line: fixed, of its last value's step, or the next of the palette."""
+    """Return a line's color: the fixed color, the threshold color of its last value, or the next palette color."""
     color = series.config.get("color") or {}
     match color.get("mode"):
         case "fixed" | "shades":
@@ -210,14 +210,14 @@ def series_color(series: Series, place: int) -> str:
 
 
 def css(color: str) -> str:
-    """Return a color of Grafana's as CSS has it; what is neither its name nor a color of CSS is gray."""
+    """Convert a Grafana color to CSS. Unknown colors become gray."""
     if color in _COLORS:
         return _COLORS[color]
     return color if _CSS_COLOR.fullmatch(color) else _UNKNOWN
 
 
 def reduced(values: Sequence[float], calculation: str) -> float | None:
-    """Return one value out of *values*, None where there is none. Raises ValueError for an unknown calculation."""
+    """Reduce *values* to one value; None if there is none. Raises ValueError for an unknown calculation."""
     real = [value for value in values if not math.isnan(value)]
     found = CALCULATIONS.get(calculation)
     if found is None:
@@ -244,7 +244,7 @@ CALCULATIONS: dict[str, tuple[str, Callable[[Sequence[float]], float]]] = {
     "delta": ("Delta", lambda values: sum(max(0.0, b - a) for a, b in itertools.pairwise(values))),
     "changeCount": ("Changes", _changes),
 }
-"""Grafana's word for a calculation, to its heading and itself."""
+"""Maps each Grafana calculation ID to its heading and its function."""
 
 
 def _as_number(text: str) -> float | None:

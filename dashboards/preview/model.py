@@ -17,11 +17,11 @@ GRID_WIDTH = 24
 
 
 class ModelError(ValueError):
-    """A file that is no dashboard; the message names the file, the value and the remedy."""
+    """A file is not a valid dashboard; the message names the file, the value and the remedy."""
 
 
 class Kind(Enum):
-    """Panels that are drawn; the value is Grafana's word."""
+    """The supported panel types. The value is Grafana's type ID."""
 
     STAT = "stat"
     TIMESERIES = "timeseries"
@@ -46,7 +46,7 @@ class Target:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Override:
-    """Properties of some series: those that *matcher*, one of Grafana's words, finds by *option*."""
+    """A field override: properties for the series that the Grafana *matcher* selects with *option*."""
 
     matcher: str
     option: str
@@ -55,12 +55,12 @@ class Override:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Panel:
-    """A rectangle at (*left*, *top*) of *width* by *height* grid units, 30 pixels high each, in its section."""
+    """A panel at (*left*, *top*) in its section, *width* by *height* grid units. A unit is 30 pixels high."""
 
     id: int
     title: str
     kind: Kind | None
-    """None for a kind that is not drawn; *type* has Grafana's word."""
+    """None for an unsupported panel type. *type* has Grafana's type ID."""
     type: str
     description: str = ""
     left: int = 0
@@ -74,11 +74,11 @@ class Panel:
     transformations: tuple[Mapping[str, Any], ...] = ()
     links: tuple[Mapping[str, Any], ...] = ()
     repeat: str = ""
-    """Variable that the panel is drawn once for each value of, "" for none."""
+    """The panel is repeated for each value of this variable; "" for no repetition."""
 
     @property
     def custom(self) -> Mapping[str, Any]:
-        """What concerns this kind of panel alone."""
+        """The field options specific to this panel type."""
         return self.defaults.get("custom") or {}
 
 
@@ -93,7 +93,7 @@ class Section:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Variable:
-    """A choice at the top of a page. *query* is PromQL's `label_values(...)` and the like, or a list with commas."""
+    """A dashboard variable. *query* is a call such as `label_values(...)`, or a comma-separated list."""
 
     name: str
     label: str
@@ -143,7 +143,7 @@ class Board:
 def read_folder(folder: Path) -> list[Board]:
     """Return the dashboards in *folder*, by title.
 
-    Raises ModelError when there is no folder, none is in it, one cannot be read or two have the same uid.
+    Raises ModelError if the folder is missing or has no dashboards, a dashboard is unreadable, or two share a uid.
     """
     if not folder.is_dir():
         raise ModelError(
@@ -203,7 +203,7 @@ def _board(document: Mapping[str, Any]) -> Board:
 
 
 def _sections(panels: Sequence[Mapping[str, Any]]) -> Iterator[Section]:
-    """Yield sections; a collapsed row has its panels inside it, an open one those that follow."""
+    """Yield sections. A collapsed row contains its panels, while an open row owns the panels that follow it."""
     title, is_collapsed = "", False
     inside: list[Mapping[str, Any]] = []
     for each in panels:
@@ -258,7 +258,7 @@ def _target(target: Mapping[str, Any]) -> Target:
         ref=target.get("refId") or "A",
         expr=target["expr"],
         legend=target.get("legendFormat") or "",
-        # A panel that wants both shows the range.
+        # A query that is both instant and range is treated as a range query.
         is_instant=bool(target.get("instant")) and not target.get("range"),
         is_table=target.get("format") == "table",
     )

@@ -1,4 +1,4 @@
-"""The HTML of a page: bar with choices and times, sections, panels on Grafana's grid. Pure."""
+"""Renders a page as HTML: the toolbar with variables and time range, sections, and panels on Grafana's grid. Pure."""
 
 import json
 import re
@@ -17,7 +17,7 @@ _REFRESHES = ("5s", "10s", "30s", "1m")
 
 
 def page(shown: Page, boards: Sequence[Board], refresh: str, prometheus: str) -> str:
-    """Return the page of a dashboard; *refresh* is how often it is asked again, "" for never."""
+    """Return the page of a dashboard. *refresh* is the auto-refresh interval; "" disables it."""
     board = shown.board
     errors = "".join(f'<p class="failed">{escape(error)}</p>' for error in shown.errors)
     description = f'<p class="about">{escape(board.description)}</p>' if board.description else ""
@@ -37,7 +37,7 @@ def index(boards: Sequence[Board]) -> str:
 
 
 def failure(title: str, message: str) -> str:
-    """Return a page that says why there is no other."""
+    """Return an error page."""
     body = f'<main><p class="failed">{escape(message)}</p><p><a href="/">All dashboards</a></p></main>'
     return _document(title, body)
 
@@ -56,7 +56,7 @@ def _document(title: str, body: str) -> str:
 
 
 def _bar(shown: Page, boards: Sequence[Board], refresh: str, prometheus: str) -> str:
-    """Return title, links to other dashboards, choices and times."""
+    """Return the toolbar: title, links to other dashboards, variables and time range."""
     span = shown.shown
     links = "".join(
         f'<a href="{escape(_address(board, shown))}"{" aria-current=page" if board.uid == shown.board.uid else ""}>'
@@ -92,7 +92,7 @@ def _is_asked(chosen: Chosen) -> bool:
 
 
 def _choice(chosen: Chosen) -> str:
-    """Return what chooses the values of a variable: a list, boxes to tick where it may be several, or a field."""
+    """Return the input for a variable: a drop-down, checkboxes for multiple values, or a text field."""
     variable = chosen.variable
     name, label = escape(f"var-{variable.name}"), escape(variable.label)
     if variable.type == "textbox":
@@ -118,7 +118,7 @@ def _choice(chosen: Chosen) -> str:
 
 
 def times(span: Range) -> list[tuple[str, str]]:
-    """Return the range of time as an address has it."""
+    """Return the time range as URL parameters."""
     return [("from", span.start_text), ("to", span.end_text)]
 
 
@@ -128,9 +128,9 @@ def _query(shown: Page, start: str, end: str, refresh: str) -> str:
 
 
 def _address(board: Board, shown: Page) -> str:
-    """Return the address of another dashboard, with the times and the choices that are the same there.
+    """Return the URL of another dashboard, with the time range and the variables that both define identically.
 
-    One that only has the same name may be of something else: a server here, a client there.
+    A matching name is not enough: a variable may mean a server on one dashboard and a client on another.
     """
     same = [each for each in shown.chosen.values() if each.variable in board.variables and _is_asked(each)]
     pairs = [pair for each in same for pair in each.address]
@@ -162,14 +162,14 @@ def _panel(each: Shown, shown: Page) -> str:
     try:
         body = "".join(_body(each, shown))
     except (ValueError, TypeError, KeyError, OverflowError, re.error) as error:
-        # One panel of a form that is not known leaves the others as they are.
+        # A panel with an unsupported structure must not break the other panels.
         body = f'<p class="failed">this panel cannot be drawn: {escape(str(error))}</p>'
     head = f"<header><h3>{escape(title)}</h3>{mark}<nav>{links}</nav></header>" if title or mark or links else ""
     return f'<section class="panel kind-{escape(panel.type)}" id="panel-{panel.id}" style="{place}">{head}<div class="body">{body}</div></section>'
 
 
 def _body(each: Shown, shown: Page) -> Iterator[str]:
-    """Yield what is below a panel's title."""
+    """Yield the HTML below a panel's title."""
     panel, series = each.panel, each.series
     if each.error:
         yield f'<p class="failed">{escape(each.error)}</p>'
@@ -202,6 +202,6 @@ def _body(each: Shown, shown: Page) -> Iterator[str]:
 
 
 def _plot(figure: Mapping[str, object]) -> str:
-    # In a script's text only "</" and "<!--" mean something.
+    # Inside a script element, only "</" and "<!--" are special.
     text = json.dumps(figure, allow_nan=False).replace("<", "\\u003c")
     return f'<div class="plot"><script type="application/json">{text}</script></div>'

@@ -1,7 +1,7 @@
-"""Answers a browser on loopback: a page for each dashboard, at the addresses that Grafana's links have.
+"""Serves the dashboards on loopback, at the same URL paths as Grafana.
 
-Only reads. A request that names another host than this machine is refused: a page of somebody else's could otherwise
-read the answers under a name of its own.
+It is read-only. It rejects requests for other host names, because another site could otherwise read the responses
+through DNS rebinding.
 """
 
 from collections.abc import Mapping, Sequence
@@ -26,18 +26,18 @@ _CONTENT_SECURITY = (
     "default-src 'none'; script-src 'self'; style-src 'self' 'unsafe-inline'; img-src 'self' data:; "
     "form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
 )
-"""Nothing is fetched from anywhere else; styles are inline as plotly writes them into its drawings."""
+"""Forbids external resources. Inline styles are allowed, because plotly uses them."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Preview:
-    """What is served: dashboards, the Prometheus they ask, and the range of a page whose address says none."""
+    """The dashboards to serve, their Prometheus, and the time range for URLs that give none."""
 
     boards: Sequence[Board]
     prometheus: Prometheus
     clock: Clock
     start: str = ""
-    """As `read_range` takes it; "" for the dashboard's own."""
+    """The start time in the format of `read_range`; "" for the dashboard's default."""
     end: str = ""
     scrape_seconds: float = 15.0
 
@@ -65,7 +65,7 @@ def answered(preview: Preview, path: str, query: Mapping[str, Sequence[str]]) ->
     """Return the answer to a request for *path* with the parameters *query*."""
     if path == "/" and len(preview.boards) > 1:
         return _html(HTTPStatus.OK, page.index(preview.boards))
-    # Grafana's addresses may have the title behind the uid.
+    # Grafana's URLs may have the title after the uid.
     uid = preview.boards[0].uid if path == "/" else path.removeprefix("/d/").partition("/")[0]
     board = next((each for each in preview.boards if each.uid == uid), None)
     if board is None or not (path == "/" or path.startswith("/d/")):
@@ -101,7 +101,7 @@ class _Handler(BoundedHandler):
     timeout = 30
 
     def do_GET(self) -> None:
-        """Answer with a page, or with what pages need."""
+        """Serve a page or a static asset."""
         host = self.headers.get("Host", "")
         if urlsplit(f"//{host}").hostname not in _HOSTS:
             self._send(Answer(HTTPStatus.MISDIRECTED_REQUEST, "text/plain", b"ask for 127.0.0.1\n"))
@@ -128,4 +128,4 @@ class _Handler(BoundedHandler):
         self.wfile.write(answer.body)
 
     def log_message(self, format: str, *args: object) -> None:  # noqa: A002 - the name is the library's
-        """Say nothing: who looks at the page sees what it says."""
+        """Log nothing: the page itself shows any problem."""

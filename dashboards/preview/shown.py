@@ -1,4 +1,4 @@
-"""What a page shows: a dashboard with the answers to its questions. Pure."""
+"""The data of a page: a dashboard with its query results. Pure."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -11,7 +11,7 @@ from dashboards.preview.variables import Chosen
 
 @dataclass(frozen=True, slots=True)
 class Mark:
-    """What an annotation marks: from Unix seconds *start* to *end*, with what a person reads of it."""
+    """An annotation from *start* to *end*, in Unix seconds, with its text."""
 
     start: float
     end: float
@@ -22,7 +22,7 @@ class Mark:
 
 @dataclass(frozen=True, slots=True)
 class Shown:
-    """A panel with what its queries returned, or why they did not."""
+    """A panel with its query results or error."""
 
     panel: Panel
     series: Sequence[Series]
@@ -33,7 +33,7 @@ class Shown:
 
 @dataclass(frozen=True, slots=True)
 class Page:
-    """A dashboard with everything that is shown of it."""
+    """A dashboard with all the data needed to render it."""
 
     board: Board
     shown: Range

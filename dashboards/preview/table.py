@@ -1,6 +1,6 @@
-"""Tables: results of instant queries as lines and columns, with Grafana's transformations of them. Pure.
+"""Builds tables from instant query results, and applies Grafana's transformations. Pure.
 
-Source: Grafana, "Transform data" and its table panel. A transformation that is not known is named in the result.
+Source: Grafana, "Transform data" and its table panel. The result names any unsupported transformation.
 """
 
 import re
@@ -16,19 +16,19 @@ Cell = str | float | None
 
 @dataclass(slots=True)
 class Frame:
-    """Columns in order, lines by column, and what was not understood on the way."""
+    """Ordered columns, rows keyed by column, and notes about unsupported features."""
 
     columns: list[str]
     lines: list[dict[str, Cell]]
     notes: list[str] = field(default_factory=list)
     shown: dict[str, str] = field(default_factory=dict)
-    """Column to its heading, where that is another."""
+    """The headings of renamed columns."""
 
 
 def frames_of(series: Sequence[Series], refs: Sequence[str]) -> list[Frame]:
-    """Return a frame for each query of *refs*: time, labels in order of the alphabet, and the last value.
+    """Return a frame for each query of *refs*: time, labels in alphabetical order, and the last value.
 
-    One that found nothing has its column too, without lines.
+    A query without results still gets its column, with no rows.
     """
     by_ref: dict[str, list[Series]] = {ref: [] for ref in refs}
     for each in series:
@@ -47,7 +47,7 @@ def frames_of(series: Sequence[Series], refs: Sequence[str]) -> list[Frame]:
 
 
 def transformed(frames: list[Frame], transformations: Sequence[Mapping[str, Any]], series: Sequence[Series]) -> Frame:
-    """Return what the panel's transformations make of *frames*; the first of them where several are left."""
+    """Apply the panel's transformations to *frames*, and return the first resulting frame."""
     notes: list[str] = []
     for each in transformations:
         name, options = each.get("id", ""), each.get("options") or {}
@@ -69,7 +69,7 @@ def transformed(frames: list[Frame], transformations: Sequence[Mapping[str, Any]
 
 
 def _reduced(series: Sequence[Series], options: Mapping[str, Any]) -> Frame:
-    """Return a line for each series and a column for each calculation."""
+    """Return a row for each series and a column for each calculation."""
     calculations = [each for each in options.get("reducers") or ("lastNotNull",) if each in CALCULATIONS]
     titles = {each: CALCULATIONS[each][0] for each in calculations}
     lines: list[dict[str, Cell]] = [
@@ -79,7 +79,7 @@ def _reduced(series: Sequence[Series], options: Mapping[str, Any]) -> Frame:
 
 
 def _merged(frames: Sequence[Frame]) -> Frame:
-    """Return one frame; lines that agree in all columns which every frame has become one, unless they contradict."""
+    """Merge the frames. Rows that match in all shared columns are combined, unless other values conflict."""
     columns = list(dict.fromkeys(column for frame in frames for column in frame.columns))
     filled = [frame for frame in frames if frame.lines]
     keys = [column for column in columns if column != TIME and all(column in frame.columns for frame in filled)]
@@ -105,12 +105,12 @@ def _is_value(column: str) -> bool:
 
 
 def _agree(one: Mapping[str, Cell], other: Mapping[str, Cell]) -> bool:
-    """Tell whether two lines say the same in every column that both have."""
+    """Return whether two rows are equal in every column that both have."""
     return all(one[column] == value for column, value in other.items() if column in one)
 
 
 def _joined(frames: Sequence[Frame], column: str) -> Frame:
-    """Return one frame with a line for each value of *column*."""
+    """Return one frame with a row for each value of *column*."""
     lines: dict[Cell, dict[str, Cell]] = {}
     columns = [column]
     for number, frame in enumerate(frames, start=1):
@@ -176,7 +176,7 @@ _EACH: dict[str, Callable[[Frame, Mapping[str, Any]], Frame]] = {
 
 
 def ordered(lines: Sequence[dict[str, Cell]], column: str, *, is_falling: bool) -> list[dict[str, Cell]]:
-    """Return *lines* in the order of a column: numbers before texts, what is empty last."""
+    """Sort *lines* by a column: numbers first, then strings, then empty cells."""
 
     def key(line: dict[str, Cell]) -> tuple[int, float, str]:
         value = line.get(column)

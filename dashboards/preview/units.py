@@ -15,7 +15,7 @@ _IEC = (" B", " KiB", " MiB", " GiB", " TiB", " PiB")
 _DECIMAL = (" B", " kB", " MB", " GB", " TB", " PB")
 _BITS = (" b", " kb", " Mb", " Gb", " Tb")
 _SCALED: dict[str, tuple[float, float, tuple[str, ...]]] = {
-    # Unit: (how many of the first step one is, how many a step is, steps)
+    # Unit: (factor to the smallest suffix, factor between suffixes, suffixes)
     "short": (1, 1_000, _SI),
     "bytes": (1, 1_024, _IEC),
     "kbytes": (1_024, 1_024, _IEC),
@@ -58,7 +58,7 @@ _DATES = {
 
 
 def formatted(value: float | None, unit: str, decimals: int | None = None) -> str:
-    """Return *value* in *unit*, one of Grafana's words; an unknown unit is written behind the number, as Grafana does."""
+    """Format *value* in the Grafana *unit*. An unknown unit is appended to the number, as in Grafana."""
     if value is None or math.isnan(value):
         return "NaN" if value is not None else "-"
     if math.isinf(value):
@@ -110,7 +110,7 @@ def _scaled(value: float, decimals: int | None, factor: float, size: float, step
 
 
 def _time(seconds: float, decimals: int | None) -> str:
-    """Return a duration in the largest unit that it is one of at least; 0 in seconds."""
+    """Format a duration in the largest unit that gives at least 1. Zero is shown in seconds."""
     steps = _SMALL_TIMES if 0 < abs(seconds) < 1 else _TIMES
     size, name = next(((size, name) for size, name in reversed(steps) if abs(seconds) >= size), steps[0])
     number = _number(seconds / size, decimals)
@@ -129,7 +129,7 @@ def _long_time(seconds: float) -> str:
 
 
 def _number(value: float, decimals: int | None) -> str:
-    """Return *value* with so many decimals; with as many as three digits need where it is not said."""
+    """Format *value* with *decimals* decimal places, or by default with enough for three significant digits."""
     if decimals is not None:
         return f"{value:.{decimals}f}"
     if value == 0:
@@ -140,7 +140,7 @@ def _number(value: float, decimals: int | None) -> str:
 
 
 def ticks(low: float, high: float, unit: str, count: int = 5) -> list[float]:
-    """Return about *count* round values from *low* or below to *high* or above; round in *unit*, 1,024 for bytes."""
+    """Return about *count* ticks that cover *low* to *high*. They are round in *unit*, such as 1,024 for bytes."""
     if not low < high:
         low, high = (min(low, 0.0), max(low, 1.0)) if low == high else (0.0, 1.0)
     exact = (high - low) / count

@@ -1,7 +1,7 @@
-"""What stands for `$cluster` and the like: the values to choose from, those that are chosen, and texts with them in. Pure.
+"""Dashboard variables such as `$cluster`: their options, selected values and interpolation. Pure.
 
-Source: Grafana, "Variable syntax" and its Prometheus data source: values of a variable that allows several are regular
-expressions, others are texts between quotes.
+Source: Grafana, "Variable syntax" and its Prometheus data source. Multi-value variables are interpolated as regular
+expressions, and others as quoted strings.
 """
 
 import re
@@ -12,7 +12,7 @@ from urllib.parse import quote, urlencode
 from dashboards.preview.model import Variable
 
 ALL = "$__all"
-"""How an address says that every value is chosen, as Grafana's do."""
+"""The URL value that selects "All", as in Grafana."""
 
 _LABEL_VALUES = re.compile(r"label_values\(\s*(?:(.*)\s*,\s*)?([a-zA-Z_]\w*)\s*\)\Z", re.DOTALL)
 _QUERY_RESULT = re.compile(r"query_result\((.*)\)\Z", re.DOTALL)
@@ -23,7 +23,7 @@ _FIELD = re.compile(r"\$\{__(?:field\.labels|data\.fields)[.\[]\"?([^}\"\]]+?)\"
 
 @dataclass(frozen=True, slots=True)
 class Asked:
-    """What Prometheus is asked for the values of a variable: values of *label* on *selector*, or results of *query*."""
+    """The request for a variable's options: the values of *label* on *selector*, or the results of *query*."""
 
     label: str = ""
     selector: str = ""
@@ -32,18 +32,18 @@ class Asked:
 
 @dataclass(frozen=True, slots=True)
 class Chosen:
-    """A variable with the values to choose from and those chosen; all of them where *is_all*."""
+    """A variable with its options and selected values. *is_all* selects every option."""
 
     variable: Variable
     values: tuple[str, ...]
     chosen: tuple[str, ...]
     is_all: bool = False
     error: str = ""
-    """Why there are no values, as Prometheus said it; "" for none."""
+    """Prometheus's error if the options could not be loaded; otherwise ""."""
 
     @property
     def promql(self) -> str:
-        """What stands for it in a query."""
+        """The variable's value in a query."""
         variable = self.variable
         if self.is_all and variable.all_value:
             return variable.all_value
@@ -55,17 +55,17 @@ class Chosen:
 
     @property
     def text(self) -> str:
-        """What stands for it in a title."""
+        """The variable's value in a title."""
         return "All" if self.is_all else " + ".join(self.chosen)
 
     @property
     def address(self) -> list[tuple[str, str]]:
-        """Its part of an address."""
+        """The variable's URL parameters."""
         return [(f"var-{self.variable.name}", value) for value in ((ALL,) if self.is_all else self.chosen)]
 
 
 def asked(variable: Variable, earlier: Mapping[str, Chosen]) -> Asked:
-    """Return what is asked for a variable of type query, with *earlier* ones in it. Raises ValueError for what is not known."""
+    """Return the request for a query variable, interpolating *earlier* variables. Raises ValueError if unsupported."""
     text = in_query(variable.query, earlier, {}).strip()
     if found := _LABEL_VALUES.match(text):
         return Asked(label=found[2], selector=(found[1] or "").strip())
@@ -79,7 +79,7 @@ def asked(variable: Variable, earlier: Mapping[str, Chosen]) -> Asked:
 
 
 def fixed_values(variable: Variable) -> list[str] | None:
-    """Return the values of a variable that needs no question, None for one that does."""
+    """Return the options of a static variable; None if the variable needs a query."""
     match variable.type:
         case "custom" | "interval":
             parts = re.split(r"(?<!\\),", variable.query)
@@ -93,7 +93,7 @@ def fixed_values(variable: Variable) -> list[str] | None:
 
 
 def narrowed(variable: Variable, found: Sequence[str]) -> list[str]:
-    """Return the values that the variable's regular expression leaves, in its order, each once."""
+    """Return the distinct values that match the variable's regular expression, in the variable's sort order."""
     values = list(dict.fromkeys(found))
     if variable.regex:
         pattern = re.compile(variable.regex.strip("/"))
@@ -101,7 +101,7 @@ def narrowed(variable: Variable, found: Sequence[str]) -> list[str]:
         values = list(dict.fromkeys((match[1] if match.groups() else match.string) or "" for match in matches))
     if not variable.sort:
         return values
-    # Grafana's numbers: 1 and 2 by letters, 3 and 4 by number, 5 and 6 without case; even ones backward.
+    # Grafana's sort codes: 1 and 2 alphabetical, 3 and 4 numerical, 5 and 6 case-insensitive. Even codes descend.
     if variable.sort in {3, 4}:
         values.sort(key=lambda value: float(number[0]) if (number := re.search(r"\d+(?:\.\d+)?", value)) else -1.0)
     else:
@@ -110,9 +110,9 @@ def narrowed(variable: Variable, found: Sequence[str]) -> list[str]:
 
 
 def choose(variable: Variable, values: Sequence[str], wanted: Sequence[str]) -> Chosen:
-    """Return what is chosen: *wanted* of an address, else the file's own choice, else the first or all.
+    """Return the selection: *wanted* from the URL, else the dashboard's default, else "All" or the first option.
 
-    A wanted value that is not among *values* is kept, as an alert's link may name what is gone by now.
+    A wanted value is kept even if it is not in *values*, because an alert's link may name something that is gone.
     """
     current = [value for value in variable.current if value == ALL or value in values]
     first = [ALL] if variable.has_all else list(values[:1])
@@ -124,7 +124,7 @@ def choose(variable: Variable, values: Sequence[str], wanted: Sequence[str]) -> 
 
 
 def in_query(text: str, chosen: Mapping[str, Chosen], special: Mapping[str, str]) -> str:
-    """Return a query with the variables' values in it; *special* are Grafana's own, such as `__interval`."""
+    """Interpolate variables into a query. *special* has Grafana's built-in variables, such as `__interval`."""
 
     def value(name: str, form: str) -> str | None:
         if name in special:
@@ -139,7 +139,7 @@ def in_query(text: str, chosen: Mapping[str, Chosen], special: Mapping[str, str]
             case "pipe":
                 return "|".join(values)
             case "regex":
-                # A backtick would end the string of PromQL in which this format stands.
+                # This format is used inside PromQL backtick strings, so escape backticks.
                 patterns = [literal_regex(each).replace("`", r"\x60") for each in values]
                 return "".join(patterns) if len(patterns) < 2 else f"({'|'.join(patterns)})"
             case "text":
@@ -151,13 +151,13 @@ def in_query(text: str, chosen: Mapping[str, Chosen], special: Mapping[str, str]
 
 
 def in_text(text: str, chosen: Mapping[str, Chosen], special: Mapping[str, str] | None = None) -> str:
-    """Return a title or a text with the variables' values in it, as a person reads them."""
+    """Interpolate the variables' display values into a title or text."""
     own = special or {}
     return _substituted(text, lambda name, _form: own.get(name, chosen[name].text if name in chosen else None))
 
 
 def in_link(url: str, chosen: Mapping[str, Chosen], times: Sequence[tuple[str, str]], labels: Mapping[str, str]) -> str:
-    """Return an address with variables, times and the labels of a series or the columns of a table's line in it."""
+    """Interpolate variables, the time range, and a series' labels or a table row's columns into a URL."""
     url = _FIELD.sub(lambda found: quote(labels.get(found[1], ""), safe=""), url)
     every = [pair for each in chosen.values() if each.variable.type != "datasource" for pair in each.address]
 
@@ -175,7 +175,7 @@ def in_link(url: str, chosen: Mapping[str, Chosen], times: Sequence[tuple[str, s
 
 
 def escaped(value: str) -> str:
-    """Return *value* as it stands between the quotes of PromQL."""
+    """Escape *value* for a double-quoted PromQL string."""
     return value.replace("\\", "\\\\").replace('"', '\\"').replace("\n", "\\n")
 
 

@@ -25,7 +25,7 @@ from dashboards.preview.table import TIME, Cell, frames_of, ordered, transformed
 from telemetry.apis.prometheus_api import Result
 
 LINES_MAX = 200
-"""Lines of a table that are shown."""
+"""The maximum number of table rows shown."""
 
 _SPARK_POINTS_MAX = 120
 _ARC = math.pi * 40
@@ -34,21 +34,21 @@ _ARC = math.pi * 40
 _NO_RESULT = Result({}, ())
 
 Link = Callable[[str, Mapping[str, str]], str]
-"""Puts variables, times and labels into an address."""
+"""Interpolates variables, the time range and labels into a URL."""
 
 _MARKDOWN = MarkdownIt("commonmark", {"html": False}).enable("table")
 
 
 def empty(panel: Panel) -> str:
-    """Return what a panel shows whose queries found nothing."""
+    """Return the placeholder for a panel without data."""
     return f'<div class="empty">{escape(str(panel.defaults.get("noValue") or "No data"))}</div>'
 
 
 def stat(panel: Panel, series: Sequence[Series], link: Link) -> str:
-    """Return large values, one a series, or the word for none in the color of a value that is 0."""
+    """Return one large value per series. Without series, show the "No value" text in the lowest threshold's color."""
     mode = str(panel.options.get("colorMode") or "value")
     if not series:
-        # The word for none has no name, so that Grafana shows an empty box where names are shown.
+        # The "No value" text has no series name, so Grafana shows an empty box if the panel displays names.
         is_shown = panel.options.get("textMode") not in {"name", "none"}
         text = str(panel.defaults.get("noValue") or "No data") if is_shown else ""
         return f'<div class="stats">{_stat(text, "", css(_lowest(panel)), mode, "")}</div>'
@@ -74,7 +74,7 @@ def stat(panel: Panel, series: Sequence[Series], link: Link) -> str:
 def _stat(text: str, name: str, color: str, mode: str, spark: str) -> str:
     is_filled = mode.startswith("background")
     style = f"background:{color};color:{_on(color)}" if is_filled else f"color:{color}" if mode == "value" else ""
-    # The larger the text, the smaller its letters: nothing is cut.
+    # Longer text gets a smaller font, so that nothing is cut off.
     letters = max(3, len(text))
     caption = f'<div class="stat-name">{escape(name)}</div>' if name else ""
     return (
@@ -158,7 +158,7 @@ def table(panel: Panel, series: Sequence[Series], link: Link) -> str:
 
 
 def _column_config(panel: Panel, column: str, title: str) -> Mapping[str, Any]:
-    """Return the properties of a column: those of its heading come over those of its own name."""
+    """Return a column's properties. Overrides for its heading take precedence over those for its original name."""
     config = overridden(panel, column, "")
     if title == column:
         return config
@@ -190,14 +190,14 @@ def _cell(value: Cell, column: str, config: Mapping[str, Any], labels: Mapping[s
 
 
 def text(panel: Panel, content: str) -> str:
-    """Return a text of Markdown; HTML in it is shown, not obeyed."""
+    """Render Markdown. Embedded HTML is escaped."""
     if panel.options.get("mode") == "code":
         return f"<pre class='text'>{escape(content)}</pre>"
     return f'<div class="text">{_MARKDOWN.render(content)}</div>'
 
 
 def legend(panel: Panel, series: Sequence[Series]) -> str:
-    """Return the names of a plot's lines with their colors, and the calculations that the panel wants of them."""
+    """Return a plot's legend: series names, colors and the panel's calculations."""
     options = panel.options.get("legend") or {}
     if options.get("displayMode") == "hidden" or options.get("showLegend") is False or not series:
         return ""
@@ -227,7 +227,7 @@ def legend(panel: Panel, series: Sequence[Series]) -> str:
 
 
 def state_legend(series: Sequence[Series]) -> str:
-    """Return the words of a state timeline with their colors: those of its series' values, in the panel's order."""
+    """Return a state timeline's legend: the texts and colors of its value mappings, in the panel's order."""
     words: dict[str, str] = {}
     for each in series:
         for mapping in each.config.get("mappings") or ():
@@ -244,7 +244,7 @@ def state_legend(series: Sequence[Series]) -> str:
 
 
 def safe(url: str) -> str:
-    """Return an address that may be followed: of this page, or of the web; # for any other."""
+    """Return *url* if it is local, HTTP or HTTPS; otherwise "#"."""
     return url if url.startswith(("/", "?", "#", "http://", "https://")) and not url.startswith("//") else "#"
 
 
@@ -253,13 +253,13 @@ def _notes(notes: Sequence[str]) -> str:
 
 
 def _values(panel: Panel, series: Sequence[Series]) -> list[tuple[Series, float | None]]:
-    """Return each series with the value that the panel makes of it."""
+    """Return each series with its reduced value."""
     wanted = ((panel.options.get("reduceOptions") or {}).get("calcs") or ["lastNotNull"])[0]
     return [(each, reduced(each.values, wanted)) for each in series]
 
 
 def _linked(drawn: str, series: Series, link: Link) -> str:
-    """Return *drawn* as a link where the series has one."""
+    """Wrap *drawn* in a link if the series has a data link."""
     for each in series.config.get("links") or ():
         url = safe(link(str(each.get("url", "")), series.result.labels))
         return f'<a class="whole" href="{escape(url)}" title="{escape(str(each.get("title") or ""))}">{drawn}</a>'
@@ -267,13 +267,13 @@ def _linked(drawn: str, series: Series, link: Link) -> str:
 
 
 def _lowest(panel: Panel) -> str:
-    """Return the color of the lowest step: what a panel without a value is drawn in where it has a word for it."""
+    """Return the color of the lowest threshold step, which is used for a panel's "No value" text."""
     steps = (panel.defaults.get("thresholds") or {}).get("steps") or ()
     return str(steps[0]["color"]) if steps else "gray"
 
 
 def _spark(values: Sequence[float], color: str) -> str:
-    """Return a small line of the values, without axes."""
+    """Return a sparkline of the values."""
     real = [value for value in values if math.isfinite(value)][:: max(1, len(values) // _SPARK_POINTS_MAX)]
     low, high = min(real, default=0.0), max(real, default=1.0)
     span = (high - low) or 1.0
@@ -288,7 +288,7 @@ def _spark(values: Sequence[float], color: str) -> str:
 
 
 def _on(color: str) -> str:
-    """Return black or white, whichever is read better on *color*."""
+    """Return black or white, whichever is more readable on *color*."""
     if not color.startswith("#") or len(color) != len("#rrggbb"):
         return "inherit"
     red, green, blue = (int(color[at : at + 2], 16) / 255 for at in (1, 3, 5))
