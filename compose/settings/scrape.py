@@ -109,7 +109,7 @@ def _finding(section: Section, outer: Lookups | None, endpoints: tuple[str, ...]
     if own is None and outer is not None:
         return outer
     if own is None and discovery is Discovery.DNS:
-        # Each region may have this section instead. A region without it raises an error later.
+        # Each region may have the `dns` section instead. A region without it must list its servers.
         return Lookups(discovery=discovery, lookup=None)
     lookup = _lookup(discovery, own if own is not None else section.empty(discovery.value), endpoints)
     return Lookups(discovery=discovery, lookup=lookup)
