@@ -19,7 +19,7 @@ from compose.alertmanager.api import AlertmanagerError
 from compose.commands.shared import DEFAULT_FILE, errors_as_sentences, out_option, settings_file
 from compose.install.builder import effect, forecast, generate, undo
 from compose.install.builder.apply import NotApplied
-from compose.install.builder.fitness import form_notes, form_warnings, refusal
+from compose.install.builder.fitness import discovery_warnings, form_notes, form_warnings, refusal
 from compose.install.builder.merge_prometheus import merged_prometheus
 from compose.install.builder.merged import ALERTMANAGER, FOLDER, PROMETHEUS, Merged, faithful
 from compose.lab.local.links import LOOPBACK
@@ -172,6 +172,7 @@ def _advice(settings: Settings, out: Path, merges: Sequence[Merged], *, applies:
     for warning in (
         *of_merges,
         *form_warnings(settings.rules),
+        *discovery_warnings(settings),
         *receiver_warnings(settings.rules),
         *build_warnings(settings),
     ):

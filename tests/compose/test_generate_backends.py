@@ -7,7 +7,7 @@ import yaml
 from click.testing import CliRunner
 
 from compose.commands.build import build_command
-from compose.install.builder.fitness import form_notes, form_warnings, refusal
+from compose.install.builder.fitness import discovery_warnings, form_notes, form_warnings, refusal
 from compose.install.builder.generate import artefacts
 from compose.install.builder.merge_prometheus import merged_prometheus
 from compose.settings.file import parse_settings
@@ -128,3 +128,8 @@ def test_the_dashboards_find_every_recorded_series_in_the_portable_form():
     read = set(re.findall(r"outrider:\w+", panels))
     assert read
     assert set() == read - {rule.get("record") for group in groups for rule in group["rules"]}
+
+
+@pytest.mark.parametrize(("section", "count"), [("", 1), ("dns: {clients: [clients.example.com]}", 0)])
+def test_dns_discovery_without_names_is_reported(section, count):
+    assert count == len(list(discovery_warnings(parse_settings(f"{SERVERS}discovery: dns\n{section}"))))

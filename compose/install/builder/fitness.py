@@ -8,6 +8,7 @@ from alert_rules.choices.settings import RuleSettings
 from alert_rules.rule_set import rule_set
 from compose.settings.file import Settings
 from compose.settings.serve import DEFAULT_ADDRESS
+from telemetry.scrape.description import Discovery
 from telemetry.scrape.duration import format_duration
 
 _ADD_SERVE = f'add `serve: {{address: "{DEFAULT_ADDRESS}"}}` and run `outrider serve`'
@@ -35,6 +36,17 @@ def refusal(settings: Settings) -> str:
         f" serve`, which is not configured for region {region.name} of cluster {region.cluster or rules.cluster}. To"
         f" fix this, {_ADD_SERVE}.{otherwise}"
     )
+
+
+def discovery_warnings(settings: Settings) -> Iterator[str]:
+    """Yield a sentence for each region in which `discovery: dns` has no effect."""
+    description = settings.description
+    for region in description.regions:
+        if description.discovery is Discovery.DNS and region.lookup is None:
+            yield (
+                f"`discovery` is dns, but region {region.name} has no `dns` section, so only its listed agents are"
+                " scraped. Add that section with the DNS names"
+            )
 
 
 def form_warnings(rules: RuleSettings) -> Iterator[str]:

@@ -23,7 +23,7 @@ from telemetry.scrape.configuration import JOB_ALERTMANAGER, JOB_EXPORTERS, JOB_
 PASSWORD_BYTES_MAX = 72
 """bcrypt's limit."""
 _COST = 8
-"""About 15 ms. The programs check passwords one at a time, so wrong ones would delay alerts at a higher cost."""
+"""One check takes about 15 ms. Checks run one at a time, so with a higher cost, wrong passwords could delay alerts."""
 
 
 def try_certificate(deploy: DeploySettings, host: str) -> None:

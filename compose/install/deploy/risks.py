@@ -3,7 +3,7 @@
 from collections.abc import Collection, Iterator
 
 from alert_rules.choices.settings import Severity
-from compose.install.builder.fitness import form_warnings
+from compose.install.builder.fitness import discovery_warnings, form_warnings
 from compose.install.builder.generate import unrouted_severities
 from compose.install.deploy.cluster import Deployed
 from compose.install.deploy.steps import task_of, volume_of
@@ -16,6 +16,7 @@ def risks(settings: Settings, servers: Collection[str]) -> Iterator[str]:
     """Yield how the job of *settings* can miss a page."""
     deploy, image = settings.deploy, settings.deploy.programs[0].image
     yield from form_warnings(settings.rules)
+    yield from discovery_warnings(settings)
     if Severity.CRITICAL.value in unrouted_severities(settings):
         yield (
             "Critical alerts will not page anyone. Add --webhook, --slack or --pagerduty, or add `receivers` to the"
