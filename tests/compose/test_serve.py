@@ -29,7 +29,7 @@ from compose.settings.file import parse_settings
 from compose.settings.yaml_reader import SettingsError
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.catalogue.exporter import PEER_UNREACHABLE
-from telemetry.exporting.polling.peers import PeerReader, with_peers
+from telemetry.exporting.polling.peers import FAILURES_MAX, PeerReader, with_peers
 from telemetry.exporting.polling.readers import Reading
 from telemetry.exporting.state.board import Board
 from telemetry.exporting.state.journal import Journal
@@ -235,7 +235,9 @@ def test_a_second_process_gets_the_records_of_its_region_at_its_start_and_later(
     assert [first] == board.ledger.records()
 
     ledger.learn([second], 0.0)
-    for reader in [PeerReader(each, Reading(board, Journal(), SystemClock())) for each in settings.peers] * 2:
+    for reader in [
+        PeerReader(each, Reading(board, Journal(), SystemClock())) for each in settings.peers
+    ] * FAILURES_MAX:
         reader.step()
     assert [first, second] == board.ledger.records()
     assert 1 == caplog.text.count("cannot compare alerts")

@@ -23,6 +23,8 @@ log = logging.getLogger(__name__)
 
 ROUND_SECONDS = 1.0
 RECORDS_PER_SECOND = 1_000
+FAILURES_MAX = 5
+"""A peer counts as unreachable after this many consecutive failures. A busy host causes single ones."""
 _KEPT_SECONDS = 10.0
 TIMEOUT_SECONDS = 1.0
 """Short, because at startup a process also queries its own address, which does not respond yet."""
@@ -63,7 +65,7 @@ class PeerReader:
     def __init__(self, url: str, reading: Reading) -> None:
         self._url = url
         self._reading = reading
-        self._has_failed = False
+        self._failures = 0
 
     def close(self) -> None:
         """Do nothing: this reader keeps no connection open."""
@@ -73,7 +75,7 @@ class PeerReader:
         try:
             theirs = _read(self._url, only="records")
         except ValueError as error:
-            if not self._has_failed:
+            if not self._failures:
                 log.warning(
                     "cannot compare alerts with %s, so one outage may page twice error=%r", self._url, str(error)
                 )
@@ -87,8 +89,8 @@ class PeerReader:
         return max(ROUND_SECONDS, len(theirs.records) / RECORDS_PER_SECOND)
 
     def _record(self, *, has_failed: bool) -> None:
-        self._has_failed = has_failed
-        sample = Sampled(PEER_UNREACHABLE, float(has_failed), (urlsplit(self._url).netloc,))
+        self._failures = self._failures + 1 if has_failed else 0
+        sample = Sampled(PEER_UNREACHABLE, float(self._failures >= FAILURES_MAX), (urlsplit(self._url).netloc,))
         self._reading.board.show(self._url, [sample], until=self._reading.clock.monotonic() + _KEPT_SECONDS)
 
 
