@@ -28,8 +28,8 @@ _FOR_CLIENTS = ("get_policies", "get_roles_id", "resolve_token")
 
 CALLS = server_timer(
     "nomad_nomad_acl_{}",
-    "Time this server took to carry out the call of that name about access control. The agent's clients ask only "
-    f"`whoami`, so {', '.join(f'`{word}`' for word in _FOR_CLIENTS)} are Nomad's alone.",
+    "Time this server took to handle the ACL RPC in the metric's name. Outrider's clients call only "
+    f"`whoami`, so only Nomad exports {', '.join(f'`{word}`' for word in _FOR_CLIENTS)}.",
     source="nomad/acl_endpoint.go",
     dots=3,
     expansions=tuple(sorted((*WORDS.values(), *_FOR_CLIENTS))),
@@ -37,14 +37,14 @@ CALLS = server_timer(
 )
 APPLY = server_timer(
     "nomad_nomad_fsm_apply_acl_{}",
-    "Applying a command that changes policies or tokens.",
+    "Time to apply a Raft command that changes policies or tokens.",
     source="nomad/fsm.go",
     dots=3,
     expansions=tuple(APPLY_WORDS.values()),
 )
 INTRODUCTION_VIOLATION_NUM = server_event(
     "nomad_nomad_client_introduction_violation_num",
-    "Clients that registered for the first time without a token that introduces them.",
+    "Clients that registered for the first time without an introduction token.",
     source="nomad/node_endpoint.go",
     dots=3,
     absent=Absent.OUTSIDE,

@@ -12,12 +12,12 @@ _pilot = partial(server_gauge, present=Presence.LEADER_ONLY, source="nomad/autop
 
 HEALTHY = _pilot(
     "nomad_nomad_autopilot_healthy",
-    "1 when every known server is healthy; a server that was leader goes on saying its last word for 60 s,"
-    " so it never says 0 when the quorum is lost.",
+    "1 when every known server is healthy. It does not drop to 0 when the quorum is lost, because the former leader"
+    " keeps exporting its last value for 60 s.",
     unit=Unit.BOOLEAN,
 )
 FAILURE_TOLERANCE = _pilot(
     "nomad_nomad_autopilot_failure_tolerance",
-    "Voters that may still fail before the quorum is lost, counted among the voters known now.",
+    "How many of the current voters can fail without a loss of the quorum.",
     dots=3,
 )

@@ -29,62 +29,66 @@ _blocked_cpu = partial(_blocked, unit=Unit.MEGAHERTZ, present=Presence.AFTER_FIR
 _blocked_memory = partial(_blocked, unit=Unit.MEGABYTES, present=Presence.AFTER_FIRST_EVENT)
 
 TOTAL_READY = _broker(
-    "nomad_nomad_broker_total_ready", "Evaluations that a worker may take now; 0 on every server but the leader."
+    "nomad_nomad_broker_total_ready", "Evaluations that are waiting for a worker. 0 on every server but the leader."
 )
 TOTAL_UNACKED = _broker(
     "nomad_nomad_broker_total_unacked",
-    "Evaluations that a worker has taken and not yet finished; at most one a worker.",
+    "Evaluations that a worker has dequeued but not yet acknowledged. A Nomad worker takes one at a time."
+    " With a backlog, an Outrider worker takes up to 8.",
 )
 TOTAL_PENDING = _broker(
     "nomad_nomad_broker_total_pending",
-    "Evaluations that wait behind another one of the same job.",
+    "Evaluations that are queued behind another evaluation of the same job.",
     oldest_nomad="1.5.6",
 )
 TOTAL_WAITING = _broker(
-    "nomad_nomad_broker_total_waiting", "Evaluations that are to be worked on later, such as a delayed rescheduling."
+    "nomad_nomad_broker_total_waiting",
+    "Evaluations that are delayed until a later time, for example by a reschedule delay.",
 )
 TOTAL_CANCELABLE = _broker(
     "nomad_nomad_broker_total_cancelable",
-    "Evaluations that a newer one of the same job made superfluous and that are about to be cancelled.",
+    "Evaluations that are about to be cancelled, because their job has a newer evaluation.",
     oldest_nomad="1.4.9",
 )
 SCHEDULER_READY = _of_scheduler(
     "nomad_nomad_broker_{}_ready",
-    "Evaluations for one type of scheduler that a worker may take now, or `_failed` for the leader to give up; "
-    "on the leader, once there was one.",
+    "Evaluations that are waiting for a worker, by scheduler type. The `_failed` queue holds evaluations that reached"
+    " the delivery limit. The leader exports a series once its queue has had an evaluation.",
 )
 SCHEDULER_UNACKED = _of_scheduler(
     "nomad_nomad_broker_{}_unacked",
-    "Evaluations for one type of scheduler that are being worked on, or `_failed` given up; on the leader, once "
-    "there was one.",
+    "Evaluations that are being processed, by scheduler type. `_failed` counts evaluations that the leader is marking"
+    " as failed. The leader exports a series once its queue has had an evaluation.",
 )
 EVAL_WAITING = _broker(
     "nomad_nomad_broker_eval_waiting",
-    "Seconds until the delayed evaluation of a job is due; on the leader.",
+    "Seconds until the delayed evaluation of a job is due. Leader only.",
     unit=Unit.SECONDS,
     present=Presence.AFTER_FIRST_EVENT,
     labels=_JOB_LABELS,
 )
 WAIT_TIME = _evaluation_time(
     "nomad_nomad_broker_wait_time",
-    "From ready to taken by a worker; one summary for each job and trigger, on the leader.",
+    "Time that a ready evaluation waited for a worker, by job and trigger. Leader only.",
 )
 PROCESS_TIME = _evaluation_time(
     "nomad_nomad_broker_process_time",
-    "From taken by a worker to finished; one summary for each job and trigger, on the leader.",
+    "Time that a worker took to process an evaluation, by job and trigger. Leader only.",
 )
 RESPONSE_TIME = _evaluation_time(
-    "nomad_nomad_broker_response_time", "From queued to finished; one summary for each job and trigger, on the leader."
+    "nomad_nomad_broker_response_time",
+    "Time from enqueuing an evaluation until it was finished, by job and trigger. Leader only.",
 )
 
 BLOCKED_TOTAL_BLOCKED = _blocked(
     "nomad_nomad_blocked_evals_total_blocked",
-    "Evaluations that wait for capacity; 0 on every server but the leader, so also when there is none.",
+    "Evaluations that are waiting for capacity. Only the leader counts them, so every server reports 0 while there is"
+    " no leader.",
     key="nomad.nomad.blocked_evals.total_blocked",
 )
 BLOCKED_TOTAL_ESCAPED = _blocked(
     "nomad_nomad_blocked_evals_total_escaped",
-    "Blocked evaluations that any change of any node retries, because their constraints name single nodes.",
+    "Blocked evaluations whose constraints refer to individual nodes. They are retried whenever any node changes.",
     key="nomad.nomad.blocked_evals.total_escaped",
 )
 BLOCKED_TOTAL_QUOTA_LIMIT = _blocked(
@@ -94,25 +98,28 @@ BLOCKED_TOTAL_QUOTA_LIMIT = _blocked(
 )
 BLOCKED_CPU = _blocked_cpu(
     "nomad_nomad_blocked_evals_cpu",
-    "CPU that blocked evaluations ask for and lack, those that lack something else left out; each counts whole in every place that had no room; on the leader.",
+    "CPU requested by evaluations that are blocked for lack of CPU. A request counts in full in each datacenter,"
+    " class and pool where it did not fit. Leader only.",
     labels=_PLACE_LABELS,
     key="nomad.nomad.blocked_evals.cpu",
 )
 BLOCKED_MEMORY = _blocked_memory(
     "nomad_nomad_blocked_evals_memory",
-    "Memory that blocked evaluations ask for and lack, those that lack something else left out; each counts whole in every place that had no room; on the leader.",
+    "Memory requested by evaluations that are blocked for lack of memory. A request counts in full in each"
+    " datacenter, class and pool where it did not fit. Leader only.",
     labels=_PLACE_LABELS,
     key="nomad.nomad.blocked_evals.memory",
 )
 BLOCKED_JOB_CPU = _blocked_cpu(
     "nomad_nomad_blocked_evals_job_cpu",
-    "CPU that the blocked evaluations of a job ask for and lack; 0 where they lack something else; on the leader.",
+    "CPU requested by a job's blocked evaluations. 0 if they are blocked for a reason other than CPU. Leader only.",
     labels=_JOB_LABELS,
     key="nomad.nomad.blocked_evals.job.cpu",
 )
 BLOCKED_JOB_MEMORY = _blocked_memory(
     "nomad_nomad_blocked_evals_job_memory",
-    "Memory that the blocked evaluations of a job ask for and lack; 0 where they lack something else; on the leader.",
+    "Memory requested by a job's blocked evaluations. 0 if they are blocked for a reason other than memory. Leader"
+    " only.",
     labels=_JOB_LABELS,
     key="nomad.nomad.blocked_evals.job.memory",
 )

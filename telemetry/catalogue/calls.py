@@ -15,7 +15,7 @@ APPLY_TIMERS: dict[str, tuple[Metric, str]] = {}
 def _timed(endpoint: str, calls: dict[str, str]) -> Metric:
     metric = server_timer(
         f"nomad_nomad_{endpoint.replace('.', '_')}_{{}}",
-        "Time this server took to carry out the call.",
+        "Time this server took to handle the RPC in the metric's name.",
         source=f"nomad/{endpoint.partition('.')[0]}_endpoint.go",
         key=f"nomad.nomad.{endpoint}.{{}}",
         expansions=tuple(dict.fromkeys(calls.values())),
@@ -73,7 +73,7 @@ VARIABLES_APPLY = _timed("variables.apply", {
     "Variables.Apply/lock-release": "lock_release", "Variables.Apply/": "set",
 })  # fmt: skip
 
-APPLY = _applied("apply_", "Applying a command that changes the object that the name says.", {
+APPLY = _applied("apply_", "Time to apply the Raft command in the metric's name.", {
     "put acl_auth_methods": "acl_auth_method_upsert", "delete acl_auth_methods": "acl_auth_method_delete",
     "put acl_binding_rules": "acl_binding_rule_upsert", "delete acl_binding_rules": "acl_binding_rule_delete",
     "put acl_roles": "acl_role_upsert", "delete acl_roles": "acl_role_delete_by_id",
@@ -87,34 +87,34 @@ APPLY = _applied("apply_", "Applying a command that changes the object that the 
     "delete root_keys": "wrapped_root_key_delete",
 })  # fmt: skip
 APPLY_TIMERS["delete variables"] = APPLY_TIMERS["put variables"]
-REMOVE = _applied("", "Applying a command that removes evaluations or clients.", {
+REMOVE = _applied("", "Time to apply a Raft command that removes evaluations or clients.", {
     "eval_delete": "delete_eval", "deregister_node": "deregister_node",
 })  # fmt: skip
 
 REAP = server_timer(
     "nomad_nomad_{}_reap",
-    "Time this server took to remove what the garbage collection found.",
+    "Time this server took to delete garbage-collected deployments or evaluations.",
     source="nomad/core_sched.go",
     expansions=("deployment", "eval"),
     absent=Absent.INSIDE,
 )
 REAP_JOBS = server_timer(
     "nomad_nomad_{}",
-    "Time this server took to remove the dead jobs that the garbage collection found, and to apply that command.",
+    "Time to delete garbage-collected jobs. The `fsm` metric times the Raft command, and the other times the RPC.",
     source="nomad/job_endpoint.go",
     expansions=("fsm_batch_deregister_job", "job_batch_deregister"),
     absent=Absent.INSIDE,
 )
 WITH_ALLOCATIONS = server_timer(
     "nomad_nomad_{}service_registration_upsert",
-    "Time this server took to register services, and to apply that command.",
+    "Time to register services. The `fsm` metric times the Raft command, and the other times the RPC.",
     source="nomad/service_registration_endpoint.go",
     expansions=("", "fsm_apply_"),
     absent=Absent.INSIDE,
 )
 VOLUME_ON_CLIENT = server_timer(
     "nomad_{}",
-    "Time of a server's call to a client about a host volume. The agent's clients watch their volumes instead.",
+    "Duration of a host volume RPC from a server to a client. Outrider's clients watch their volumes instead.",
     exporter=Role.AGENT,
     source="nomad/client_host_volume_endpoint.go",
     expansions=("client_host_volume_create", "nomad_client_host_node_create", "nomad_client_host_volume_delete"),
@@ -129,7 +129,7 @@ LEFT_OUT = server_timer(
 )
 RESOLVE_TOKEN = client_timer(
     "nomad_client_acl_resolve_token",
-    "Time a client took to find the rights of a token.",
+    "Time a client took to resolve an ACL token.",
     source="client/acl.go",
     dots=3,
     absent=Absent.INSIDE,

@@ -33,7 +33,7 @@ class Per(Enum):
     """The dimension that a metric's series count grows with. The value is the wording for the docs."""
 
     AGENT = "1"
-    NODE = "1, and for a minute 1 more after eligibility or status changed"
+    NODE = "1, or 2 for a minute after eligibility or status changes"
     PEER = "1 for each other server"
     TASK_GROUP = "1 for each task group"
     EVALUATED_JOB = "1 for each job and trigger of the last minute"

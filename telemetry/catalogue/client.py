@@ -31,20 +31,23 @@ _allocation_call = partial(client_timer, source="client/alloc_endpoint.go")
 
 # The host; only with publish_node_metrics.
 
-UPTIME = _host("nomad_client_uptime", "Time since the host, not the agent, was started.", Unit.SECONDS)
+UPTIME = _host("nomad_client_uptime", "Uptime of the host, not of the agent.", Unit.SECONDS)
 HOST_CPU_USER = _host_cpu("nomad_client_host_cpu_user", "Share of a core spent in user mode.", Unit.PERCENT)
 HOST_CPU_SYSTEM = _host_cpu("nomad_client_host_cpu_system", "Share of a core spent in the kernel.", Unit.PERCENT)
 HOST_CPU_IDLE = _host_cpu("nomad_client_host_cpu_idle", "Share of a core spent idle.", Unit.PERCENT)
 HOST_CPU_TOTAL = _host_cpu("nomad_client_host_cpu_total", "Share of a core spent busy.", Unit.PERCENT)
 HOST_CPU_TOTAL_PERCENT = _host_cpu(
-    "nomad_client_host_cpu_total_percent", "Share of a core spent busy, under its newer name.", Unit.PERCENT, dots=4
+    "nomad_client_host_cpu_total_percent",
+    "Share of a core spent busy. This is the newer name of `nomad_client_host_cpu_total`.",
+    Unit.PERCENT,
+    dots=4,
 )
 HOST_CPU_TOTAL_TICKS = _host_cpu(
-    "nomad_client_host_cpu_total_ticks", "Busy share of a core times its clock rate.", Unit.MEGAHERTZ, dots=4
+    "nomad_client_host_cpu_total_ticks", "Utilisation of a core, multiplied by its clock rate.", Unit.MEGAHERTZ, dots=4
 )
 HOST_CPU_TOTAL_TICKS_COUNT = client_event(
     "nomad_client_host_cpu_total_ticks_count",
-    "The same, added up at each collection.",
+    "Running total of `nomad_client_host_cpu_total_ticks`, increased at each collection.",
     unit=Unit.MEGAHERTZ,
     present=Presence.WHEN_CONFIGURED,
     labels=(*NODE_LABELS, "cpu"),
@@ -52,15 +55,13 @@ HOST_CPU_TOTAL_TICKS_COUNT = client_event(
     dots=4,
 )
 HOST_MEMORY_TOTAL = _host("nomad_client_host_memory_total", "Memory of the host.", Unit.BYTES)
-HOST_MEMORY_AVAILABLE = _host(
-    "nomad_client_host_memory_available", "Memory that can be had without swapping.", Unit.BYTES
-)
-HOST_MEMORY_USED = _host("nomad_client_host_memory_used", "Memory in use, caches not counted.", Unit.BYTES)
-HOST_MEMORY_FREE = _host("nomad_client_host_memory_free", "Memory in no use at all.", Unit.BYTES)
+HOST_MEMORY_AVAILABLE = _host("nomad_client_host_memory_available", "Memory available without swapping.", Unit.BYTES)
+HOST_MEMORY_USED = _host("nomad_client_host_memory_used", "Memory in use, excluding caches.", Unit.BYTES)
+HOST_MEMORY_FREE = _host("nomad_client_host_memory_free", "Memory that is completely unused.", Unit.BYTES)
 HOST_DISK_SIZE = _host_disk("nomad_client_host_disk_size", "Size of a file system.", Unit.BYTES)
-HOST_DISK_USED = _host_disk("nomad_client_host_disk_used", "Used part of a file system.", Unit.BYTES)
+HOST_DISK_USED = _host_disk("nomad_client_host_disk_used", "Used space on a file system.", Unit.BYTES)
 HOST_DISK_AVAILABLE = _host_disk(
-    "nomad_client_host_disk_available", "Part of a file system that users may still fill.", Unit.BYTES
+    "nomad_client_host_disk_available", "Space on a file system that is available to users.", Unit.BYTES
 )
 HOST_DISK_USED_PERCENT = _host_disk(
     "nomad_client_host_disk_used_percent", "Used share of a file system.", Unit.PERCENT, dots=4
@@ -71,21 +72,21 @@ HOST_DISK_INODES_PERCENT = _host_disk(
 
 # Allocated and unallocated resources of the node.
 
-ALLOCATED_CPU = _node("nomad_client_allocated_cpu", "CPU promised to allocations.", Unit.MEGAHERTZ)
-ALLOCATED_MEMORY = _node("nomad_client_allocated_memory", "Memory promised to allocations.", Unit.MEGABYTES)
+ALLOCATED_CPU = _node("nomad_client_allocated_cpu", "CPU reserved by allocations.", Unit.MEGAHERTZ)
+ALLOCATED_MEMORY = _node("nomad_client_allocated_memory", "Memory reserved by allocations.", Unit.MEGABYTES)
 ALLOCATED_MAX_MEMORY = _node(
     "nomad_client_allocated_max_memory",
-    "Memory that allocations may grow to where more than the promise is allowed.",
+    "Memory that allocations may use with memory oversubscription.",
     Unit.MEGABYTES,
     dots=3,
 )
-ALLOCATED_DISK = _node("nomad_client_allocated_disk", "Disk promised to allocations.", Unit.MEGABYTES)
-UNALLOCATED_CPU = _node("nomad_client_unallocated_cpu", "CPU that can still be promised.", Unit.MEGAHERTZ)
-UNALLOCATED_MEMORY = _node("nomad_client_unallocated_memory", "Memory that can still be promised.", Unit.MEGABYTES)
-UNALLOCATED_DISK = _node("nomad_client_unallocated_disk", "Disk that can still be promised.", Unit.MEGABYTES)
+ALLOCATED_DISK = _node("nomad_client_allocated_disk", "Disk reserved by allocations.", Unit.MEGABYTES)
+UNALLOCATED_CPU = _node("nomad_client_unallocated_cpu", "CPU left for new allocations.", Unit.MEGAHERTZ)
+UNALLOCATED_MEMORY = _node("nomad_client_unallocated_memory", "Memory left for new allocations.", Unit.MEGABYTES)
+UNALLOCATED_DISK = _node("nomad_client_unallocated_disk", "Disk left for new allocations.", Unit.MEGABYTES)
 UNALLOCATED_NETWORK = _node(
     "nomad_client_unallocated_network",
-    "Bandwidth of a network device that can still be promised.",
+    "Bandwidth of a network device that is left for new allocations.",
     Unit.MEGABITS,
     present=Presence.AFTER_FIRST_EVENT,
     labels=(*NODE_LABELS, "device"),
@@ -93,32 +94,36 @@ UNALLOCATED_NETWORK = _node(
 
 # Allocations and tasks by state.
 
-ALLOCATIONS_BLOCKED = _node_count("nomad_client_allocations_blocked", "Allocations that wait for an older one to end.")
+ALLOCATIONS_BLOCKED = _node_count(
+    "nomad_client_allocations_blocked", "Allocations that are waiting for a previous allocation to stop."
+)
 ALLOCATIONS_MIGRATING = _node_count(
-    "nomad_client_allocations_migrating", "Allocations that fetch the data of an older one."
+    "nomad_client_allocations_migrating", "Allocations that are migrating data from a previous allocation."
 )
 ALLOCATIONS_PENDING = _node_count("nomad_client_allocations_pending", "Allocations that are about to start.")
-ALLOCATIONS_RUNNING = _node_count("nomad_client_allocations_running", "Allocations that run.")
+ALLOCATIONS_RUNNING = _node_count("nomad_client_allocations_running", "Running allocations.")
 ALLOCATIONS_TERMINAL = _node_count(
     "nomad_client_allocations_terminal", "Allocations that ended and are not cleaned up yet."
 )
 TASKS_PENDING = _node_count("nomad_client_tasks_pending", "Tasks that are about to start.", oldest_nomad="1.9.7")
-TASKS_RUNNING = _node_count("nomad_client_tasks_running", "Tasks that run.", oldest_nomad="1.9.7")
+TASKS_RUNNING = _node_count("nomad_client_tasks_running", "Running tasks.", oldest_nomad="1.9.7")
 TASKS_DEAD = _node_count(
     "nomad_client_tasks_dead", "Tasks that ended and are not cleaned up yet.", oldest_nomad="1.9.7"
 )
 
 # Task events. These are counters, despite their names.
 
-ALLOCS_RUNNING = _task_event("nomad_client_allocs_running", "Times a task began to run.")
-ALLOCS_COMPLETE = _task_event("nomad_client_allocs_complete", "Times a task ended well.")
-ALLOCS_FAILED = _task_event("nomad_client_allocs_failed", "Times a task failed for good, each counted twice.")
+ALLOCS_RUNNING = _task_event("nomad_client_allocs_running", "Times a task started.")
+ALLOCS_COMPLETE = _task_event("nomad_client_allocs_complete", "Times a task completed successfully.")
+ALLOCS_FAILED = _task_event(
+    "nomad_client_allocs_failed", "Task failures that are not followed by a restart. Each failure adds 2."
+)
 ALLOCS_RESTART = _task_event("nomad_client_allocs_restart", "Times a task was restarted.")
 ALLOCS_OOM_KILLED = _task_event("nomad_client_allocs_oom_killed", "Times a task was killed for lack of memory.")
 
 # Resources a task uses; only with publish_allocation_metrics.
 
-ALLOCS_CPU_ALLOCATED = _task_use("nomad_client_allocs_cpu_allocated", "CPU promised to a task.", Unit.MEGAHERTZ)
+ALLOCS_CPU_ALLOCATED = _task_use("nomad_client_allocs_cpu_allocated", "CPU reserved by a task.", Unit.MEGAHERTZ)
 ALLOCS_CPU_USER = _task_use(
     "nomad_client_allocs_cpu_user", "CPU a task used in user mode; 100 is one core.", Unit.PERCENT
 )
@@ -133,107 +138,110 @@ ALLOCS_CPU_TOTAL_TICKS = _task_use(
 )
 ALLOCS_CPU_TOTAL_TICKS_COUNT = _task_event(
     "nomad_client_allocs_cpu_total_ticks_count",
-    "The same, added up at each collection.",
+    "Running total of `nomad_client_allocs_cpu_total_ticks`, increased at each collection.",
     unit=Unit.MEGAHERTZ,
     present=Presence.WHEN_CONFIGURED,
     dots=4,
 )
 ALLOCS_CPU_THROTTLED_PERIODS = _task_use(
     "nomad_client_allocs_cpu_throttled_periods",
-    "Periods, of 100 ms by default, in which the kernel held a task back for its CPU quota, added up since the task started.",
+    "CPU quota periods in which a task was throttled, since the task started. A period is 100 ms by default.",
     Unit.COUNT,
     dots=4,
 )
 ALLOCS_CPU_THROTTLED_TIME = _task_use(
     "nomad_client_allocs_cpu_throttled_time",
-    "Time for which the kernel held a task back, added up since the task started and over the cores that it uses.",
+    "Total time that a task has been throttled since it started, summed over its cores.",
     Unit.NANOSECONDS,
     dots=4,
 )
-ALLOCS_MEMORY_ALLOCATED = _task_memory("nomad_client_allocs_memory_allocated", "Memory promised to a task.")
+ALLOCS_MEMORY_ALLOCATED = _task_memory("nomad_client_allocs_memory_allocated", "Memory reserved by a task.")
 ALLOCS_MEMORY_MAX_ALLOCATED = _task_memory(
     "nomad_client_allocs_memory_max_allocated",
-    "Memory a task may use while its client has some to spare: `memory_max`, where the scheduler allows it.",
+    "The task's `memory_max`, if memory oversubscription is enabled. The task may use this much while its client has"
+    " spare memory.",
     dots=4,
     absent=Absent.SCHEDULING,
 )
-ALLOCS_MEMORY_RSS = _task_memory("nomad_client_allocs_memory_rss", "Memory a task holds.")
+ALLOCS_MEMORY_RSS = _task_memory("nomad_client_allocs_memory_rss", "Resident memory of a task.")
 ALLOCS_MEMORY_USAGE = _task_memory(
     "nomad_client_allocs_memory_usage",
-    "Memory the kernel counts for a task, files it has cached included. Only of drivers that limit tasks by cgroups.",
+    "Memory usage of a task, including the file cache. Only drivers that limit tasks with cgroups report it.",
 )
 ALLOCS_MEMORY_DETAILS = _task_memory(
     "nomad_client_allocs_memory_{}",
-    "Files that a task has cached or mapped, the peak of its memory, and the kernel's memory for it. Only of drivers that "
-    "limit tasks by cgroups, and only what the kernel counts.",
+    "A task's file cache, mapped files, peak memory and kernel memory. Only drivers that limit tasks with cgroups"
+    " report these values, and only if the kernel provides them.",
     dots=4,
     expansions=("cache", "kernel_max_usage", "kernel_usage", "mapped_file", "max_usage"),
 )
-ALLOCS_MEMORY_SWAP = _task_memory("nomad_client_allocs_memory_swap", "Swap a task holds.")
+ALLOCS_MEMORY_SWAP = _task_memory("nomad_client_allocs_memory_swap", "Swap used by a task.")
 
 # Hooks around allocations and tasks, and the calls a client answers.
 
 ALLOC_HOOK_PRERUN_ELAPSED = client_timer(
     "nomad_client_alloc_hook_prerun_elapsed",
-    "One hook before an allocation runs; our agent has one, `alloc_dir`, which makes its directories.",
+    "Duration of an allocation's prerun hook. Outrider's only such hook is `alloc_dir`, which creates the"
+    " allocation's directories.",
     labels=_HOOK_LABELS,
     source="client/allocrunner/alloc_runner_hooks.go",
     key="nomad.client.alloc_hook.prerun.elapsed",
 )
 ALLOC_HOOK_PRERUN_SUCCESS = client_event(
     "nomad_client_alloc_hook_prerun_success",
-    "Times a hook before an allocation succeeded.",
+    "Times an allocation's prerun hook succeeded.",
     labels=_HOOK_LABELS,
     source="client/allocrunner/alloc_runner_hooks.go",
     key="nomad.client.alloc_hook.prerun.success",
 )
 TASK_HOOK_PRESTART_ELAPSED = client_timer(
     "nomad_client_task_hook_prestart_elapsed",
-    "One hook before a task starts; our agent has one, `task_dir`, which makes its directories.",
+    "Duration of a task's prestart hook. Outrider's only such hook is `task_dir`, which creates the task's"
+    " directories.",
     labels=_HOOK_LABELS,
     source="client/allocrunner/taskrunner/task_runner_hooks.go",
     key="nomad.client.task_hook.prestart.elapsed",
 )
 TASK_HOOK_PRESTART_SUCCESS = client_event(
     "nomad_client_task_hook_prestart_success",
-    "Times a hook before a task succeeded.",
+    "Times a task's prestart hook succeeded.",
     labels=_HOOK_LABELS,
     source="client/allocrunner/taskrunner/task_runner_hooks.go",
     key="nomad.client.task_hook.prestart.success",
 )
 TASK_HOOK_PRESTART_FAILED = client_event(
     "nomad_client_task_hook_prestart_failed",
-    "Times a hook before a task failed.",
+    "Times a task's prestart hook failed.",
     labels=_HOOK_LABELS,
     source="client/allocrunner/taskrunner/task_runner_hooks.go",
     key="nomad.client.task_hook.prestart.failed",
 )
 ALLOCATIONS_CHECKS = _allocation_call(
-    "nomad_client_allocations_checks", "Answering a question for the checks of an allocation."
+    "nomad_client_allocations_checks", "Time to handle a request for an allocation's checks."
 )
 ALLOCATIONS_CHANGE = _allocation_call(
     "nomad_client_allocations_{}",
-    "Carrying out a request to restart or signal tasks.",
+    "Time to handle a request to restart or signal tasks.",
     expansions=("restart", "signal"),
 )
 ALLOCATIONS_STATS = _allocation_call(
-    "nomad_client_allocations_stats", "Answering a question for the resources of an allocation."
+    "nomad_client_allocations_stats", "Time to handle a request for an allocation's resource usage."
 )
 CLIENT_STATS_STATS = client_timer(
     "nomad_client_client_stats_stats",
-    "Answering a question for the resources of the host.",
+    "Time to handle a request for the host's resource usage.",
     source="client/client_stats_endpoint.go",
     key="nomad.client.client_stats.stats",
 )
 FILE_SYSTEM_LIST = client_timer(
     "nomad_client_file_system_list",
-    "Listing a directory of an allocation.",
+    "Time to list a directory of an allocation.",
     source="client/fs_endpoint.go",
     key="nomad.client.file_system.list",
 )
 FILE_SYSTEM_READ = client_timer(
     "nomad_client_file_system_{}",
-    "Opening the log of a task, or answering a question about a file of an allocation.",
+    "Time to open a task's log, or to stat a file of an allocation.",
     source="client/fs_endpoint.go",
     key="nomad.client.file_system.{}",
     expansions=("logs", "stat"),
@@ -246,5 +254,5 @@ RPC_ACCEPT_CONN = client_event(
     absent=Absent.RELAYED,
 )
 RPC_REQUEST = client_event(
-    "nomad_client_rpc_request", "Calls of servers to this client.", source="client/rpc.go", absent=Absent.RELAYED
+    "nomad_client_rpc_request", "RPCs from servers to this client.", source="client/rpc.go", absent=Absent.RELAYED
 )

@@ -16,8 +16,8 @@ KEYRING_BROKEN = _condition(
 )
 DRIVER_UNHEALTHY = _condition(
     "outrider_driver_unhealthy",
-    "1 for each driver that is detected and unhealthy on a ready, eligible client, for the first 50. `reason` is the"
-    " driver's own message.",
+    "1 for each driver that is detected but unhealthy on a ready, eligible client. Only the first 50 are exported."
+    " `reason` is the driver's own message.",
     labels=("client", "node_id", "driver", "reason"),
 )
 DRAIN_ALLOCATIONS = exporter_gauge(

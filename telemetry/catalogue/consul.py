@@ -13,14 +13,18 @@ _kept = partial(
 )
 
 SERVICES = _kept(
-    "nomad_client_consul_services", "Services that this agent keeps in Consul; set when they change.", kind=Kind.GAUGE
+    "nomad_client_consul_services",
+    "Services that this agent has registered in Consul. Updated only when they change.",
+    kind=Kind.GAUGE,
 )
 CHECKS = _kept(
-    "nomad_client_consul_checks", "Checks that this agent keeps in Consul; set when they change.", kind=Kind.GAUGE
+    "nomad_client_consul_checks",
+    "Checks that this agent has registered in Consul. Updated only when they change.",
+    kind=Kind.GAUGE,
 )
 SYNC_FAILURE = _kept(
     "nomad_client_consul_sync_failure",
-    "Attempts to bring Consul up to date that failed; known from the source, not from a recording.",
+    "Failed attempts to sync with Consul. This entry is based on Nomad's source code, not on a recorded scrape.",
     kind=Kind.COUNTER,
     dots=3,
 )

@@ -14,19 +14,19 @@ _own = partial(
 
 TARGETS = _own(
     "outrider_discovery_targets",
-    "Targets in the list that is served, those of outrider.yaml included; absent until there is a list.",
+    "Targets in the served list, including targets from outrider.yaml. Absent until there is a list.",
     Unit.COUNT,
     Kind.GAUGE,
 )
 LIST_AGE_SECONDS = _own(
     "outrider_discovery_list_age_seconds",
-    "Time since the cluster last said who is there; infinite before the first answer.",
+    "Time since the list of agents was last read from the cluster. Infinite before the first read.",
     Unit.SECONDS,
     Kind.GAUGE,
 )
 ROUNDS_FAILED_TOTAL = _own(
     "outrider_discovery_rounds_failed_total",
-    "Rounds in which no server of the region gave an answer that could be used.",
+    "Discovery rounds in which no server of the region gave a usable response.",
     Unit.COUNT,
     Kind.COUNTER,
 )

@@ -18,25 +18,26 @@ _total = partial(_exporter, kind=Kind.COUNTER, unit=Unit.COUNT, present=Presence
 
 SERVER_INFO = _read(
     "outrider_server_info",
-    "Always 1; its label says which version the server runs, which a Nomad's own metrics do not.",
+    "Always 1. `version` is the server's version, which Nomad's own metrics do not report.",
     Unit.BOOLEAN,
     labels=("server", "version"),
 )
 MEMBERS = _by_status(
     "outrider_members",
-    "Members that this server's gossip knows, all federated regions' servers included; alive, failed or left.",
+    "Gossip members known to this server, including the servers of federated regions. `status` is alive, failed or"
+    " left.",
 )
 BOOTSTRAP_EXPECT = _read(
     "outrider_bootstrap_expect",
-    "How many servers this one's configuration waits for at the first start; 0 where it says none.",
+    "This server's `bootstrap_expect`, or 0 if it is not set.",
     Unit.COUNT,
 )
 AUTOPILOT_HEALTHY = _read(
-    "outrider_autopilot_healthy", "1 while the leader's autopilot calls every server healthy.", Unit.BOOLEAN
+    "outrider_autopilot_healthy", "1 while autopilot on the leader reports every server as healthy.", Unit.BOOLEAN
 )
 AUTOPILOT_FAILURE_TOLERANCE = _read(
     "outrider_autopilot_failure_tolerance",
-    "Healthy voters that the leader's autopilot counts beyond a majority.",
+    "Healthy voters in excess of a majority, according to autopilot on the leader.",
     Unit.COUNT,
 )
 AUTOPILOT_MEMBER = _read(
@@ -46,99 +47,106 @@ AUTOPILOT_MEMBER = _read(
     Unit.BOOLEAN,
     labels=("server", "member", "peer_id", "state"),
 )
-JOBS = _by_status("outrider_jobs", "Jobs of all namespaces by status; an unknown status counts as other.")
+JOBS = _by_status("outrider_jobs", "Jobs in all namespaces, by status. An unknown status counts as `other`.")
 DEPLOYMENTS = _by_status(
     "outrider_deployments",
-    "Deployments of all namespaces by status, finished ones until they are collected as garbage.",
+    "Deployments in all namespaces, by status. Finished deployments count until they are garbage-collected.",
 )
 EVALUATIONS = _by_status(
     "outrider_evaluations",
-    "Evaluations of all namespaces by status, finished ones until they are collected as garbage.",
+    "Evaluations in all namespaces, by status. Finished evaluations count until they are garbage-collected.",
 )
 CSI_MISSING = _read(
     "outrider_csi_plugin_missing",
-    "Controllers or nodes of a CSI plugin that are expected and not healthy; absent while none is missing. `component` is"
-    " controller or node.",
+    "Expected controllers or nodes of a CSI plugin that are not healthy. Absent at 0. `component` is controller or"
+    " node.",
     Unit.COUNT,
     labels=("server", "plugin", "component"),
 )
 CSI_VOLUMES_UNSCHEDULABLE = _read(
     "outrider_csi_volumes_unschedulable",
-    "Volumes of a CSI plugin that no allocation can use, because too little of the plugin is healthy; absent while there are"
-    " none. `namespace` and `volume` name the first.",
+    "CSI volumes that are unschedulable because their plugin has too few healthy instances. Absent at 0. `namespace`"
+    " and `volume` identify the first such volume.",
     Unit.COUNT,
     labels=("server", "plugin", "namespace", "volume"),
 )
 CERT_EXPIRATION_SECONDS = _read(
     "outrider_tls_cert_expiration_seconds",
-    "Time until the certificate expires that this server shows on its HTTP port, negative once it has; with TLS alone.",
+    "Time until the certificate on this server's HTTP port expires. Negative after expiry, and absent without TLS.",
     Unit.SECONDS,
 )
 CERT_LIFETIME_SECONDS = _read(
-    "outrider_tls_cert_lifetime_seconds", "The whole lifetime of that certificate.", Unit.SECONDS
+    "outrider_tls_cert_lifetime_seconds",
+    "Total validity period of the certificate on this server's HTTP port.",
+    Unit.SECONDS,
 )
 CA_EXPIRATION_SECONDS = _read(
     "outrider_tls_ca_expiration_seconds",
-    "Time until the authority expires that signed this certificate, as the exporter's CA file has it.",
+    "Time until the CA of this server's certificate expires, according to the exporter's CA file.",
     Unit.SECONDS,
 )
 CREDENTIAL_EXPIRATION_SECONDS = _read(
     "outrider_credential_expiration_seconds",
-    "Time until the exporter's own `credential` expires: certificate or token. Absent for a token without an end.",
+    "Time until the exporter's own credential expires. `credential` is certificate or token. Absent for a token that"
+    " never expires.",
     Unit.SECONDS,
     labels=("credential",),
 )
 CREDENTIAL_LIFETIME_SECONDS = _read(
     "outrider_credential_lifetime_seconds",
-    "The whole lifetime of that credential.",
+    "Total validity period of the exporter's own certificate or token.",
     Unit.SECONDS,
     labels=("credential",),
 )
 
 # The exporter's health.
 
-INFO = _gauge("outrider_exporter_info", "Always 1; its label says what this is.", Unit.BOOLEAN, labels=("version",))
+INFO = _gauge(
+    "outrider_exporter_info", "Always 1. `version` is the exporter's version.", Unit.BOOLEAN, labels=("version",)
+)
 SERVERS_WATCHED = _gauge("outrider_exporter_servers", "Servers that the exporter watches.", Unit.COUNT)
 SERVER_REACHABLE = _gauge(
     "outrider_exporter_server_reachable",
-    "1 while the server answered the last poll, be it with an error; 0 before the first.",
+    "1 if the server answered the last poll, even with an error. 0 before the first poll.",
     Unit.BOOLEAN,
     labels=("server",),
 )
 PEER_UNREACHABLE = _gauge(
     "outrider_exporter_peer_unreachable",
-    "1 while this process cannot compare its alerts with the process at this address; 0 otherwise.",
+    "1 while this process cannot compare its alerts with the process at the address `peer`; 0 otherwise.",
     Unit.BOOLEAN,
     labels=("peer",),
 )
 AGE_SECONDS = _seconds(
     "outrider_exporter_age_seconds",
-    "Time since that source was last read from this server; without a success, since the exporter began to watch it.",
+    "Time since `source` was last read from this server. Until a read succeeds, it counts from when the exporter"
+    " began to watch the server.",
     labels=("server", "source"),
 )
 SOURCE_AGE_SECONDS = _seconds(
     "outrider_exporter_source_age_seconds",
-    "Time since that source was last read from whichever server; without a success, since the exporter started.",
+    "Time since `source` was last read from any server. Until a read succeeds, it counts from the exporter's start.",
     labels=("source",),
 )
 SOURCE_DENIED = _gauge(
     "outrider_exporter_source_denied",
-    "1 while the last answer about that source was that the token does not allow it.",
+    "1 if the last read of `source` was denied because the token lacks permission.",
     Unit.BOOLEAN,
     labels=("source",),
 )
-READS_TOTAL = _total("outrider_exporter_reads_total", "Reads that ended, well or not, by server and source.")
+READS_TOTAL = _total("outrider_exporter_reads_total", "Finished reads, including failed reads, by server and source.")
 READ_FAILURES_TOTAL = _total(
     "outrider_exporter_read_failures_total",
-    "Reads that brought nothing: no answer, an error, or a body that cannot be understood.",
+    "Reads that got no response, an error, or a body that could not be parsed.",
 )
 DIFFERENCES_TOTAL = _total(
     "outrider_exporter_differences_total",
-    "Jobs, allocations and deployments whose change a comparison with the lists found, and the event stream did not bring.",
+    "Changes to jobs, allocations and deployments that the event stream missed. The exporter finds them by comparing"
+    " its state with Nomad's lists.",
     labels=(),
 )
 READ_SECONDS = _seconds(
     "outrider_exporter_read_seconds",
-    "How long the last read of that source from this server took; 0 before the first.",
+    "Duration of the last read of `source` from this server. 0 before the first read.",
     labels=("server", "source"),
 )

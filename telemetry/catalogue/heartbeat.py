@@ -4,11 +4,11 @@ from telemetry.catalogue.metric import server_gauge, server_timer
 
 ACTIVE = server_gauge(
     "nomad_nomad_heartbeat_active",
-    "Clients whose deadline this server keeps: all live clients on the leader, 0 on the others.",
+    "Active heartbeat timers. The leader has one for each live client, and other servers report 0.",
     source="nomad/heartbeat.go",
 )
 INVALIDATE = server_timer(
     "nomad_nomad_heartbeat_invalidate",
-    "Marking a client down that missed its deadline; its _count is the number of clients lost.",
+    "Time to mark a client as down after a missed heartbeat. `_count` is the number of lost clients.",
     source="nomad/heartbeat.go",
 )

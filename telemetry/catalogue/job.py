@@ -26,27 +26,25 @@ _reschedule = partial(
     source="scheduler/reconciler",
 )
 
-STATUS_PENDING = _status("nomad_nomad_job_status_pending", "Jobs that have not started yet; on the leader.")
-STATUS_RUNNING = _status("nomad_nomad_job_status_running", "Jobs that run; on the leader.")
-STATUS_DEAD = _status("nomad_nomad_job_status_dead", "Jobs that ended or were stopped; on the leader.")
+STATUS_PENDING = _status("nomad_nomad_job_status_pending", "Jobs that have not started yet. Leader only.")
+STATUS_RUNNING = _status("nomad_nomad_job_status_running", "Running jobs. Leader only.")
+STATUS_DEAD = _status("nomad_nomad_job_status_dead", "Jobs that ended or were stopped. Leader only.")
 
 SUMMARY_QUEUED = _summary(
-    "nomad_nomad_job_summary_queued", "Allocations of a task group that wait to be placed; on the leader."
+    "nomad_nomad_job_summary_queued", "Allocations of a task group that wait to be placed. Leader only."
 )
 SUMMARY_STARTING = _summary(
     "nomad_nomad_job_summary_starting",
-    "Allocations of a task group that are placed and not running yet; on the leader.",
+    "Allocations of a task group that are placed and not running yet. Leader only.",
 )
-SUMMARY_RUNNING = _summary("nomad_nomad_job_summary_running", "Allocations of a task group that run; on the leader.")
-SUMMARY_COMPLETE = _summary(
-    "nomad_nomad_job_summary_complete", "Allocations of a task group that ended well; on the leader."
-)
-SUMMARY_FAILED = _summary("nomad_nomad_job_summary_failed", "Allocations of a task group that failed; on the leader.")
+SUMMARY_RUNNING = _summary("nomad_nomad_job_summary_running", "Running allocations of a task group. Leader only.")
+SUMMARY_COMPLETE = _summary("nomad_nomad_job_summary_complete", "Completed allocations of a task group. Leader only.")
+SUMMARY_FAILED = _summary("nomad_nomad_job_summary_failed", "Failed allocations of a task group. Leader only.")
 SUMMARY_LOST = _summary(
-    "nomad_nomad_job_summary_lost", "Allocations of a task group that went down with their client; on the leader."
+    "nomad_nomad_job_summary_lost", "Allocations of a task group that went down with their client. Leader only."
 )
 SUMMARY_UNKNOWN = _summary(
-    "nomad_nomad_job_summary_unknown", "Allocations of a task group whose client is disconnected; on the leader."
+    "nomad_nomad_job_summary_unknown", "Allocations of a task group whose client is disconnected. Leader only."
 )
 
 RESCHEDULE_ATTEMPTED = _reschedule(

@@ -10,28 +10,31 @@ _gauge = partial(server_gauge, present=Presence.AFTER_FIRST_EVENT, source="hashi
 
 NODE_INSTANCES = _gauge(
     "nomad_memberlist_node_instances",
-    "Members by state, as of the last full exchange: a minute and more out of date.",
+    "Gossip members by state, as of the last full state sync. The value can be more than a minute old.",
     labels=("node_state",),
     oldest_nomad="1.4.3",
 )
 HEALTH_SCORE = _gauge(
-    "nomad_memberlist_health_score", "How badly this server itself keeps up, 0 is well; set only when it changes."
+    "nomad_memberlist_health_score",
+    "This server's own gossip health: 0 is healthy, and higher is worse. Updated only when it changes.",
 )
 SIZE_LOCAL = _gauge(
     "nomad_memberlist_size_local",
-    "Size of the state this server sends in a full exchange; a real Nomad exports a wrong number.",
+    "Size of the state that this server sends in a full state sync. Nomad exports a wrong value.",
     unit=Unit.BYTES,
 )
-GOSSIP = _timer("nomad_memberlist_gossip", "One round of gossip.")
-PROBE_NODE = _timer("nomad_memberlist_probeNode", "Probing one member until it answers.")
-PUSH_PULL_NODE = _timer("nomad_memberlist_pushPullNode", "A full exchange with one member.")
-QUEUE_BROADCASTS = _timer("nomad_memberlist_queue_broadcasts", "Messages that wait to be spread.", unit=Unit.COUNT)
-DEGRADED_PROBE = _count("nomad_memberlist_degraded_probe", "Probes that failed while this server itself lagged.")
-MSG_ALIVE = _count("nomad_memberlist_msg_alive", "News that a member is alive.")
-MSG_SUSPECT = _count("nomad_memberlist_msg_suspect", "News that a member may have failed.")
-MSG_DEAD = _count("nomad_memberlist_msg_dead", "News that a member has failed.")
+GOSSIP = _timer("nomad_memberlist_gossip", "Duration of one round of gossip.")
+PROBE_NODE = _timer("nomad_memberlist_probeNode", "Time to probe one member and get its response.")
+PUSH_PULL_NODE = _timer("nomad_memberlist_pushPullNode", "Duration of a full state sync with one member.")
+QUEUE_BROADCASTS = _timer("nomad_memberlist_queue_broadcasts", "Messages queued for broadcast.", unit=Unit.COUNT)
+DEGRADED_PROBE = _count(
+    "nomad_memberlist_degraded_probe", "Probes that this server started while its own health score was above 0."
+)
+MSG_ALIVE = _count("nomad_memberlist_msg_alive", "Messages that report a member as alive.")
+MSG_SUSPECT = _count("nomad_memberlist_msg_suspect", "Messages that report a member as possibly failed.")
+MSG_DEAD = _count("nomad_memberlist_msg_dead", "Messages that report a member as failed.")
 TCP_ACCEPT = _count("nomad_memberlist_tcp_accept", "Connections accepted for gossip.")
 TCP_CONNECT = _count("nomad_memberlist_tcp_connect", "Connections made for gossip.")
-TCP_SENT = _count("nomad_memberlist_tcp_sent", "Bytes sent over connections.", unit=Unit.BYTES)
-UDP_RECEIVED = _count("nomad_memberlist_udp_received", "Bytes received in packets.", unit=Unit.BYTES)
-UDP_SENT = _count("nomad_memberlist_udp_sent", "Bytes sent in packets.", unit=Unit.BYTES)
+TCP_SENT = _count("nomad_memberlist_tcp_sent", "Bytes sent over TCP.", unit=Unit.BYTES)
+UDP_RECEIVED = _count("nomad_memberlist_udp_received", "Bytes received over UDP.", unit=Unit.BYTES)
+UDP_SENT = _count("nomad_memberlist_udp_sent", "Bytes sent over UDP.", unit=Unit.BYTES)

@@ -17,7 +17,8 @@ MEMSTATS_LOOKUPS_TOTAL = server_event(
 )
 BROKER_TOTAL_BLOCKED = _gone(
     "nomad_nomad_broker_total_blocked",
-    "Evaluations that wait behind another one of the same job, up to Nomad 1.4; total_pending on newer ones.",
+    "Evaluations that are queued behind another evaluation of the same job; up to Nomad 1.4. Newer versions call it"
+    " `nomad_nomad_broker_total_pending`.",
     source="nomad/eval_broker.go",
 )
 VAULT_DISTRIBUTED_TOKENS_REVOKING = _vault(

@@ -17,34 +17,38 @@ QUEUE_DEPTH = server_gauge(
 )
 SUBMIT = _timer(
     "nomad_nomad_plan_submit",
-    "The whole call that submits a plan, from its arrival at the leader to the answer.",
+    "Time the leader took to handle a submitted plan, from its arrival to the response.",
     source="nomad/plan_endpoint.go",
 )
-EVALUATE = _timer("nomad_nomad_plan_evaluate", "Checking a plan against the state; on the leader.")
-APPLY = _timer("nomad_nomad_plan_apply", "Committing a plan, from its dispatch to Raft to its result; on the leader.")
-WAIT_FOR_INDEX = _timer(
-    "nomad_nomad_plan_wait_for_index", "Waiting until the leader's own state is as new as the plan's; on the leader."
+EVALUATE = _timer("nomad_nomad_plan_evaluate", "Time to check a plan against the state. Leader only.")
+APPLY = _timer(
+    "nomad_nomad_plan_apply", "Time from dispatching a plan to Raft until Raft returns the result. Leader only."
 )
-RAFT_DISPATCH = _of_nomad("nomad_nomad_plan_raft_dispatch", "Handing a plan to Raft; on the leader.")
+WAIT_FOR_INDEX = _timer(
+    "nomad_nomad_plan_wait_for_index",
+    "Time spent waiting for the leader's state to reach the plan's Raft index. Leader only.",
+)
+RAFT_DISPATCH = _of_nomad("nomad_nomad_plan_raft_dispatch", "Time to dispatch a plan to Raft. Leader only.")
 OPTIMISTIC_APPLY = _of_nomad(
     "nomad_nomad_plan_optimistic_apply",
-    "Applying a plan to a private snapshot, so that the next one can be checked meanwhile; on the leader.",
+    "Time to apply a plan to a private snapshot. The snapshot lets the leader check the next plan before this one is"
+    " committed. Leader only.",
 )
 OUTSTANDING_APPLY = _of_nomad(
     "nomad_nomad_plan_outstanding_apply",
-    "Plans on their way through Raft whenever the next one is taken; on the leader.",
+    "Plans that Raft is still committing, sampled when the next plan is dequeued. Leader only.",
     unit=Unit.COUNT,
 )
 NODE_REJECTED = server_event(
     "nomad_nomad_plan_node_rejected",
-    "Times the part of a plan that was for one client was refused, as it no longer fitted; on the leader.",
+    "Times a plan's placements on a client were rejected because they no longer fit. Leader only.",
     labels=("node_id",),
     source="nomad/plan_apply.go evaluatePlanPlacements",
     dots=3,
 )
 REJECTION_TRACKER_NODE_SCORE = server_gauge(
     "nomad_nomad_plan_rejection_tracker_node_score",
-    "Refusals of one client within plan_rejection_tracker's node_window; only where that block is enabled.",
+    "Plan rejections for a client within `node_window`. Exported only if `plan_rejection_tracker` is enabled.",
     present=Presence.WHEN_CONFIGURED,
     labels=("node_id",),
     source="nomad/plan_apply_node_tracker.go",
@@ -52,5 +56,5 @@ REJECTION_TRACKER_NODE_SCORE = server_gauge(
     absent=Absent.PLANS,
 )
 SIGN_IDENTITIES = _of_nomad(
-    "nomad_nomad_plan_sign_identities", "Signing the identities of a plan's workloads; on the leader."
+    "nomad_nomad_plan_sign_identities", "Time to sign the workload identities of a plan. Leader only."
 )

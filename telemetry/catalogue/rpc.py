@@ -14,11 +14,11 @@ LATENCIES: dict[str, Metric] = {}
 RATES: dict[tuple[str, str], Metric] = {}
 """The numbers of calls, by endpoint and `list`, `read` or `write`."""
 
-_VERBS = {"list": "Lists", "read": "Single reads", "write": "Writes"}
+_VERBS = {"list": "List requests", "read": "Read requests", "write": "Write requests"}
 
 
 def _latency(name: str, call: str, absent: Absent | None = None, *, key: str = "") -> Metric:
-    meaning = f"Time this server took to carry out the call {call}."
+    meaning = f"Time this server took to handle the RPC {call}."
     source = f"nomad/{call.partition('.')[0].lower()}_endpoint.go"
     metric = LATENCIES[call] = server_timer(name, meaning, source=source, key=key, dots=3, absent=absent)
     return metric
@@ -28,7 +28,7 @@ def _request_counter(
     name: str, absent: Absent | None = None, *, further: str = "", source: str = "nomad/rpc_rate_metrics.go"
 ) -> Metric:
     endpoint, _, verb = name.removeprefix("nomad_nomad_rpc_").rpartition("_")
-    meaning = f"{_VERBS[verb]} asked of the endpoint {endpoint}{further}."
+    meaning = f"{_VERBS[verb]} to the `{endpoint}` endpoint{further}."
     key = f"nomad.nomad.rpc.{endpoint}.{verb}"
     metric = RATES[endpoint, verb] = server_event(
         name, meaning, source=source, key=key, labelled_by_caller=True, absent=absent
@@ -111,11 +111,11 @@ SERVICE_REGISTRATION_LIST = _latency(
 )
 VARIABLES_LIST = _latency("nomad_nomad_variables_list", "Variables.List")
 
-RPC_REQUEST = _arrived("nomad_nomad_rpc_request", "Calls that arrived over the network.")
+RPC_REQUEST = _arrived("nomad_nomad_rpc_request", "RPCs received over the network.")
 RPC_QUERY = _arrived("nomad_nomad_rpc_query", "Reads that this server answered.")
 RPC_ACCEPT_CONN = _arrived("nomad_nomad_rpc_accept_conn", "Connections that were accepted.", dots=3, absent=Absent.GRPC)
 RPC_RAFT_HANDOFF = _arrived(
-    "nomad_nomad_rpc_raft_handoff", "Connections of other servers that were taken for Raft.", dots=3
+    "nomad_nomad_rpc_raft_handoff", "Connections from other servers that were handed to Raft.", dots=3
 )
 
 RPC_ACL_LIST = _request_counter("nomad_nomad_rpc_acl_list")
@@ -124,7 +124,7 @@ RPC_ACL_WRITE = _request_counter("nomad_nomad_rpc_acl_write")
 RPC_ALLOC_LIST = _request_counter("nomad_nomad_rpc_alloc_list")
 RPC_ALLOC_READ = _request_counter("nomad_nomad_rpc_alloc_read")
 RPC_ALLOC_WRITE = _request_counter(
-    "nomad_nomad_rpc_alloc_write", further=", and each time that a client fetched its allocations"
+    "nomad_nomad_rpc_alloc_write", further=". It also rises when a client fetches its allocations"
 )
 RPC_CLIENT_ALLOCATIONS_READ = _request_counter("nomad_nomad_rpc_client_allocations_read", Absent.RELAYED)
 RPC_CLIENT_STATS_READ = _request_counter("nomad_nomad_rpc_client_stats_read", Absent.RELAYED)
@@ -134,7 +134,9 @@ RPC_EVAL_LIST = _request_counter("nomad_nomad_rpc_eval_list")
 RPC_EVAL_READ = _request_counter("nomad_nomad_rpc_eval_read")
 RPC_EVAL_WRITE = _request_counter("nomad_nomad_rpc_eval_write")
 RPC_EVENT_READ = _request_counter(
-    "nomad_nomad_rpc_event_read", further=": each part of a stream of events", source="nomad/event_endpoint.go"
+    "nomad_nomad_rpc_event_read",
+    further=". Each part of an event stream counts as a request",
+    source="nomad/event_endpoint.go",
 )
 RPC_FILE_SYSTEM_LIST = _request_counter("nomad_nomad_rpc_file_system_list", Absent.RELAYED)
 RPC_JOB_LIST = _request_counter("nomad_nomad_rpc_job_list")
@@ -163,7 +165,7 @@ RPC_STATUS_LIST = _request_counter("nomad_nomad_rpc_status_list")
 RPC_STATUS_READ = _request_counter("nomad_nomad_rpc_status_read")
 RPC_SYSTEM_WRITE = _request_counter(
     "nomad_nomad_rpc_system_write",
-    further=": collections of garbage that an operator asked for",
+    further=": garbage collections that an operator requested",
     source="nomad/system_endpoint.go",
 )
 RPC_VARIABLES_LIST = _request_counter("nomad_nomad_rpc_variables_list")

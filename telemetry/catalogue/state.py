@@ -13,25 +13,25 @@ _lock = partial(
 
 SNAPSHOT_INDEX = server_gauge(
     "nomad_state_snapshotIndex",
-    "Index of the latest write in the state; float32, so in steps of more than 1 above 16.7 million. A Nomad "
-    "refreshes it every 10 s.",
+    "Index of the latest write to the state. As a float32, it is rounded above 16.7 million. Nomad refreshes it every"
+    " 10 s.",
     unit=Unit.INDEX,
     source="nomad/server.go",
 )
 
 VARIABLES_LOCKS_DELAY_TIMER_NUM = _lock(
     "nomad_variables_locks_delay_timer_num",
-    "Variables whose lock was lost and may not be taken again yet.",
+    "Variable locks that have expired and cannot be acquired again yet.",
     key="nomad.variables.locks.delay_timer.num",
 )
 VARIABLES_LOCKS_TTL_TIMER_NUM = _lock(
     "nomad_variables_locks_ttl_timer_num",
-    "Variables whose lock has to be renewed in time.",
+    "Variable locks with a running TTL timer.",
     key="nomad.variables.locks.ttl_timer.num",
 )
 ACL_ACCESSOR_FOR_SECRET_TOKEN = server_timer(
     "nomad_nomad_acl_accessorForSecretToken",
-    "Finding the token that a request's secret belongs to.",
+    "Time to look up a token by its secret ID.",
     source="nomad/acl.go",
     absent=Absent.INSIDE,
 )

@@ -9,7 +9,7 @@ from telemetry.catalogue.metric import Kind, Metric, Presence, Role, Unit
 def _seconds_left(name: str, what: str) -> Metric:
     return Metric(
         name,
-        f"Time until {what} expires, negative once it has; float32, so in steps of 2 s a year ahead.",
+        f"Time until {what} expires. Negative after expiry. As a float32, it has a resolution of 2 s when a year is left.",
         Unit.SECONDS,
         Kind.GAUGE,
         exporter=Role.AGENT,

@@ -13,7 +13,7 @@ UP = _own(
 )
 FAILING = _own(
     "outrider_client_vault_failing",
-    "Tokens and secrets of this client's tasks whose last login, read or renewal failed and is being tried again.",
+    "Tokens and secrets on this client whose last login, read or renewal failed and is being retried.",
     Unit.COUNT,
 )
 RENEW_TOKEN = client_event(

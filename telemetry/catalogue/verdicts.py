@@ -1,7 +1,7 @@
 """The verdicts of `outrider serve` about the servers and clients of a region.
 
-A verdict is 1 or 0, and absent while it is unknown. It already includes the wait for a failover or a restart. A 1 stays
-until the slowest scraper has seen it.
+A verdict is 1 or 0, and absent while it is unknown. It becomes 1 only after the time that a normal failover or restart
+takes. It then stays 1 long enough for the slowest scraper to see it.
 """
 
 from functools import partial
@@ -12,11 +12,13 @@ _verdict = partial(exporter_gauge, unit=Unit.BOOLEAN)
 
 QUORUM_LOST = _verdict(
     "outrider_verdict_quorum_lost",
-    "1 once a majority of the servers is gone and no agent reports a leader, until there is a leader again.",
+    "Becomes 1 when a majority of the servers is down and no agent reports a leader. Stays 1 until there is a leader"
+    " again.",
 )
 NO_LEADER = _verdict(
     "outrider_verdict_no_leader",
-    "1 once a majority of the servers runs without a leader for longer than a failover, until there is a leader again.",
+    "Becomes 1 when a majority of the servers is running but has had no leader for longer than a failover takes."
+    " Stays 1 until there is a leader again.",
 )
 UNKNOWN = _verdict(
     "outrider_verdict_unknown",
@@ -30,32 +32,38 @@ FAILURES_TOLERATED = exporter_gauge(
 )
 QUORUM_AT_RISK = _verdict(
     "outrider_verdict_quorum_at_risk",
-    "1 once a region of three or more servers has tolerated no failure for longer than a restart.",
+    "1 if the failure tolerance has been 0 for longer than a restart takes. Applies to regions with three or more"
+    " servers.",
 )
 SERVER_DOWN = _verdict(
     "outrider_verdict_server_down",
-    "1 once this server has been gone for longer than a restart; absent if only the exporter cannot reach it.",
+    "1 if this server has been down for longer than a restart takes. A server that times out stays at 0 while"
+    " autopilot reports it as healthy, because the exporter may be the one that is cut off.",
     labels=("server",),
 )
 SERVERS_SILENT = exporter_gauge(
     "outrider_verdict_servers_silent",
-    "Servers that do not answer the exporter now. `servers` lists their names, for the text of a page.",
+    "Servers that are not answering the exporter. `servers` lists their names for use in notifications.",
     Unit.COUNT,
     labels=("servers",),
     present=Presence.ALWAYS,
 )
 CLIENT_DOWN = _verdict(
     "outrider_verdict_client_down",
-    "1 while Nomad lists this client as down or disconnected, even if its agent runs. Then 0 for a few minutes, and absent.",
+    "1 while Nomad lists this client as down or disconnected, even if its agent is running. Afterwards the series is"
+    " 0 for a few minutes, and then disappears.",
     labels=("client", "node_id"),
 )
 CLIENTS = exporter_gauge(
     "outrider_verdict_clients",
-    "Clients that Nomad lists, without those that ended while ineligible or were replaced by one of the same name.",
+    "Clients that Nomad lists. A client does not count if it went down while ineligible, or was replaced by a client"
+    " of the same name.",
     Unit.COUNT,
 )
 CLIENTS_DOWN = exporter_gauge(
-    "outrider_verdict_clients_down", "Clients that Nomad lists as down or disconnected, of those counted.", Unit.COUNT
+    "outrider_verdict_clients_down",
+    "How many of the clients in `outrider_verdict_clients` are down or disconnected.",
+    Unit.COUNT,
 )
 
 # The records of alerts.
@@ -65,27 +73,30 @@ SUBJECTS = ("namespace", "job", "task_group", "agent", "zone", "server", "client
 
 ALERT = exporter_gauge(
     "outrider_alert",
-    "One series for each alert that `outrider serve` has opened. The value is when it last found the alert true. The labels"
-    " are fixed when the alert opens: `cause` explains it, and `argument` is the task, run or client for its command."
-    " `about` is the title of its incident. In a shared incident, `cause` ends with a tab and the affected jobs.",
+    "One series for each alert that `outrider serve` has opened. The value is the last time at which the alert's"
+    " condition was true. The labels are fixed when the alert opens. `cause` explains the alert, and `about` is the"
+    " title of its incident. `argument` is the task, run or client for the command that the notification suggests. In"
+    " a shared incident, `cause` ends with a tab character and the affected jobs.",
     Unit.UNIX_SECONDS,
     labels=("alert", *SUBJECTS, "incident", "together", "team", "severity", "runbook", "cause", "argument", "about"),
 )
 ALERT_JUDGED = exporter_gauge(
     "outrider_alert_judged_seconds",
-    "When `outrider serve` last judged this alert; absent while it cannot. An `outrider_alert` with an earlier time has ended.",
+    "When `outrider serve` last evaluated this alert. Absent while the alert cannot be evaluated. An `outrider_alert`"
+    " series with an earlier value has resolved.",
     Unit.UNIX_SECONDS,
     labels=("alert",),
 )
 ALERT_PENDING = exporter_gauge(
     "outrider_alert_pending",
-    "Subjects for which `outrider serve` waits out the `for` of this alert; absent at 0. Prometheus does not list them.",
+    "Instances of this alert that are pending in `outrider serve`, because their `for` has not passed yet. Absent at"
+    " 0. Prometheus does not list them as pending.",
     Unit.COUNT,
     labels=("alert",),
 )
 ALERT_SETTING = exporter_gauge(
     "outrider_alert_setting",
-    "A value under `rules` in outrider.yaml with which `outrider serve` judges an alert; absent for a default.",
+    "An alert setting that `outrider serve` has loaded from `rules` in outrider.yaml. Defaults are not exported.",
     Unit.NONE,
     labels=("alert", "setting"),
 )

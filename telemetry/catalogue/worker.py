@@ -7,21 +7,26 @@ from telemetry.catalogue.metric import server_timer
 
 _timer = partial(server_timer, source="nomad/worker.go", dots=3)
 
-DEQUEUE_EVAL = _timer("nomad_nomad_worker_dequeue_eval", "Waiting for an evaluation; mostly idle time.")
+DEQUEUE_EVAL = _timer(
+    "nomad_nomad_worker_dequeue_eval", "Time spent waiting for an evaluation. This is mostly idle time."
+)
 WAIT_FOR_INDEX = _timer(
-    "nomad_nomad_worker_wait_for_index", "Waiting until this server's state is as new as the evaluation."
+    "nomad_nomad_worker_wait_for_index",
+    "Time spent waiting for this server's state to reach the evaluation's Raft index.",
 )
 INVOKE_SCHEDULER = _timer(
     "nomad_nomad_worker_invoke_scheduler_{}",
-    "One run of one type of scheduler, the submission of its plans included.",
+    "Duration of one scheduler run, including plan submission, by scheduler type.",
     key="nomad.nomad.worker.invoke_scheduler.{}",
     expansions=SCHEDULERS,
     unused=("_core",),
 )
-SUBMIT_PLAN = _timer("nomad_nomad_worker_submit_plan", "Submitting a plan to the leader and waiting for its result.")
-CREATE_EVAL = _timer("nomad_nomad_worker_create_eval", "Creating a further evaluation, such as a blocked one.")
-UPDATE_EVAL = _timer("nomad_nomad_worker_update_eval", "Writing the new status of an evaluation.")
-REBLOCK_EVAL = _timer("nomad_nomad_worker_reblock_eval", "Putting an evaluation back among the blocked ones.")
+SUBMIT_PLAN = _timer("nomad_nomad_worker_submit_plan", "Time to submit a plan to the leader and get the result.")
+CREATE_EVAL = _timer(
+    "nomad_nomad_worker_create_eval", "Time to create a follow-up evaluation, such as a blocked evaluation."
+)
+UPDATE_EVAL = _timer("nomad_nomad_worker_update_eval", "Time to update the status of an evaluation.")
+REBLOCK_EVAL = _timer("nomad_nomad_worker_reblock_eval", "Time to block an evaluation again.")
 SEND_ACK = _timer(
-    "nomad_nomad_worker_send_ack", "Telling the leader that an evaluation is finished, or that it failed."
+    "nomad_nomad_worker_send_ack", "Time to report to the leader that an evaluation has finished or failed."
 )

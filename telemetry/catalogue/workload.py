@@ -23,10 +23,10 @@ def _trouble(name: str, unit: Unit, meaning: str, *labels: str) -> Metric:
 # Always there, for each task group of a service or system job.
 
 WANTED = _gauge("outrider_job_wanted", Unit.COUNT, "Allocations that the job asks for.", *_GROUP)
-RUNNING = _gauge("outrider_job_running", Unit.COUNT, "Allocations whose main tasks all run.", *_GROUP)
-PENDING = _gauge("outrider_job_pending", Unit.COUNT, "Allocations that are placed and do not run yet.", *_GROUP)
+RUNNING = _gauge("outrider_job_running", Unit.COUNT, "Allocations whose main tasks are all running.", *_GROUP)
+PENDING = _gauge("outrider_job_pending", Unit.COUNT, "Allocations that are placed but not running yet.", *_GROUP)
 LEFT_OUT = _gauge(
-    "outrider_jobs_left_out", Unit.COUNT, "Jobs without series, because they are past a limit or cannot be read."
+    "outrider_jobs_left_out", Unit.COUNT, "Jobs that have no series, because they exceed a limit or cannot be read."
 )
 
 # What the exporter can see.
@@ -34,21 +34,22 @@ LEFT_OUT = _gauge(
 NAMESPACE_SEEN = _gauge(
     "outrider_namespace_seen_seconds",
     Unit.UNIX_SECONDS,
-    "The time of the last judgement, while the exporter has a current and complete view of the jobs of the namespace.",
+    "When the exporter last checked the jobs of this namespace. Exported only while its view of them is current and"
+    " complete.",
     "namespace",
 )
 BLIND = _gauge(
     "outrider_jobs_blind",
     Unit.BOOLEAN,
-    "1 while the exporter cannot see what it should; absent otherwise. `reason` is starting, denied, unreachable,"
-    " no leader, unreadable, clock, checks or consul.",
+    "1 while the exporter cannot monitor jobs or their checks; absent otherwise. `reason` is `starting`, `denied`,"
+    " `unreachable`, `no leader`, `unreadable`, `clock`, `checks` or `consul`.",
     "reason",
 )
 SKIPPED = _gauge(
     "outrider_jobs_skipped",
     Unit.COUNT,
-    "Jobs of the namespace that are not watched (`reason` is skipped), whose checks are read too late (behind), or"
-    " whose services cannot be read (catalog). `cause` names up to five skipped jobs.",
+    "Jobs in the namespace that are not fully monitored. `reason` is `skipped` (not monitored at all), `behind`"
+    " (checks are read too late) or `catalog` (services cannot be read). `cause` names up to five skipped jobs.",
     "namespace",
     "reason",
     "cause",
@@ -56,19 +57,19 @@ SKIPPED = _gauge(
 HISTORY_FAILING = _gauge(
     "outrider_history_failing",
     Unit.BOOLEAN,
-    "1 while `outrider serve` cannot keep the history for `outrider why`; absent otherwise. `reason` is unwritable, slow,"
-    " damaged or logs denied.",
+    "1 while `outrider serve` cannot record the history for `outrider why`; absent otherwise. `reason` is"
+    " `unwritable`, `slow`, `damaged` or `logs denied`.",
     "reason",
 )
 PARTIAL = _gauge(
     "outrider_jobs_partial",
     Unit.COUNT,
-    "Namespaces that are watched, while the token allows only some of them; absent otherwise.",
+    "Number of monitored namespaces. Exported only if the token cannot read all namespaces.",
 )
 SERVICES_UNWATCHED = _gauge(
     "outrider_services_unwatched",
     Unit.COUNT,
-    "Services with checks whose results the exporter does not have. `reason` is no consul or unreadable.",
+    "Services whose check results the exporter cannot read. `reason` is `no consul` or `unreadable`.",
     "reason",
 )
 SERVICE_UNWATCHED = _gauge(
@@ -82,7 +83,8 @@ SERVICE_UNWATCHED = _gauge(
 CHECKS_ROUND_SECONDS = _gauge(
     "outrider_checks_round_seconds",
     Unit.SECONDS,
-    "Time between two reads of Nomad's checks of a healthy group; absent if no group has such checks.",
+    "Interval at which the exporter reads the Nomad service checks of a healthy group. Absent if no group has such"
+    " checks.",
 )
 
 # Exported only while they apply.
@@ -97,7 +99,7 @@ NAME = _gauge(
 SETTING_REFUSED = _gauge(
     "outrider_job_setting_refused",
     Unit.BOOLEAN,
-    "1 for a job with a schedule, or settings in its `meta`, that cannot be understood; `problem` says what to write.",
+    "1 for a job whose schedule or `meta` settings cannot be parsed. `problem` says how to fix them.",
     *_JOB,
     "problem",
 )
@@ -105,15 +107,15 @@ SETTING_REFUSED = _gauge(
 CHANGE_DEADLINE = _gauge(
     "outrider_job_change_deadline_seconds",
     Unit.UNIX_SECONDS,
-    "When a deployment, drain or replacement that is under way has to be done.",
+    "Deadline of the deployment, drain or replacement that is in progress.",
     *_GROUP,
     "change",
 )
 STATE_SECONDS = _trouble(
     "outrider_job_state_seconds",
     Unit.SECONDS,
-    "How long a wanted group has not served steadily. `state` is starting, replacing, interrupted, unknown, down"
-    " or recovering, and `cause` says in a sentence what broke.",
+    "How long a group that should be running has not been serving steadily. `state` is starting, replacing,"
+    " interrupted, unknown, down or recovering. `cause` explains what broke.",
     *_GROUP,
     "state",
     "cause",
@@ -121,23 +123,24 @@ STATE_SECONDS = _trouble(
 DOWN = _trouble(
     "outrider_job_down",
     Unit.COUNT,
-    "0 from the moment a group that served stops serving, and how many allocations it wants once that lasts too"
-    " long; absent otherwise, and while a healthy group is being replaced. `together` is yes if its page shares an"
-    " incident with other alerts.",
+    "Appears with the value 0 when a group stops serving. Once the outage pages, the value is the group's desired"
+    " count. Absent while the group is healthy, and during a planned replacement. `together` is `yes` if the page"
+    " shares an incident with other alerts.",
     *_GROUP,
     "together",
 )
 PAGED = _trouble(
     "outrider_job_paged_seconds",
     Unit.UNIX_SECONDS,
-    "When the page about a group became due. 0 for some minutes after the page has ended.",
+    "When the group's outage had lasted long enough to page. After the page resolves, the value is 0 for a few"
+    " minutes.",
     *_GROUP,
     "together",
 )
 OUTAGE_SEEN = _trouble(
     "outrider_job_outage_seen_seconds",
     Unit.UNIX_SECONDS,
-    "The time of the last judgement, while the page about the group is open.",
+    "When the exporter last checked the group. Exported only while the group's page is open.",
     *_GROUP,
 )
 UNKNOWN = _trouble(
@@ -149,29 +152,30 @@ UNKNOWN = _trouble(
 SIDECARS_DOWN = _trouble(
     "outrider_job_sidecars_down",
     Unit.COUNT,
-    "Allocations whose main tasks run while the sidecar `task` does not.",
+    "Allocations whose main tasks are running but whose sidecar is not. `task` names the sidecar.",
     *_GROUP,
     "task",
 )
 SERVICE_FAILING = _trouble(
     "outrider_job_service_failing",
     Unit.COUNT,
-    "Allocations on which the checks of `service` fail, while they pass on none and are not known to have ever passed.",
+    "Allocations on which the checks of `service` fail. Exported only if the checks have never been seen to pass on"
+    " any allocation.",
     *_GROUP,
     "service",
 )
 UNPLACED = _trouble(
     "outrider_job_unplaced",
     Unit.COUNT,
-    "Allocations for which the scheduler finds no client. `reason` is Nomad's.",
+    "Allocations that the scheduler cannot place. `reason` is Nomad's explanation.",
     *_GROUP,
     "reason",
 )
 MISSING = _trouble(
     "outrider_job_missing",
     Unit.COUNT,
-    "Allocations that the job asks for and that do not run or are unusable, while nothing is under way to replace them. `type` is the"
-    " job's; `cause` is client where they were lost with one.",
+    "Desired allocations that are not running or are unusable. Absent during a deployment, drain or replacement."
+    " `type` is the job type. `cause` is `client` if the allocations were lost with their client.",
     *_GROUP,
     "type",
     "cause",
@@ -186,7 +190,8 @@ UNUSABLE = _trouble(
 TEMPLATE_LOOP_SECONDS = _trouble(
     "outrider_job_template_loop_seconds",
     Unit.SECONDS,
-    "How long templates have been restarting `task` at least every 90 s. `template` lists those that can.",
+    "How long templates have been restarting `task` at least every 90 s. `template` lists the templates that can"
+    " restart it.",
     *_GROUP,
     "task",
     "template",
@@ -194,8 +199,8 @@ TEMPLATE_LOOP_SECONDS = _trouble(
 FAILURES = _trouble(
     "outrider_job_failures",
     Unit.COUNT,
-    "Failures in a row of the allocation that failed most, restarts and replacements counted together; it has to run for"
-    " 5 minutes to be well again. `reason` is the last one.",
+    "Consecutive failures of the group's most-failed allocation, counting both restarts and replacements. The count"
+    " resets after the allocation has run for 5 minutes. `reason` describes the last failure.",
     *_GROUP,
     "task",
     "reason",
@@ -206,7 +211,7 @@ OOM_KILLS = _trouble(
 PENDING_SECONDS = _trouble(
     "outrider_job_pending_seconds",
     Unit.SECONDS,
-    "How long the oldest allocation that has not started yet has been placed.",
+    "Age of the oldest allocation that is placed but has not started.",
     *_GROUP,
 )
 WITHOUT_SECRETS = _gauge(
@@ -218,15 +223,15 @@ WITHOUT_SECRETS = _gauge(
 AT_MAXIMUM_SECONDS = _trouble(
     "outrider_job_at_maximum_seconds",
     Unit.SECONDS,
-    "How long the group has had as many allocations as its autoscaler may give it.",
+    "How long the group has been at the maximum count of its scaling policy.",
     *_GROUP,
 )
 DEPLOYMENT_SECONDS = _trouble(
     "outrider_job_deployment_seconds",
     Unit.SECONDS,
-    "Time since the last progress of a deployment that is not done. Its status is Nomad's, or promotion while healthy"
-    " canaries wait for it; a failed one stays until the next one, or for an hour after Nomad reverted it."
-    " `reverted_to` is the version of the job that Nomad went back to.",
+    "Time since an unfinished or failed deployment last made progress. `status` is Nomad's status, or `promotion`"
+    " while healthy canaries wait to be promoted. A failed deployment is exported until the next deployment, or for an"
+    " hour after Nomad reverted it. `reverted_to` is the job version that Nomad reverted to.",
     *_JOB,
     "status",
     "reverted_to",
@@ -237,8 +242,9 @@ DEPLOYMENT_SECONDS = _trouble(
 RUNS_FAILED = _trouble(
     "outrider_job_runs_failed",
     Unit.COUNT,
-    "Runs of a batch, dispatched or periodic job that failed within the last hour; the last run counts for longer."
-    " `run` is the job ID of the last failed one, and `reason` its last failure.",
+    "Runs of a batch, dispatched or periodic job that failed within the last hour. If the latest run failed, the"
+    " value is at least 1, however long ago that was. `run` is the job ID of the last failed run, and `reason` says"
+    " why it failed.",
     *_JOB,
     "run",
     "task_group",
@@ -251,7 +257,10 @@ RUN_DURATION = _gauge(
     "outrider_job_run_duration_seconds", Unit.SECONDS, "How long the last finished run of a batch job took.", *_JOB
 )
 RUN_USUAL = _gauge(
-    "outrider_job_run_usual_seconds", Unit.SECONDS, "The longest of the last ten successful runs, from three on.", *_JOB
+    "outrider_job_run_usual_seconds",
+    Unit.SECONDS,
+    "Longest duration among the last ten successful runs. Absent until three runs have succeeded.",
+    *_JOB,
 )
 RUN_SECONDS = _trouble(
     "outrider_job_run_seconds", Unit.SECONDS, "How long the oldest unfinished run of a batch job has taken.", *_JOB
@@ -259,14 +268,14 @@ RUN_SECONDS = _trouble(
 LATE_SECONDS = _trouble(
     "outrider_job_late_seconds",
     Unit.SECONDS,
-    "How long ago a periodic job should have started and did not.",
+    "How long the next run of a periodic job is overdue.",
     *_JOB,
 )
 RUN_WAITING_SECONDS = _trouble(
     "outrider_job_run_waiting_seconds",
     Unit.SECONDS,
-    "How long the run that has waited longest has had no client, or a main task that has not started; absent below 5 s."
-    " `run` is its job ID, and `reason` says what it waits for.",
+    "Longest time that a run has been waiting to be placed, or for a main task to start. Absent below 5 s. `run` is"
+    " the run's job ID, and `reason` says what it is waiting for.",
     *_JOB,
     "run",
     "task_group",
@@ -275,6 +284,7 @@ RUN_WAITING_SECONDS = _trouble(
 BLOCKED_SECONDS = _trouble(
     "outrider_job_blocked_seconds",
     Unit.SECONDS,
-    "How long ago Nomad first skipped a start of a job with `prohibit_overlap`, because a run is still on a client.",
+    "How long Nomad has been skipping the launches of a job with `prohibit_overlap`, because an earlier run is still"
+    " active.",
     *_JOB,
 )
