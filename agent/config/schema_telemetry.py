@@ -27,30 +27,31 @@ TELEMETRY = BlockSpec(
         working(
             "use_node_name",
             Kind.BOOL,
-            "uses the node's name as the label `host`, even with disable_hostname; then gauges that are pushed to statsd "
-            "and statsite are named nomad.NODE.…",
+            "uses the node's name as the label `host`, even with disable_hostname. If both are set, gauges pushed to statsd "
+            "and statsite have names that start with `nomad.NODE`",
         ),
         working(
             "collection_interval",
             Kind.DURATION,
-            "how often gauges are collected; less than 60 s, after which a series expires",
+            "how often gauges are collected. It must be less than 60 s, because a series expires after 60 s",
         ),
         working(
             "in_memory_collection_interval",
             Kind.DURATION,
-            "the interval that /v1/metrics shows in JSON, 1 s to 30 s",
+            "the aggregation interval for the JSON of /v1/metrics, from 1 s to 30 s",
         ),
         working(
             "in_memory_retention_period",
             Kind.DURATION,
-            "how long these intervals are kept; if two fit, /v1/metrics shows the last complete one, else the current one",
+            "how long aggregation intervals are kept. If at least two are kept, /v1/metrics shows the last complete "
+            "interval. Otherwise it shows the current interval",
         ),
         working("publish_allocation_metrics", Kind.BOOL, "measures CPU and memory of each task"),
         working("publish_node_metrics", Kind.BOOL, "measures CPU, memory and disks of each client's host"),
         working(
             "include_alloc_metadata_in_metrics",
             Kind.BOOL,
-            "adds the metadata of job, group and task as labels to the series of tasks; the innermost value wins, invalid "
+            "adds `meta` as labels to task series. A task's value overrides the group's, which overrides the job's. Invalid "
             "characters become _, and existing labels are never replaced",
         ),
         working(
@@ -67,7 +68,7 @@ TELEMETRY = BlockSpec(
         working(
             "prefix_filter",
             Kind.STRINGS,
-            "name prefixes to export (+) or drop (-), also for sinks; the longest match wins, and of equal ones the -",
+            "name prefixes to export (+) or drop (-), also for sinks. The longest match wins; in a tie, the metric is dropped",
         ),
         working(
             "disable_dispatched_job_summary_metrics",

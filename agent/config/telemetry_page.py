@@ -44,12 +44,12 @@ Filters apply here too.
 
 | sink | labels |
 |---|---|
-| statsd, statsite | Values at the end of the name, in Nomad's order: `nomad.nomad.job_summary.running.web.app.default.HOST`. A colon, a space, `\\|` and line breaks become `_`. |
+| statsd, statsite | Label values are appended to the name, in Nomad's order: `nomad.nomad.job_summary.running.web.app.default.HOST`. A colon, a space, `\\|` and line breaks become `_`. |
 | dogstatsd | Tags: `nomad.nomad.job_summary.running:3.000000\\|g\\|#env:production,job:web,task_group:app,namespace:default,host:HOST`. |
 
 - `outrider_*` series are pushed as `outrider.…`. Histograms and `process_*` are not pushed.
-- With `use_node_name` and `disable_hostname`, Nomad also renames gauges in `/v1/metrics`. Here they keep their names
-  and have the label `host`, because alerts need the names.
+- With `use_node_name` and `disable_hostname`, Nomad also renames gauges in `/v1/metrics`. Outrider keeps the names
+  and adds the label `host`, because alerts depend on the names.
 - Values are lost while the receiver cannot be reached, or if 65,536 are waiting. `outrider_sink_dropped_total` counts
   them. The agent tries again every 5 s, and logs when the connection is lost and when it returns.
 
@@ -59,13 +59,13 @@ These are errors:
 
 - `collection_interval` of 60 s or more.
 - `in_memory_collection_interval` below 1 s.
-- `in_memory_retention_period` shorter than one such interval.
+- `in_memory_retention_period` shorter than `in_memory_collection_interval`.
 - An address that is not `host:port`, or a host name in `datadog_address` that does not resolve when the agent starts.
-  The other addresses are tried again later.
+  For statsd and statsite, the agent retries a host name that does not resolve.
 
 These are warnings:
 
-- `in_memory_collection_interval` above 30 s. Then 30 s are used, because series expire after 60 s.
+- `in_memory_collection_interval` above 30 s. The agent uses 30 s instead, because series expire after 60 s.
 - `collection_interval` longer than `in_memory_collection_interval`: some intervals have no gauges.
 - `allowed_metadata_keys_in_metrics` without `include_alloc_metadata_in_metrics`, or `datadog_tags` without
   `datadog_address`.
@@ -119,7 +119,7 @@ def _effect(key: Key) -> str:
         case KeySupport.REFUSED:
             return f"Refused: {key.why}."
         case KeySupport.MOOT:
-            return f"Accepted; nothing to switch off: {key.why}."
+            return f"Accepted, but has no effect: {key.why}."
         case _:
             return effect
 

@@ -55,7 +55,7 @@ SERVER_UP = _recorded(
 SERVERS_UP = _recorded("outrider:servers_up", "Servers whose last scrape succeeded.")
 SERVERS_BLIND = _recorded(
     "outrider:servers_blind",
-    "Servers that answer scrapes but have no Raft series, and leaders that lack a leader's counters.",
+    "Servers that answer scrapes but export no Raft series, plus leaders whose leader-only counters are missing.",
 )
 
 # Values from our agent and our exporter, deduplicated to one series per server.
@@ -121,7 +121,7 @@ REGION_FORMS = _recorded(
 )
 LEADERLESS_SECONDS = _recorded(
     "outrider:leaderless_seconds",
-    "The shortest time without a leader, among the servers that report that they have none.",
+    "How long the region has had no leader. This is the minimum over the servers that report no leader.",
     unit=Unit.SECONDS,
     present=Presence.WHEN_CONFIGURED,
 )
@@ -132,7 +132,7 @@ ELECTIONS = _recorded(
 )
 LEASE_LOSSES = _recorded(
     "outrider:lease_losses",
-    "Times a leader lost its lease within `windows.events`, counted like the elections.",
+    "Times a leader lost its lease within `windows.events`. Counted in the same way as `outrider:elections`.",
     present=Presence.AFTER_FIRST_EVENT,
 )
 
@@ -159,7 +159,7 @@ VOTERS_QUORUM = _recorded(
 )
 AUTOPILOT_HEALTHY = _recorded(
     "outrider:autopilot_healthy",
-    "1 while autopilot on the live leader calls every server healthy; absent without a live leader.",
+    "1 while autopilot on the current leader reports every server as healthy; absent without a leader.",
     unit=Unit.BOOLEAN,
     present=Presence.LEADER_ONLY,
 )
@@ -181,13 +181,13 @@ COMMIT_MILLISECONDS = _recorded(
 )
 CONTACT_MILLISECONDS = _recorded(
     "outrider:contact_milliseconds",
-    "Mean age of the live leader's last contact with its voters.",
+    "Mean time since the current leader last had contact with its voters.",
     unit=Unit.MILLISECONDS,
     present=Presence.LEADER_ONLY,
 )
 RAFT_BUSY_RATIO = _recorded(
     "outrider:raft_busy_ratio",
-    "Busy share of the busier of a server's two Raft threads.",
+    "Saturation of a server's main Raft thread or its FSM thread, whichever is higher.",
     unit=Unit.RATIO,
     labels=_INSTANCE,
     present=Presence.WHEN_CONFIGURED,
@@ -208,7 +208,7 @@ SERVERS_GONE = _recorded("outrider:servers_gone", "Times a server's scrapes bega
 
 CLIENT_TARGET_DOWN = _recorded(
     "outrider:client_target_down",
-    "`up` of each client whose last scrape failed: 0, with all labels of its target.",
+    "0 for each client whose last scrape failed. The series keeps all target labels of `up`.",
     unit=Unit.BOOLEAN,
     labels=tuple(sorted(TARGET_LABELS)),
     present=Presence.AFTER_FIRST_EVENT,
@@ -225,7 +225,7 @@ CLIENTS_DOWN = _recorded(
 )
 CLIENT_SILENT = _recorded(
     "outrider:client_silent",
-    "1 for each client whose last scrape failed; nothing for those that answer.",
+    "1 for each client whose last scrape failed; absent for other clients.",
     unit=Unit.BOOLEAN,
     labels=_INSTANCE,
     present=Presence.AFTER_FIRST_EVENT,
@@ -237,12 +237,12 @@ CLIENTS_GONE = _recorded(
 )
 HEARTBEATS_ACTIVE = _recorded(
     "outrider:heartbeats_active",
-    "Clients whose heartbeat the live leader waits for; absent without a live leader.",
+    "Clients that have a heartbeat timer on the current leader; absent without a leader.",
     present=Presence.LEADER_ONLY,
 )
 CLIENTS_UNHEARD = _recorded(
     "outrider:clients_unheard",
-    "Clients that answer scrapes, minus the clients whose heartbeat the leader waits for; 0 without a leader.",
+    "Clients that answer scrapes but are not registered with the leader; 0 without a leader.",
 )
 HEARTBEATS_MISSED = _recorded(
     "outrider:heartbeats_missed",
@@ -262,47 +262,49 @@ CLIENTS_CONNECTED = _recorded(
 _of_task = partial(_recorded, labels=_TASK, present=Presence.WHEN_CONFIGURED)
 TASK_MEMORY = _of_task(
     "outrider:task_memory_bytes",
-    "Memory that a task holds in its fullest allocation; once a minute. Where Nomad reports no RSS, this includes the"
-    " file cache.",
+    "Highest memory usage of a task across its allocations. If Nomad reports no RSS, this includes the file cache."
+    " Recorded once a minute.",
     unit=Unit.BYTES,
 )
 TASK_MEMORY_RESERVED = _of_task(
-    "outrider:task_memory_reserved_bytes", "Memory that a task reserves; once a minute.", unit=Unit.BYTES
+    "outrider:task_memory_reserved_bytes", "Memory that a task reserves. Recorded once a minute.", unit=Unit.BYTES
 )
 TASK_MEMORY_RATIO = _of_task(
     "outrider:task_memory_ratio",
-    "A task's memory divided by its limit, in its fullest allocation; once a minute. Absent below 0.5, and where the"
-    " driver sets no limit or reports no RSS.",
+    "Highest memory usage of a task across its allocations, divided by its limit. Absent at 0.5 or less, and if the"
+    " driver sets no limit or reports no RSS. Recorded once a minute.",
     unit=Unit.RATIO,
 )
 TASK_MEMORY_FILLING = _of_task(
     "outrider:task_memory_filling_ratio",
-    "`outrider:task_memory_ratio` of tasks that reach their limit within four hours, and held less a day ago; once a minute.",
+    "`outrider:task_memory_ratio` of tasks that are on course to reach their limit within four hours. Tasks that used"
+    " as much a day ago are left out. Recorded once a minute.",
     unit=Unit.RATIO,
 )
 TASK_THROTTLED_PERIODS = _of_task(
     "outrider:task_throttled_periods",
-    "Periods in which the kernel held a task back for its CPU quota, of the 1,200 in two minutes; once a minute, and absent"
-    " at 0.",
+    "CPU quota periods in which a task was throttled, out of the 1,200 periods in two minutes. Absent at 0. Recorded"
+    " once a minute.",
 )
 POOL_SHORTAGE = _recorded(
     "outrider:pool_shortage_ratio",
-    "Memory or CPU of a node pool's largest client, divided by what is free in the pool; once a minute, and absent while"
-    " the work of any client would fit elsewhere.",
+    "Memory or CPU of a node pool's largest client, divided by the pool's free capacity. Absent while the pool has"
+    " room to lose any one client. Recorded once a minute.",
     unit=Unit.RATIO,
     labels=(*_REGION, "node_pool"),
     present=Presence.WHEN_CONFIGURED,
 )
 DISK_FILLING = _recorded(
     "outrider:disk_filling_percent",
-    "Usage of each client's disk that fills within four hours at the rate of the last half hour; once a minute.",
+    "Usage of each client disk that will be full within four hours, at the rate of the last half hour. Recorded once"
+    " a minute.",
     unit=Unit.PERCENT,
     labels=(*_INSTANCE, "disk"),
     present=Presence.WHEN_CONFIGURED,
 )
 CLIENT_PRESSURE = _recorded(
     "outrider:client_pressure_percent",
-    "The highest usage of a client's memory and of its disks' inodes; once a minute.",
+    "A client's memory usage or inode usage, whichever is higher. Recorded once a minute.",
     unit=Unit.PERCENT,
     labels=_INSTANCE,
     present=Presence.WHEN_CONFIGURED,
@@ -314,7 +316,7 @@ EVALUATIONS_READY = _recorded(
     "outrider:evaluations_ready", "Evaluations that wait for a worker.", present=Presence.WHEN_CONFIGURED
 )
 EVALUATIONS_UNACKED = _recorded(
-    "outrider:evaluations_unacked", "Evaluations that workers hold.", present=Presence.WHEN_CONFIGURED
+    "outrider:evaluations_unacked", "Evaluations that workers are processing.", present=Presence.WHEN_CONFIGURED
 )
 EVALUATIONS_BLOCKED = _recorded(
     "outrider:evaluations_blocked", "Evaluations that wait for capacity.", present=Presence.WHEN_CONFIGURED
@@ -322,8 +324,8 @@ EVALUATIONS_BLOCKED = _recorded(
 PLAN_QUEUE = _recorded("outrider:plan_queue", "Plans that wait to be applied.", present=Presence.WHEN_CONFIGURED)
 JOB_MISSING = _recorded(
     "outrider:job_missing",
-    "Allocations that a job asks for and that do not run; absent at 0. Without the exporter, those that are queued or"
-    " starting; of runs, those that are queued.",
+    "Desired allocations of a job that are not running; absent at 0. Without the exporter, it counts queued and"
+    " starting allocations. For periodic and dispatched runs, it counts only queued allocations.",
     labels=("cluster", "region", "namespace", "exported_job"),
     present=Presence.AFTER_FIRST_EVENT,
 )
@@ -348,7 +350,7 @@ CERTIFICATE_LIFETIME = _recorded(
 )
 SCHEDULING_MILLISECONDS = _recorded(
     "outrider:scheduling_milliseconds",
-    "Mean time of one scheduling, by scheduler; absent while nothing is scheduled.",
+    "Mean duration of a scheduler run, by scheduler; absent while nothing is scheduled.",
     unit=Unit.MILLISECONDS,
     labels=("cluster", "region", "scheduler"),
     present=Presence.AFTER_FIRST_EVENT,
@@ -370,7 +372,8 @@ REGION_CUT_OFF = _sometimes(
 _flag = partial(_sometimes, unit=Unit.BOOLEAN)
 SERVERS_AND_EXPORTER_GONE = _flag(
     "outrider:servers_and_exporter_gone",
-    "1 while remote write brings neither a verdict nor the scrapes of a majority of the servers; otherwise 0.",
+    "1 while remote write delivers no samples from a majority of the servers, and no verdict from the exporter;"
+    " otherwise 0.",
 )
 NO_FAILURE_TOLERATED = _flag(
     "outrider:no_failure_tolerated", "1 while one more failed server would cost the quorum; otherwise 0."
@@ -379,18 +382,22 @@ ROLLING_RESTART = _flag(
     "outrider:rolling_restart", "1 when a server has just stopped and another server has just restarted; otherwise 0."
 )
 SERVERS_ANSWERING = _recorded("outrider:servers_answering", "Servers whose last scrape succeeded.")
-CLIENTS_BEFORE = _recorded("outrider:clients_before", "The most clients with a heartbeat before the current loss.")
+CLIENTS_BEFORE = _recorded(
+    "outrider:clients_before", "Peak number of clients with a heartbeat, before the current loss of clients began."
+)
 CLIENTS_EXCUSED = _recorded(
-    "outrider:clients_excused", "Clients that were recently drained, or that stopped and are also servers."
+    "outrider:clients_excused",
+    "Stopped clients that do not count as lost, because they were recently drained or are also servers.",
 )
 CLIENTS_LOST = _recorded(
     "outrider:clients_lost",
-    "Clients whose scrapes or heartbeats ended within `windows.recent`, without the excused ones.",
+    "Clients whose scrapes or heartbeats stopped within `windows.recent`, minus `outrider:clients_excused`.",
 )
 CLIENTS_MANY = _recorded("outrider:clients_many", "The number of lost clients at which NomadManyClientsDown fires.")
 LOSS_CONFIRMED = _flag(
     "outrider:client_loss_confirmed",
-    "1 if the leader has missed the heartbeats of many clients, or cannot tell; otherwise 0.",
+    "1 if the leader has missed the heartbeats of many clients; otherwise 0. If the leader is new or its metrics are"
+    " missing, failed scrapes count instead.",
 )
 LOSS_LASTS = _flag("outrider:client_loss_lasts", "1 until the lost clients are back or replaced; otherwise 0.")
 
@@ -418,17 +425,18 @@ def _for_each(suffix: str, meaning: str, *given: Alert, unit: Unit = Unit.BOOLEA
 _LEADERLESS = (alerts.QUORUM_LOST, alerts.NO_LEADER)
 BY_METRICS = _for_each(
     "by_metrics",
-    "1 while Nomad's metrics show the fault of {}; then 0.",
+    "1 while Nomad's own metrics meet the condition of {}; 0 afterwards.",
     *(alert for alert in alerts.BY_NAME.values() if alert.has_fallback),
 )
 FALLBACK = _for_each(
     "fallback",
-    "1 while the fall-back of {} is open; then 0.",
+    "1 while the fall-back of {} is firing; 0 afterwards.",
     *(*_LEADERLESS, alerts.ZONE_DOWN, alerts.MANY_CLIENTS_DOWN, alerts.CLIENT_DOWN),
 )
 DISPROVED = _for_each(
     "disproved_seconds",
-    "A time after which Nomad's metrics showed a leader, while no process judges {}. It ends older records.",
+    "The last time at which Nomad's metrics showed a leader, minus the query window. Recorded only while no `outrider"
+    " serve` evaluates {}. An alert that was last confirmed before this time resolves.",
     *_LEADERLESS,
     unit=Unit.UNIX_SECONDS,
 )
