@@ -84,17 +84,11 @@ CONFIG_REJECTED = AlertSpec(
 NOTIFICATIONS_FAILING = AlertSpec(
     alert="OutriderNotificationsFailing",
     group=Group.MONITORING,
-    why=(
-        "Errors do not count after an Alertmanager was down, because the other one delivers. If none does, Prometheus "
-        "drops alerts. Drops do not count after a restart of Prometheus, which first has to find Alertmanager."
-    ),
+    why="Drops do not count after a restart of Prometheus, which drops alerts until it has found Alertmanager.",
     expr="""
     sum by (instance) (increase(alertmanager_notification_requests_failed_total{role="alertmanager"}[$recent])) >= $failures
     or
-    (
-      sum by (instance) (increase(prometheus_notifications_errors_total{role="prometheus"}[$recent])) >= $failures
-      unless on () min_over_time(up{role="alertmanager"}[$events]) == 0
-    )
+    sum by (instance) (increase(prometheus_notifications_errors_total{role="prometheus"}[$recent])) >= $failures
     or
     (
       sum by (instance) (increase(prometheus_notifications_dropped_total{role="prometheus"}[$recent])) >= $failures

@@ -89,9 +89,9 @@ groups:
         )
       )
 
-  # Servers that answer scrapes but have no Raft series, and leaders that lack a leader's counters. Every Nomad server
-  # exports `appliedIndex`, with and without a leader. A leader's gauges and counters expire together, so gauges alone
-  # mean that a filter drops the counters.
+  # Servers that answer scrapes but export no Raft series, plus leaders whose leader-only counters are missing. Every
+  # Nomad server exports `appliedIndex`, with and without a leader. A leader's gauges and counters expire together, so
+  # gauges alone mean that a filter drops the counters.
   - record: outrider:servers_blind
     expr: |-
       count by (cluster, region) (
@@ -193,7 +193,7 @@ groups:
         unless present_over_time(outrider:leader_signals{cluster="demo"}[1h] offset 2m)
       )
 
-  # The shortest time without a leader, among the servers that report that they have none.
+  # How long the region has had no leader. This is the minimum over the servers that report no leader.
   - record: outrider:leaderless_seconds
     expr: |-
       min by (cluster, region) (
@@ -211,9 +211,9 @@ groups:
       )
       or 0 * outrider:servers_expected{cluster="demo"}
 
-  # 1 while Nomad's metrics show the fault of NomadQuorumLost; then 0. If a server has a leader, or clients reach the
-  # servers, only the scrapes fail: NomadMetricsMissing reports that. A new region gets time to form. One or two servers
-  # lose their quorum with any restart, so the rule waits for a restart there.
+  # 1 while Nomad's own metrics meet the condition of NomadQuorumLost; 0 afterwards. If a server has a leader, or
+  # clients reach the servers, only the scrapes fail: NomadMetricsMissing reports that. A new region gets time to form.
+  # One or two servers lose their quorum with any restart, so the rule waits for a restart there.
   - record: outrider:quorum_lost_by_metrics
     expr: |-
       group by (cluster, region) (
@@ -240,7 +240,7 @@ groups:
       )
       or 0 * outrider:servers_expected{cluster="demo"}
 
-  # 1 while the fall-back of NomadQuorumLost is open; then 0. After a restart of Prometheus it stays 1 for one
+  # 1 while the fall-back of NomadQuorumLost is firing; 0 afterwards. After a restart of Prometheus it stays 1 for one
   # evaluation, so that its end is notified.
   - record: outrider:quorum_lost_fallback
     expr: |-
@@ -297,8 +297,8 @@ groups:
       )
       or 0 * outrider:servers_expected{cluster="demo"}
 
-  # 1 while Nomad's metrics show the fault of NomadNoLeader; then 0. The wait is shorter if a server exports its time
-  # without a leader. The wait is longer with only Raft counters, which can stand still for a moment.
+  # 1 while Nomad's own metrics meet the condition of NomadNoLeader; 0 afterwards. The wait is shorter if a server
+  # exports its time without a leader. The wait is longer with only Raft counters, which can stand still for a moment.
   # NomadMetricsMissing reports servers whose Raft series are missing.
   - record: outrider:no_leader_by_metrics
     expr: |-
@@ -342,8 +342,8 @@ groups:
       )
       or 0 * outrider:servers_expected{cluster="demo"}
 
-  # 1 while the fall-back of NomadNoLeader is open; then 0. After a restart of Prometheus it stays 1 for one evaluation,
-  # so that its end is notified.
+  # 1 while the fall-back of NomadNoLeader is firing; 0 afterwards. After a restart of Prometheus it stays 1 for one
+  # evaluation, so that its end is notified.
   - record: outrider:no_leader_fallback
     expr: |-
       group by (cluster, region) (
@@ -396,8 +396,8 @@ groups:
       )
       or 0 * outrider:servers_expected{cluster="demo"}
 
-  # 1 while Nomad's metrics show the fault of NomadTwoLeaders; then 0. Two leaders at once mean that the servers have
-  # split into two clusters.
+  # 1 while Nomad's own metrics meet the condition of NomadTwoLeaders; 0 afterwards. Two leaders at once mean that the
+  # servers have split into two clusters.
   - record: outrider:two_leaders_by_metrics
     expr: |-
       group by (cluster, region) (
@@ -562,8 +562,8 @@ groups:
   interval: 5s
   rules:
 
-  # `up` of each client whose last scrape failed: 0, with all labels of its target. Prometheus loads every series that a
-  # selector matches. Other rules read these few series instead of `up` of all clients.
+  # 0 for each client whose last scrape failed. The series keeps all target labels of `up`. Prometheus loads every
+  # series that a selector matches. Other rules read these few series instead of `up` of all clients.
   - record: outrider:client_target_down
     expr: |-
       (
@@ -591,7 +591,7 @@ groups:
       )
       or 0 * outrider:servers_expected{cluster="demo"}
 
-  # Clients whose heartbeat the live leader waits for; absent without a live leader.
+  # Clients that have a heartbeat timer on the current leader; absent without a leader.
   - record: outrider:heartbeats_active
     expr: |-
       max by (cluster, region) (
@@ -637,9 +637,9 @@ groups:
       )
       or 0 * outrider:servers_expected{cluster="demo"}
 
-  # 1 while Nomad's metrics show the fault of NomadZoneDown; then 0. Every server and client with this `datacenter`
-  # label is down. A single agent is not a zone. Without a majority of servers, NomadQuorumLost pages instead. An alert
-  # that already fires stays open.
+  # 1 while Nomad's own metrics meet the condition of NomadZoneDown; 0 afterwards. Every server and client with this
+  # `datacenter` label is down. A single agent is not a zone. Without a majority of servers, NomadQuorumLost pages
+  # instead. An alert that already fires stays open.
   - record: outrider:zone_down_by_metrics
     expr: |-
       group by (cluster, region, datacenter) (
@@ -657,8 +657,8 @@ groups:
       )
       or 0 * (outrider:zone_down_by_metrics{cluster="demo"} == 1)
 
-  # 1 while the fall-back of NomadZoneDown is open; then 0. After a restart of Prometheus it stays 1 for one evaluation,
-  # so that its end is notified.
+  # 1 while the fall-back of NomadZoneDown is firing; 0 afterwards. After a restart of Prometheus it stays 1 for one
+  # evaluation, so that its end is notified.
   - record: outrider:zone_down_fallback
     expr: |-
       group by (cluster, region, datacenter) (
@@ -710,8 +710,8 @@ groups:
       )
       or 0 * (outrider:zone_down_fallback{cluster="demo"} == 1)
 
-  # Clients that were recently drained, or that stopped and are also servers. An idle client can be gone before a scrape
-  # has seen its drain, so the leader's count of drains is read too.
+  # Stopped clients that do not count as lost, because they were recently drained or are also servers. An idle client
+  # can be gone before a scrape has seen its drain, so the leader's count of drains is read too.
   - record: outrider:clients_excused
     expr: |-
       max by (cluster, region) (
@@ -743,7 +743,7 @@ groups:
       )
       or 0 * outrider:servers_expected{cluster="demo"}
 
-  # Clients whose scrapes or heartbeats ended within `windows.recent`, without the excused ones.
+  # Clients whose scrapes or heartbeats stopped within `windows.recent`, minus `outrider:clients_excused`.
   - record: outrider:clients_lost
     expr: |-
       max by (cluster, region) (
@@ -760,9 +760,10 @@ groups:
       ) - outrider:clients_excused{cluster="demo"} > 0
       or 0 * outrider:servers_expected{cluster="demo"}
 
-  # 1 if the leader has missed the heartbeats of many clients, or cannot tell; otherwise 0. A firewall in front of
-  # Prometheus costs no heartbeats. A new leader waits five minutes for them. Failed scrapes must be fresh, because a
-  # restarted Prometheus does not mark removed targets stale.
+  # 1 if the leader has missed the heartbeats of many clients; otherwise 0. If the leader is new or its metrics are
+  # missing, failed scrapes count instead. A firewall in front of Prometheus costs no heartbeats. A new leader waits
+  # five minutes for them. Failed scrapes must be fresh, because a restarted Prometheus does not mark removed targets
+  # stale.
   - record: outrider:client_loss_confirmed
     expr: |-
       group by (cluster, region) (
@@ -809,8 +810,8 @@ groups:
       )
       or 0 * outrider:servers_expected{cluster="demo"}
 
-  # 1 while Nomad's metrics show the fault of NomadManyClientsDown; then 0. The number of clients and their share must
-  # both be reached, so that one client of a small region does not page.
+  # 1 while Nomad's own metrics meet the condition of NomadManyClientsDown; 0 afterwards. The number of clients and
+  # their share must both be reached, so that one client of a small region does not page.
   - record: outrider:many_clients_down_by_metrics
     expr: |-
       group by (cluster, region) (
@@ -819,8 +820,8 @@ groups:
       )
       or 0 * outrider:servers_expected{cluster="demo"}
 
-  # 1 while the fall-back of NomadManyClientsDown is open; then 0. After a restart of Prometheus it stays 1 for one
-  # evaluation, so that its end is notified.
+  # 1 while the fall-back of NomadManyClientsDown is firing; 0 afterwards. After a restart of Prometheus it stays 1 for
+  # one evaluation, so that its end is notified.
   - record: outrider:many_clients_down_fallback
     expr: |-
       group by (cluster, region) (
@@ -1030,9 +1031,9 @@ groups:
   - record: outrider:nodes_draining
     expr: max by (cluster, region) (outrider_nodes_draining{cluster="demo"})
 
-  # 1 while Nomad's metrics show the fault of NomadClientDown; then 0. A client that was ineligible before it stopped is
-  # left out. A drained client stays a target until the discovery notices. An agent that is also a server is reported as
-  # a server.
+  # 1 while Nomad's own metrics meet the condition of NomadClientDown; 0 afterwards. A client that was ineligible before
+  # it stopped is left out. A drained client stays a target until the discovery notices. An agent that is also a server
+  # is reported as a server.
   - record: outrider:client_down_by_metrics
     expr: |-
       group by (cluster, region, instance, datacenter) (
@@ -1045,7 +1046,7 @@ groups:
       )
       or 0 * (outrider:client_down_by_metrics{cluster="demo"} == 1)
 
-  # 1 while the fall-back of NomadClientDown is open; then 0. After a restart of Prometheus it stays 1 for one
+  # 1 while the fall-back of NomadClientDown is firing; 0 afterwards. After a restart of Prometheus it stays 1 for one
   # evaluation, so that its end is notified.
   - record: outrider:client_down_fallback
     expr: |-
@@ -1072,8 +1073,8 @@ groups:
       )
       or 0 * (outrider:client_down_fallback{cluster="demo"} == 1)
 
-  # 1 while Nomad's metrics show the fault of NomadDrainStuck; then 0. Nomad has no metric of drains. Outrider's agent
-  # counts them, and names no client.
+  # 1 while Nomad's own metrics meet the condition of NomadDrainStuck; 0 afterwards. Nomad has no metric of drains.
+  # Outrider's agent counts them, and names no client.
   - record: outrider:drain_stuck_by_metrics
     expr: |-
       group by (cluster, region, client) (
@@ -1268,7 +1269,7 @@ groups:
   interval: 5s
   rules:
 
-  # 1 for each client whose last scrape failed; nothing for those that answer.
+  # 1 for each client whose last scrape failed; absent for other clients.
   - record: outrider:client_silent
     expr: group by (cluster, region, instance) (outrider:client_target_down{cluster="demo"})
 
@@ -1286,8 +1287,8 @@ groups:
       )
       or 0 * outrider:servers_expected{cluster="demo"}
 
-  # Clients that answer scrapes, minus the clients whose heartbeat the leader waits for; 0 without a leader. The series
-  # is never absent, because a range across an outage would then hold only its last sample.
+  # Clients that answer scrapes but are not registered with the leader; 0 without a leader. The series is never absent,
+  # because a range across an outage would then hold only its last sample.
   - record: outrider:clients_unheard
     expr: |-
       (
@@ -1299,8 +1300,8 @@ groups:
       ) - outrider:heartbeats_active{cluster="demo"}
       or 0 * outrider:servers_expected{cluster="demo"}
 
-  # The most clients with a heartbeat before the current loss. It stands still while the page is open, for a day at
-  # most.
+  # Peak number of clients with a heartbeat, before the current loss of clients began. It stands still while the page is
+  # open, for a day at most.
   - record: outrider:clients_before
     expr: |-
       (
@@ -1470,7 +1471,7 @@ groups:
       ) + 1
       or outrider:voters_healthy{cluster="demo"} - outrider:failure_tolerance{cluster="demo"}
 
-  # 1 while autopilot on the live leader calls every server healthy; absent without a live leader.
+  # 1 while autopilot on the current leader reports every server as healthy; absent without a leader.
   - record: outrider:autopilot_healthy
     expr: |-
       max by (cluster, region) (
@@ -1514,8 +1515,8 @@ groups:
       )
       or 0 * outrider:servers_expected{cluster="demo"}
 
-  # 1 while Nomad's metrics show the fault of NomadQuorumAtRisk; then 0. One or two servers never tolerate a failure, so
-  # they are never at risk. In a rolling restart, each server's restart resets `for`.
+  # 1 while Nomad's own metrics meet the condition of NomadQuorumAtRisk; 0 afterwards. One or two servers never tolerate
+  # a failure, so they are never at risk. In a rolling restart, each server's restart resets `for`.
   - record: outrider:quorum_at_risk_by_metrics
     expr: |-
       group by (cluster, region) (
@@ -1527,9 +1528,9 @@ groups:
       )
       or 0 * outrider:servers_expected{cluster="demo"}
 
-  # 1 while Nomad's metrics show the fault of NomadClusterShrunk; then 0. Autopilot removes dead servers, and the
-  # cluster then counts as healthy with a smaller majority. The removed servers can form a second cluster if they come
-  # back with their old data.
+  # 1 while Nomad's own metrics meet the condition of NomadClusterShrunk; 0 afterwards. Autopilot removes dead servers,
+  # and the cluster then counts as healthy with a smaller majority. The removed servers can form a second cluster if
+  # they come back with their old data.
   - record: outrider:cluster_shrunk_by_metrics
     expr: |-
       group by (cluster, region) (
@@ -1539,8 +1540,8 @@ groups:
       )
       or 0 * outrider:servers_expected{cluster="demo"}
 
-  # 1 while Nomad's metrics show the fault of NomadServerUnhealthy; then 0. Autopilot reports an unhealthy server. Or
-  # all servers answer, but the leader tolerates fewer failures than their number allows.
+  # 1 while Nomad's own metrics meet the condition of NomadServerUnhealthy; 0 afterwards. Autopilot reports an unhealthy
+  # server. Or all servers answer, but the leader tolerates fewer failures than their number allows.
   - record: outrider:server_unhealthy_by_metrics
     expr: |-
       group by (cluster, region) (
@@ -1812,9 +1813,9 @@ groups:
         )
       )
 
-  # 1 while remote write brings neither a verdict nor the scrapes of a majority of the servers; otherwise 0. A scraper
-  # that dies with its host reports no failure. A back end that was down itself gets two minutes to receive samples
-  # again.
+  # 1 while remote write delivers no samples from a majority of the servers, and no verdict from the exporter; otherwise
+  # 0. A scraper that dies with its host reports no failure. A back end that was down itself gets two minutes to receive
+  # samples again.
   - record: outrider:servers_and_exporter_gone
     expr: |-
       group by (cluster, region) (
@@ -1827,9 +1828,10 @@ groups:
       )
       or 0 * outrider:servers_expected{cluster="demo"}
 
-  # 1 while Nomad's metrics show the fault of NomadServerDown; then 0. A server that left the cluster gracefully is not
-  # down. NomadQuorumAtRisk fires if the region needs that server. `for` does not run while the region is forming, so
-  # that a page about its quorum comes first. NomadMetricsMissing reports servers that only Prometheus cannot reach.
+  # 1 while Nomad's own metrics meet the condition of NomadServerDown; 0 afterwards. A server that left the cluster
+  # gracefully is not down. NomadQuorumAtRisk fires if the region needs that server. `for` does not run while the region
+  # is forming, so that a page about its quorum comes first. NomadMetricsMissing reports servers that only Prometheus
+  # cannot reach.
   - record: outrider:server_down_by_metrics
     expr: |-
       group by (cluster, region, instance, datacenter) (
@@ -1982,7 +1984,7 @@ groups:
         )
       )
 
-  # Times a leader lost its lease within `windows.events`, counted like the elections.
+  # Times a leader lost its lease within `windows.events`. Counted in the same way as `outrider:elections`.
   - record: outrider:lease_losses
     expr: |-
       sum by (cluster, region) (
@@ -1998,7 +2000,8 @@ groups:
         )
       )
 
-  # A time after which Nomad's metrics showed a leader, while no process judges NomadQuorumLost. It ends older records.
+  # The last time at which Nomad's metrics showed a leader, minus the query window. Recorded only while no `outrider
+  # serve` evaluates NomadQuorumLost. An alert that was last confirmed before this time resolves.
   - record: outrider:quorum_lost_disproved_seconds
     expr: |-
       timestamp(outrider:leader_signals{cluster="demo"}) - 22
@@ -2011,7 +2014,8 @@ groups:
         )
       )
 
-  # A time after which Nomad's metrics showed a leader, while no process judges NomadNoLeader. It ends older records.
+  # The last time at which Nomad's metrics showed a leader, minus the query window. Recorded only while no `outrider
+  # serve` evaluates NomadNoLeader. An alert that was last confirmed before this time resolves.
   - record: outrider:no_leader_disproved_seconds
     expr: |-
       timestamp(outrider:leader_signals{cluster="demo"}) - 22
@@ -2084,7 +2088,7 @@ groups:
         )
       )
 
-  # Mean age of the live leader's last contact with its voters.
+  # Mean time since the current leader last had contact with its voters.
   - record: outrider:contact_milliseconds
     expr: |-
       max by (cluster, region) (
@@ -2096,7 +2100,7 @@ groups:
         )
       )
 
-  # Busy share of the busier of a server's two Raft threads.
+  # Saturation of a server's main Raft thread or its FSM thread, whichever is higher.
   - record: outrider:raft_busy_ratio
     expr: |-
       max by (cluster, region, instance) (
@@ -2515,7 +2519,7 @@ groups:
   - record: outrider:plan_queue
     expr: max by (cluster, region) (nomad_nomad_plan_queue_depth{cluster="demo"})
 
-  # Mean time of one scheduling, by scheduler; absent while nothing is scheduled.
+  # Mean duration of a scheduler run, by scheduler; absent while nothing is scheduled.
   - record: outrider:scheduling_milliseconds
     expr: |-
       label_replace(
@@ -2674,7 +2678,7 @@ groups:
   - record: outrider:evaluations_ready
     expr: max by (cluster, region) (nomad_nomad_broker_total_ready{cluster="demo"})
 
-  # Evaluations that workers hold.
+  # Evaluations that workers are processing.
   - record: outrider:evaluations_unacked
     expr: max by (cluster, region) (nomad_nomad_broker_total_unacked{cluster="demo"})
 
@@ -3709,7 +3713,7 @@ groups:
       )
       unless on (cluster, region) present_over_time(outrider_jobs_left_out{cluster="demo"}[1h])
 
-  # 1 while Nomad's metrics show the fault of NomadJobOutOfMemory; then 0. Nomad counts the kills itself.
+  # 1 while Nomad's own metrics meet the condition of NomadJobOutOfMemory; 0 afterwards. Nomad counts the kills itself.
   - record: outrider:job_out_of_memory_by_metrics
     expr: |-
       group by (cluster, region, namespace, exported_job, task_group) (outrider:group_oom_kills{cluster="demo"})
@@ -4093,8 +4097,9 @@ groups:
   interval: 5s
   rules:
 
-  # Allocations that a job asks for and that do not run; absent at 0. Without the exporter, those that are queued or
-  # starting; of runs, those that are queued. Dashboards read this series instead of those of all jobs.
+  # Desired allocations of a job that are not running; absent at 0. Without the exporter, it counts queued and starting
+  # allocations. For periodic and dispatched runs, it counts only queued allocations. Dashboards read this series
+  # instead of those of all jobs.
   - record: outrider:job_missing
     expr: |-
       sum by (cluster, region, namespace, exported_job) (
@@ -4599,9 +4604,9 @@ groups:
   interval: 1m
   rules:
 
-  # Memory that a task holds in its fullest allocation; once a minute. Where Nomad reports no RSS, this includes the
-  # file cache. Under cgroup v2, Nomad before 1.10.1 reports no RSS, or 0. Each metric is reduced to one series for each
-  # task first, because reading all allocations is most of the rules' cost.
+  # Highest memory usage of a task across its allocations. If Nomad reports no RSS, this includes the file cache.
+  # Recorded once a minute. Under cgroup v2, Nomad before 1.10.1 reports no RSS, or 0. Each metric is reduced to one
+  # series for each task first, because reading all allocations is most of the rules' cost.
   - record: outrider:task_memory_bytes
     expr: |-
       max by (cluster, region, namespace, exported_job, task_group, task) (
@@ -4611,16 +4616,16 @@ groups:
         last_over_time(nomad_client_allocs_memory_usage{cluster="demo"}[1m])
       )
 
-  # Memory that a task reserves; once a minute.
+  # Memory that a task reserves. Recorded once a minute.
   - record: outrider:task_memory_reserved_bytes
     expr: |-
       max by (cluster, region, namespace, exported_job, task_group, task) (
         last_over_time(nomad_client_allocs_memory_allocated{cluster="demo"}[1m])
       )
 
-  # A task's memory divided by its limit, in its fullest allocation; once a minute. Absent below 0.5, and where the
-  # driver sets no limit or reports no RSS. A driver that reports the same value for RSS and usage includes the file
-  # cache, so its tasks are left out.
+  # Highest memory usage of a task across its allocations, divided by its limit. Absent at 0.5 or less, and if the
+  # driver sets no limit or reports no RSS. Recorded once a minute. A driver that reports the same value for RSS and
+  # usage includes the file cache, so its tasks are left out.
   - record: outrider:task_memory_ratio
     expr: |-
       (
@@ -4637,9 +4642,9 @@ groups:
         )
       > 0.5
 
-  # `outrider:task_memory_ratio` of tasks that reach their limit within four hours, and held less a day ago; once a
-  # minute. Four hours are eight half hours: now + 8 * (now - before) > 1, solved for now. A task that held as much a
-  # day ago has a daily peak.
+  # `outrider:task_memory_ratio` of tasks that are on course to reach their limit within four hours. Tasks that used as
+  # much a day ago are left out. Recorded once a minute. Four hours are eight half hours: now + 8 * (now - before) > 1,
+  # solved for now. A task that held as much a day ago has a daily peak.
   - record: outrider:task_memory_filling_ratio
     expr: |-
       outrider:task_memory_ratio{cluster="demo"}
@@ -4648,16 +4653,16 @@ groups:
       unless outrider:task_memory_ratio{cluster="demo"} offset 1d
         > 0.95 * outrider:task_memory_ratio{cluster="demo"}
 
-  # Periods in which the kernel held a task back for its CPU quota, of the 1,200 in two minutes; once a minute, and
-  # absent at 0.
+  # CPU quota periods in which a task was throttled, out of the 1,200 periods in two minutes. Absent at 0. Recorded once
+  # a minute.
   - record: outrider:task_throttled_periods
     expr: |-
       max by (cluster, region, namespace, exported_job, task_group, task) (
         delta(nomad_client_allocs_cpu_throttled_periods{cluster="demo"}[2m])
       ) > 0
 
-  # Memory or CPU of a node pool's largest client, divided by what is free in the pool; once a minute, and absent while
-  # the work of any client would fit elsewhere.
+  # Memory or CPU of a node pool's largest client, divided by the pool's free capacity. Absent while the pool has room
+  # to lose any one client. Recorded once a minute.
   - record: outrider:pool_shortage_ratio
     expr: |-
       (
@@ -4688,8 +4693,8 @@ groups:
       )
       and count by (cluster, region, node_pool) (nomad_client_allocated_memory{cluster="demo"}) > 1
 
-  # Usage of each client's disk that fills within four hours at the rate of the last half hour; once a minute. Four
-  # hours are eight half hours: now + 8 * (now - before) < 0. Two samples cost far less than a regression.
+  # Usage of each client disk that will be full within four hours, at the rate of the last half hour. Recorded once a
+  # minute. Four hours are eight half hours: now + 8 * (now - before) < 0. Two samples cost far less than a regression.
   - record: outrider:disk_filling_percent
     expr: |-
       max by (cluster, region, instance, disk) (
@@ -4698,8 +4703,8 @@ groups:
           < 8 * nomad_client_host_disk_available{cluster="demo"} offset 30m
       )
 
-  # The highest usage of a client's memory and of its disks' inodes; once a minute. A read-only image, such as a snap,
-  # has no free inode and no free space, and is left out.
+  # A client's memory usage or inode usage, whichever is higher. Recorded once a minute. A read-only image, such as a
+  # snap, has no free inode and no free space, and is left out.
   - record: outrider:client_pressure_percent
     expr: |-
       max by (cluster, region, instance) (
@@ -5059,15 +5064,11 @@ groups:
       __dashboardUid__: outrider-telemetry
       __panelId__: '189485'
 
-  # Errors do not count after an Alertmanager was down, because the other one delivers. If none does, Prometheus drops
-  # alerts. Drops do not count after a restart of Prometheus, which first has to find Alertmanager.
+  # Drops do not count after a restart of Prometheus, which drops alerts until it has found Alertmanager.
   - alert: OutriderNotificationsFailing
     expr: |-
       sum by (instance) (increase(alertmanager_notification_requests_failed_total{job="alertmanager"}[5m])) >= 3
-      or (
-        sum by (instance) (increase(prometheus_notifications_errors_total{job="prometheus"}[5m])) >= 3
-        unless on () min_over_time(up{job="alertmanager"}[10m]) == 0
-      )
+      or sum by (instance) (increase(prometheus_notifications_errors_total{job="prometheus"}[5m])) >= 3
       or (
         sum by (instance) (increase(prometheus_notifications_dropped_total{job="prometheus"}[5m])) >= 3
         and on (instance) process_start_time_seconds{job="prometheus"}

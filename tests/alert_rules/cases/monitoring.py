@@ -58,17 +58,6 @@ CASES = (
         series={_DROPPED: "_x19 0 6x100", _STARTED: "_x19 1000x101"},
         silent=(110.0, 150.0, 390.0),
     ),
-    Case(
-        alert="OutriderNotificationsFailing",
-        name="one of two Alertmanagers restarts, and much later it rejects alerts",
-        series={
-            _FAILURES[1]: then((0, 20), (6, 180), (12, 40)),
-            f"up{{{_ALERTMANAGER}}}": then((1, 18), (0, 1), (1, 221)),
-            'up{job="elsewhere",instance="x1"}': flat(0, 1_200),
-        },
-        fires=(fires(1_050.0, instance="p1"),),
-        silent=(110.0, 200.0, 390.0),
-    ),
     *(_quiet(series, then((0, 20), (2, 100))) for series in _FAILURES),
     Case(
         alert="OutriderRulesFailing",

@@ -90,6 +90,7 @@ def test_every_series_is_in_the_catalogue_and_every_entry_is_a_series(run, serve
     }
     # These servers speak no TLS; test_readers has one that does.
     missing -= {name for name in missing if name.startswith(("outrider_tls_", "outrider_credential_"))}
+    missing.remove(exporter.PEER_UNREACHABLE.name)  # test_serve has a process with peers.
 
     def all_there():
         missing.difference_update(sample.name for family in running.families() for sample in family.samples)
