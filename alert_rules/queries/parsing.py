@@ -1,5 +1,6 @@
 """Parses PromQL into a tree. No other module uses promql_parser."""
 
+import json
 import re
 from dataclasses import replace
 from functools import lru_cache
@@ -49,7 +50,9 @@ def parse_matchers(text: str) -> tuple[Matcher, ...]:
 def _parsed(text: str, variables: dict[str, str]) -> pp.Expr:
     def readable(found: re.Match[str]) -> str:
         # The parser reads escapes between backticks too, which Prometheus does not.
-        return str(Text(found[0][1:-1])) if found[0].startswith("`") else variables.get(found[0], found[0])
+        if found[0].startswith("`"):
+            return json.dumps(found[0][1:-1], ensure_ascii=False)
+        return variables.get(found[0], found[0])
 
     return pp.parse(_COMMENT_STRING_OR_VARIABLE.sub(readable, text))
 

@@ -38,6 +38,9 @@ class Text:
     value: str
 
     def __str__(self) -> str:
+        # Grafana's format `regex` inserts single backslashes, which are valid only between backticks.
+        if ":regex}" in self.value and "`" not in self.value:
+            return f"`{self.value}`"
         return json.dumps(self.value, ensure_ascii=False)
 
 

@@ -102,10 +102,11 @@ def test_any_value_of_a_matcher_survives(value, label):
         (r"up{job=~`\d+ or`}", r'up{job=~"\\d+ or"}'),
         ("up{z='`\"',a='#`'} # it's", r'up{z="`\"", a="#`"}'),
         ('rate(a{b="$__range"}[$__rate_interval] offset $__interval)[$__range:]', None),
+        ("a{b=~`${job:regex}(/.+)?`}", None),
     ],
 )
 def test_quotes_comments_and_grafanas_durations_are_read(text, expected):
-    """Strings are always printed in double quotes."""
+    """Strings get double quotes, unless Grafana puts a pattern into them."""
     assert (expected or text) == str(parse(text))
 
 
