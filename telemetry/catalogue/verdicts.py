@@ -38,7 +38,7 @@ QUORUM_AT_RISK = _verdict(
 SERVER_DOWN = _verdict(
     "outrider_verdict_server_down",
     "1 if this server has been down for longer than a restart takes. A server that times out stays at 0 while"
-    " autopilot reports it as healthy, because the exporter may be the one that is cut off.",
+    " autopilot reports it as healthy, because the exporter itself may be cut off.",
     labels=("server",),
 )
 SERVERS_SILENT = exporter_gauge(
