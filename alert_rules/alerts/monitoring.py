@@ -84,11 +84,20 @@ CONFIG_REJECTED = AlertSpec(
 NOTIFICATIONS_FAILING = AlertSpec(
     alert="OutriderNotificationsFailing",
     group=Group.MONITORING,
-    why="Drops do not count after a restart of Prometheus, which drops alerts until it has found Alertmanager.",
+    why=(
+        "Errors do not count while an Alertmanager is down or has just started, because the other one delivers. If none "
+        "does, Prometheus drops alerts. Drops do not count after a restart of Prometheus, which has to find Alertmanager."
+    ),
     expr="""
     sum by (instance) (increase(alertmanager_notification_requests_failed_total{role="alertmanager"}[$recent])) >= $failures
     or
-    sum by (instance) (increase(prometheus_notifications_errors_total{role="prometheus"}[$recent])) >= $failures
+    (
+      sum by (instance) (increase(prometheus_notifications_errors_total{role="prometheus"}[$recent])) >= $failures
+      unless on () (
+        up{role="alertmanager"}
+        unless process_start_time_seconds{role="alertmanager"} == process_start_time_seconds{role="alertmanager"} offset $events
+      )
+    )
     or
     (
       sum by (instance) (increase(prometheus_notifications_dropped_total{role="prometheus"}[$recent])) >= $failures

@@ -5064,11 +5064,19 @@ groups:
       __dashboardUid__: outrider-telemetry
       __panelId__: '189485'
 
-  # Drops do not count after a restart of Prometheus, which drops alerts until it has found Alertmanager.
+  # Errors do not count while an Alertmanager is down or has just started, because the other one delivers. If none does,
+  # Prometheus drops alerts. Drops do not count after a restart of Prometheus, which has to find Alertmanager.
   - alert: OutriderNotificationsFailing
     expr: |-
       sum by (instance) (increase(alertmanager_notification_requests_failed_total{job="alertmanager"}[5m])) >= 3
-      or sum by (instance) (increase(prometheus_notifications_errors_total{job="prometheus"}[5m])) >= 3
+      or (
+        sum by (instance) (increase(prometheus_notifications_errors_total{job="prometheus"}[5m])) >= 3
+        unless on () (
+          up{job="alertmanager"}
+          unless process_start_time_seconds{job="alertmanager"}
+            == process_start_time_seconds{job="alertmanager"} offset 10m
+        )
+      )
       or (
         sum by (instance) (increase(prometheus_notifications_dropped_total{job="prometheus"}[5m])) >= 3
         and on (instance) process_start_time_seconds{job="prometheus"}

@@ -18,6 +18,7 @@ def _quiet(name: str, values: str) -> Case:
         name=f"two of {name}",
         series={name: values, _STARTED: flat(1_000, 600)},
         silent=(200.0, 390.0, 500.0),
+        alone=True,
     )
 
 
@@ -35,6 +36,7 @@ CASES = (
             series={series: then((0, 80), (2, 6), (4, 6), (6, 120)), _STARTED: flat(1_000, 1_000)},
             fires=(fires(500.0),),
             silent=(395.0, 900.0),
+            alone=True,
         )
         for series in _FAILURES
     ),
@@ -57,6 +59,19 @@ CASES = (
         name="a Prometheus is watched first while it drops",
         series={_DROPPED: "_x19 0 6x100", _STARTED: "_x19 1000x101"},
         silent=(110.0, 150.0, 390.0),
+    ),
+    Case(
+        alert="OutriderNotificationsFailing",
+        name="an Alertmanager restarts between two scrapes, rejects alerts much later, and then stops",
+        series={
+            _FAILURES[1]: then((0, 200), (6, 200), (12, 80), (18, 40)),
+            f"up{{{_ALERTMANAGER}}}": then((1, 480), (0, 40)),
+            f"process_start_time_seconds{{{_ALERTMANAGER}}}": then((1, 200), (1_000, 280)) + " stale",
+            'up{job="elsewhere",instance="x1"}': flat(0, 2_600),
+        },
+        fires=(fires(2_050.0, instance="p1"),),
+        silent=(1_010.0, 1_290.0, 2_450.0),
+        alone=True,
     ),
     *(_quiet(series, then((0, 20), (2, 100))) for series in _FAILURES),
     Case(
