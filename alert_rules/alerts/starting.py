@@ -14,14 +14,13 @@ from telemetry.judging import alerts, figures
 from telemetry.judging.figures import ROUND_SECONDS
 from telemetry.nomad.source import LIST_SECONDS
 
-_READ = Onset(scrapes=1, seconds=ROUND_SECONDS)
 _PLACE = "(cluster {{ $labels.cluster }}, region {{ $labels.region }})"
 _NO_PLACEMENTS = "Nomad does not place new allocations or replace failed allocations. Running tasks keep running."
 
 KEYRING = decided(
     alerts.KEYRING_BROKEN,
     group=Group.STARTING,
-    onset=_READ,
+    onset=Onset(scrapes=1, seconds=ROUND_SECONDS),
     hold_why="Longer than two reads. A server needs a moment to decrypt its keys after a start or a key rotation.",
     summary=f"A root key is missing from the keyring of Nomad server {{{{ $labels.server }}}} {_PLACE}.",
     description=f"""
@@ -38,7 +37,6 @@ KEYRING = decided(
 BROKER_PAUSED = decided(
     figures.BROKER_PAUSED,
     group=Group.STARTING,
-    onset=_READ,
     hold_why="Operators pause the broker for a moment to delete evaluations.",
     summary=f"Nomad has stopped scheduling because the evaluation broker is paused {_PLACE}.",
     description=f"""

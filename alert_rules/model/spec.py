@@ -22,6 +22,7 @@ from alert_rules.texts.views import CLUSTER, JOB, Also, On, View
 from telemetry.catalogue.metric import Unit
 from telemetry.judging import alerts as judging
 from telemetry.judging.definition import Alert
+from telemetry.judging.figures import FIGURES, ROUND_SECONDS
 from telemetry.scrape.duration import format_duration
 from telemetry.shared.nomad_version import OLDEST_NOMAD, is_older
 
@@ -264,6 +265,8 @@ def decided(alert: Alert, **fields: Any) -> AlertSpec:
     implied: dict[str, Any] = {} if alert.has_fallback else {"oldest_nomad": None, "works_with_exporter": True}
     if "job" in alert.subject:
         implied |= {"dashboard": JOB, "special": replace(fields.pop("special", Special()), is_owned=True)}
+    if any(figure.alert is alert for figure in FIGURES):
+        implied["onset"] = Onset(scrapes=1, seconds=ROUND_SECONDS)
     severity = Severity.CRITICAL if alert.is_critical else Severity.WARNING
     return AlertSpec(alert=alert.name, severity=severity, hold_seconds=alert.hold_seconds, **implied, **fields)
 

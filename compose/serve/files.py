@@ -3,7 +3,6 @@
 import os
 import stat
 from collections.abc import Iterator
-from importlib.resources import files
 from pathlib import Path
 from urllib.parse import urlsplit
 
@@ -13,6 +12,7 @@ from compose.settings.file import Settings
 from compose.settings.serve import ServeSettings, is_loopback
 from compose.settings.topology import credential_name, read_consuls
 from compose.settings.yaml_reader import read_sections
+from telemetry.nomad.source import Source
 
 POLICY_NAME = "outrider"
 POLICY_FILE = "policy.hcl"
@@ -63,8 +63,24 @@ UMask=0077
 [Install]
 WantedBy=multi-user.target
 """
-_NAMESPACES = 'namespace "*" {\n  policy = "read"\n'
+_POLICY_HEAD = """\
+# The rights that `outrider serve`, `configure`, `check` and `top` need.{reads_only}
+#   nomad acl policy apply outrider policy.hcl
+#   nomad acl token create -name outrider -policy outrider -global > nomad-token
+"""
 _LOGS = '\n  # For serve.history.logs in outrider.yaml.\n  capabilities = ["read-logs"]\n'
+_NAMESPACES = """\
+namespace "*" {{
+  policy = "read"
+{logs}
+  # Paths and times, without values: an incident can then name the variable that was changed.
+  variables {{
+    path "*" {{
+      capabilities = ["list"]
+    }}
+  }}
+}}
+"""
 _CREDENTIALS = (
     "# systemd copies these files as root when the service starts. outrider-renew.path follows their changes.\n"
 )
@@ -85,7 +101,6 @@ Type=oneshot
 ExecStart=/usr/bin/env sleep 5
 ExecStart=/usr/bin/env systemctl try-restart outrider-serve
 """
-_READS_ONLY = " None of them can change anything."
 _TEST_JOB = """
 # The test job: `outrider serve` may run and stop any job in this namespace, and in no other. Create the namespace first:
 #   nomad namespace apply {namespace}
@@ -104,15 +119,15 @@ namespace "{namespace}" {{
 
 def policy_text(serve: ServeSettings | None = None) -> str:
     """Return the ACL policy that all commands need. It allows logs and the test job only if *serve* uses them."""
-    text = files("compose.exporter").joinpath(POLICY_FILE).read_text(encoding="utf-8")
-    keeps_logs = serve is not None and serve.history.logs
-    if keeps_logs:
-        text = text.replace(_NAMESPACES, _NAMESPACES + _LOGS)
-    if serve is None or serve.test_job is None:
+    keeps_logs, test_job = serve is not None and serve.history.logs, serve.test_job if serve else None
+    rules = dict.fromkeys(each.policy for each in Source if each.policy not in {"none", Source.JOBS.policy})
+    text = _POLICY_HEAD.format(reads_only="" if test_job else " None of them can change anything.")
+    text += "".join(rule.replace("{ ", "{\n  ").replace(" }", "\n}") + "\n\n" for rule in rules)
+    text += _NAMESPACES.format(logs=_LOGS if keeps_logs else "")
+    if test_job is None:
         return text
     # Nomad applies only the closest match, so this block repeats the rights of `namespace "*"`.
-    more = ', "read-logs"' if keeps_logs else ""
-    return text.replace(_READS_ONLY, "") + _TEST_JOB.format(namespace=serve.test_job.namespace, more=more)
+    return text + _TEST_JOB.format(namespace=test_job.namespace, more=', "read-logs"' if keeps_logs else "")
 
 
 def serve_files(settings: Settings) -> dict[str, str]:

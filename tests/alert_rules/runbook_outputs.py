@@ -7,6 +7,8 @@ import re
 from dataclasses import dataclass
 
 from alert_rules.alerts import BY_NAME
+from alert_rules.runbooks import RunbookError, parse_runbook, runbook_page
+from alert_rules.runbooks.pages import runbook_names
 
 NOTHING = r"\A\s*\Z"
 ZERO = r"=> 0 @"
@@ -57,20 +59,34 @@ _ANSWERS = Output(r"^200$", r"^(000|503)$")
 _ERRORS = Output(NOTHING, r'^"lastError":"', is_timed=True)
 _EXIT = Output(bad=r"Exit Code: 1\b")
 
-OUTPUTS = {
+
+def _from_the_pages():
+    """Yield the checks whose line "Good:" says exactly what to expect."""
+    for look in (look for name in runbook_names() for look in _looks(name)):
+        if look.good == "no output.":
+            yield look.title, _LISTS
+        elif quoted := re.match(r"the output contains `([^`]+)`", look.good or ""):
+            yield look.title, Output(re.escape(quoted[1]))
+
+
+def _looks(alert):
+    try:
+        return parse_runbook(alert, runbook_page(alert)).runnable
+    except RunbookError:
+        return ()  # `runbook_rules.problems` reports it.
+
+
+OUTPUTS = dict(_from_the_pages()) | {
     # Servers.
     "Raft peers": Output(r"(leader|follower) +true", r"No cluster leader|follower +false"),
     "Server health": Output(r"^Healthy: true", r'"Healthy":false', is_timed=True),
     "Failures tolerated": Output(r"FailureTolerance: [1-9]", r'FailureTolerance"?: ?0', is_timed=True),
-    "Servers that Prometheus cannot scrape": _LISTS,
-    "Agents that Prometheus cannot scrape": _LISTS,
     "Missing servers": _COUNTS,
     "Surplus servers": _COUNTS,
     "Expected servers": Output(r"=> [1357] @", r"=> ([24689]|[0-9]{2}) @"),
     "Leaders": Output(SERIES, r"=>.*\n.*=>"),
     "Leaders of the other regions": Output(rf"{NOTHING}|{POSITIVE}", ZERO),
     "Failed elections": _EVENTS,
-    "Server restarts": _LISTS,
     "Lost leases": _EVENTS,
     "Servers that lost the lease": _EVENTS,
     "Last contact with the followers": Output(limit=200),
@@ -79,7 +95,6 @@ OUTPUTS = {
     "Disk latency of the followers": Output(limit=50),
     "Busy share of the Raft threads": _above("NomadRaftSaturated", "share"),
     "Entries since the last snapshot": _above("NomadRaftLogGrowing", "entries"),
-    "Age of the last replication": _LISTS,
     "Versions in use": Output(SERIES, r"=>.*\n.*=>"),
     "Version of each server": Output(r" alive "),
     # Gossip.
@@ -89,19 +104,15 @@ OUTPUTS = {
     "Live members that each server sees": Output(r"=> 3 @", r"=> [12] @"),
     # Agents and their metrics.
     "Metrics of the agent": Output(r"^nomad_runtime_alloc_bytes", r"connection refused|415"),
-    "Certificates that expire soon": _LISTS,
-    "CA certificates that expire soon": _LISTS,
     "Share of descriptors in use": _above("NomadFileDescriptorsLow", "share"),
     "Scrapes of the servers": _IS_UP,
     "Scrape errors": _ERRORS,
-    "Servers without Raft metrics": _LISTS,
     "Changes that Prometheus sees": Output(POSITIVE, ZERO, is_timed=True),
     "Changes between two requests": Output(r"^ *1 nomad_", r"^ *2 nomad_"),
     "Scrape duration": Output(limit=0.5),
     "Number of series": Output(limit=50_000),
     # Clients.
     "Clients": Output(r" ready$", r" (down|disconnected)$"),
-    "Clients that Prometheus cannot scrape": _LISTS,
     "Eligibility of the clients": Output(r" eligible ", r" ineligible "),
     "Events of the client": Output(r"Node registered", r"Node drain strategy set|Node marked as ineligible"),
     "Missed heartbeats": _EVENTS,
@@ -114,19 +125,9 @@ OUTPUTS = {
     "Inode usage": Output(SERIES),
     "Unallocated memory": Output(POSITIVE),
     "Unallocated CPU": Output(POSITIVE),
-    "Agents that cannot update Consul": _LISTS,
-    "Allocations that block a drain": _LISTS,
-    "Servers with a missing key": _LISTS,
-    "State of the broker": _LISTS,
     "Evaluations that wait for a worker": Output(ZERO, POSITIVE, is_timed=True),
-    "Unhealthy drivers": _LISTS,
     "Status of the client": Output(r"Node registered"),
-    "Jobs without secrets": _LISTS,
-    "Failed step of the test job": _LISTS,
-    "Denied test job": _LISTS,
     "Memory of the servers": Output(SERIES),
-    "Missing controllers and nodes": _LISTS,
-    "Unschedulable volumes": _LISTS,
     "Status of the plugin": Output(r"no plugins with prefix or ID"),
     # Scheduling.
     "Blocked evaluations": _COUNTS,
@@ -134,26 +135,13 @@ OUTPUTS = {
     "Pending evaluations": Output(r"No evals found", r" pending ", is_timed=True),
     "Failed evaluations": Output(r"No evals found", r" failed ", is_timed=True),
     "Recent evaluations": Output(r" complete "),
-    "Placement failures": _LISTS,
     "Queue length": _above("NomadEvaluationBacklog", "evaluations"),
     "Evaluations in progress": Output(ZERO, POSITIVE, is_timed=True),
     "Scheduling time": _above("NomadSchedulingSlow", "limit"),
     "Plan queue": _above("NomadPlanQueueBacklog", "plans"),
-    "Rejections by client": _LISTS,
     # Jobs.
     "Most likely cause": Output(r" has been healthy since ", r"^Cause .* exited with code 1\."),
-    "Skipped jobs": _LISTS,
-    "Credentials that expire soon": _LISTS,
-    "History problems": _LISTS,
     "Groups that are down": _LISTS,
-    "Failing tasks": _LISTS,
-    "Failing services": _LISTS,
-    "Sidecars that are down": _LISTS,
-    "Missing allocations": _LISTS,
-    "Unknown allocations": _LISTS,
-    "Tasks that were killed": _LISTS,
-    "Time at the maximum": _LISTS,
-    "Waiting time": _LISTS,
     "Memory of the tasks": Output(rf"{NOTHING}|=> 0", r"=> (0\.9|1)"),
     "Memory of each allocation": Output(r"alloc_id=.* => [0-9]"),
     "Throttled periods": Output(rf"{NOTHING}|{ZERO}"),
@@ -169,10 +157,7 @@ OUTPUTS = {
     "Health checks": Output(bad=r"^(Name|Output) += |^Status += +failure"),
     "Deployment": _LISTS,
     "Latest deployment": Output(r"^Description += Deployment completed", r"^Description += Deployment is running"),
-    "Failed runs": _LISTS,
-    "Waiting runs": _LISTS,
     "Duration of the run": _LISTS,
-    "Delay of the start": _LISTS,
     "Status of the failed run": Output(bad=r" run +failed "),
     "Status of the waiting run": Output(bad=r"\* (Dimension|Resources|Constraint)"),
     "Unfinished run": Output(bad=r"^ID += .*/periodic-"),
@@ -184,15 +169,10 @@ OUTPUTS = {
     "Scrapes of the Prometheus servers": _IS_UP,
     "Health of the exporter": _ANSWERS,
     "Readiness of the process": _ANSWERS,
-    "Why the exporter cannot read the jobs": _LISTS,
-    "Requests that Nomad denies": _LISTS,
-    "Exporters with a limited token": _LISTS,
     "Watched namespaces": Output(r'namespace="(default|shop)"'),
     "Last reload": _IS_UP,
     "Failed rule evaluations": _COUNTS,
     "Errors of the rules": _ERRORS,
-    "Failures from Alertmanager to receivers": _LISTS,
-    "Failures from Prometheus to Alertmanager": _LISTS,
     "Watchdog in Prometheus": Output(r"=> 1 @", r"query error"),
     "Watchdog in Alertmanager": Output(r"^Watchdog .* active", r"amtool: error"),
 }

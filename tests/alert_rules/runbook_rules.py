@@ -1,9 +1,7 @@
 """The rules for a runbook. `problems` names every rule that the page of an alert breaks."""
 
-import json
 import re
 from functools import cache
-from pathlib import Path
 
 from alert_rules.alerts import BY_NAME
 from alert_rules.choices.settings import Severity
@@ -14,15 +12,12 @@ from alert_rules.queries.tree import (
     selectors,
 )
 from alert_rules.runbooks import RunbookError, parse_runbook, runbook_page
-from alert_rules.runbooks.older_commands import NEWER_COMMANDS
 from alert_rules.runbooks.pages import own_labels, runbook_names, source
 from alert_rules.runbooks.subject import LABELS, VARIABLES
 from telemetry.jobs.owner import PREFIX, SETTINGS
 from telemetry.shared.nomad_version import is_older
+from tests.alert_rules.nomad_commands import RELEASES, first_release
 from tests.alert_rules.runbook_outputs import OUTPUTS
-
-COMMANDS = "tests/golden/nomad-commands.json"
-"""For each command and flag, the first of some released Nomads whose `nomad COMMAND -help` has it."""
 
 _QUERY = re.compile(r"""promtool query instant \$PROMETHEUS (['"])(.+?)\1""", re.DOTALL)
 _OF_WATCHERS = re.compile(r'(prometheus|alertmanager)_|up\{job="(prometheus|alertmanager)"\}')
@@ -115,23 +110,21 @@ def _namespaces(page):
 def _outputs(page):
     for look in page.runnable:
         if look.title not in OUTPUTS:
-            yield f"no test judges the check {look.title!r}: add it to tests/alert_rules/runbook_outputs.py"
+            yield (
+                f"no test judges the check {look.title!r}: write 'Good: no output.' or 'Good: the output contains `TEXT`.',"
+                " or add patterns to tests/alert_rules/runbook_outputs.py"
+            )
 
 
 def _versions(page):
-    known = json.loads((Path(__file__).parents[2] / COMMANDS).read_text())
-    releases = known["versions"]
-    for section in page.sections.values():
-        for text in nomad_commands(section):
-            words = re.match(r"[a-z-]+(?: [a-z][a-z-]*(?![\w.]))*", text)[0]
-            for command in (words, *(f"{words} {flag}" for flag in re.findall(r" (-[a-z][a-z-]*)", text))):
-                first = known["first"].get(command)
-                newer = [each for each in NEWER_COMMANDS if f"nomad {command}".startswith(each.command)]
-                if first is None:
-                    yield f"add the oldest Nomad that has `nomad {command}` to {COMMANDS}"
-                elif first != releases[0] and not any(
-                    is_older(releases[releases.index(first) - 1], each.oldest_nomad)
-                    and not is_older(first, each.oldest_nomad)
-                    for each in newer
-                ):
-                    yield f"`nomad {command}` needs Nomad {first}: say what to do before that, in older_commands.py"
+    noted = re.findall(r"Before\s+Nomad\s+(\d+\.\d+)", page.text)
+    for text in nomad_commands("\n".join(page.sections.values())):
+        words = re.match(r"[a-z-]+(?: [a-z][a-z-]*(?![\w.]))*", text)[0]
+        for flag in ("", *re.findall(r" (-[a-z][a-z-]*)", text)):
+            first, command = first_release(words, flag), f"nomad {words} {flag}".strip()
+            if first is None:
+                yield f"no Nomad up to {RELEASES[-1]} has `{command}`: correct it, and write placeholders in capitals"
+            elif first != RELEASES[0] and not any(
+                is_older(RELEASES[RELEASES.index(first) - 1], each) and not is_older(first, each) for each in noted
+            ):
+                yield f"`{command}` needs Nomad {first}: add a sentence 'Before Nomad {first.rpartition('.')[0]}, ...'"

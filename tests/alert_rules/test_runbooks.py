@@ -57,7 +57,7 @@ def test_every_page_keeps_the_rules():
         ('group="$GROUP"', 'group="$TEAM"', "nothing sets $TEAM"),
         ("### Health checks", "### Checks", "no test judges the check 'Checks'"),
         ("## Silence\n", "## Silence\n```sh\namtool silence add -d 1h\n```\n", "give no command that silences it"),
-        ("nomad job history", "nomad job future", "add the oldest Nomad that has `nomad job future`"),
+        ("nomad job history", "nomad job future", "has `nomad job future`: correct it"),
     ],
 )
 def test_a_broken_rule_is_named(monkeypatch, old, new, problem):

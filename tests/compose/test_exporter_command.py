@@ -14,6 +14,7 @@ from click.testing import CliRunner
 from agent.cli.agent_info import agent_info
 from compose.commands.exporter import exporter_command
 from compose.lab.local.settings import default_agent_command
+from compose.serve.files import policy_text
 from compose.settings.topology import load_regions
 from compose.settings.yaml_reader import SettingsError
 from telemetry.nomad.source import Source
@@ -238,6 +239,7 @@ def test_the_policy_that_is_shipped_allows_every_source():
     rules = {" ".join(rule.split()) for rule in re.findall(r'\w+(?: "\*")? \{[^}]*\}', policy)}
 
     assert {source.policy for source in Source} - {"none"} == rules
+    assert policy_text() == (FOLDER / "policy.hcl").read_text(), "run `make generated`"
 
 
 def test_the_unit_that_is_shipped_starts_what_there_is():
