@@ -37,7 +37,7 @@ KEYS = {
     "A log that is read from its end with offset 0 has only new output": lambda key, _: re.fullmatch(
         r"logs/.*&offset=0&origin=end", key
     ),
-    "The checks of an allocation without any are `{}`": lambda key, state: (
+    "For an allocation without checks, the API answers `{}`": lambda key, state: (
         state.get(key) == "0 null\n" and key.startswith("checks ")
     ),
     "`resources.secrets` is part of the task's memory": lambda key, state: (
@@ -48,7 +48,7 @@ KEYS = {
         key in {"Evaluation.ClassEligibility", "Evaluation.NodeID"}
     ),
     "In an event, a job's `Payload` is as in the API": lambda key, _: key == "Job.Payload",
-    "A task's folders and files belong to its user, and the shared folders to the agent's": lambda key, _: (
+    "A task's folders and files belong to its user, and the shared folders belong to the agent's user": lambda key, _: (
         key.startswith("owner of ")
     ),
     "Only the task's user and root can open `secrets/`": lambda key, _: re.fullmatch(
@@ -115,7 +115,7 @@ ENDS = {
         re.search("Preserve|'Scaling': {", str(steps[-1].arguments))
         and nomad.get("job0/job/Version") != ours.get("job0/job/Version") == state.get("job0/job/Version")
     ),
-    "An evicted allocation is placed again also while canaries wait": lambda _, state, nomad, __: (
+    "An evicted allocation is placed again even while canaries wait": lambda _, state, nomad, __: (
         "evict" in nomad.values() and _awaits_promotion(state)
     ),
     "A changed `kill_signal` applies at once": lambda steps, _, nomad, ours: (
