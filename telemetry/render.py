@@ -30,8 +30,8 @@ any of them. A name with braces stands for several metrics, one for each word in
 - Series named `outrider_*` use base units and never expire. The exporter exports only the values that it can read,
   so a server's Raft and gossip series disappear while that server does not answer.
 - Prometheus adds the target labels, such as `cluster`, `region`, `role`, `instance` and `job`. The tables omit them.
-- The **Series** column says how many series one agent exports for each name. `telemetry.catalogue.cardinality` computes
-  the total for a cluster of a given size. Each series of a summary has five samples.
+- The **Series** column says how many series one agent exports for each name, or the exporter for one region.
+  `telemetry.catalogue.cardinality` computes the total for a cluster of a given size. Each series of a summary has five samples.
 - Nomad exports each series about a Raft peer twice: with the label `peer_id`, and with the peer's ID in the name. Drop the
   second form in your scrape configuration.
 - *Nomad only* marks a metric that Nomad exports and Outrider's agent does not. One of these reasons follows it:
@@ -92,8 +92,11 @@ def labels_in_words(metric: Metric) -> list[str]:
 
 
 def series_in_words(metric: Metric) -> str:
-    """Describe how many series of *metric* one agent exports per expanded name."""
-    return per(metric).value + ("; with ACLs, 1 for each caller" if metric.labelled_by_caller else "")
+    """Describe how many series of *metric* one agent or exporter exports per expanded name."""
+    words = per(metric).value
+    if Role.EXPORTER in metric.exporter and (of_exporter := per(metric, Role.EXPORTER)) is not per(metric):
+        return f"{words}; from the exporter, {of_exporter.value}"
+    return words + ("; with ACLs, 1 for each caller" if metric.labelled_by_caller else "")
 
 
 def newer_in_words(metric: Metric) -> str:

@@ -8,6 +8,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, fields
 from enum import Enum
 
+from telemetry.catalogue import conditions, exporter, outrider, verdicts, workload
 from telemetry.catalogue.metric import Kind, Metric, Role
 
 LINES_OF_A_SAMPLE = 5
@@ -50,6 +51,11 @@ class Per(Enum):
     MEMBER_STATE = "1 for each state"
     SCHEDULER = "1 for each type of scheduler"
     SINK = "1 for each kind of sink"
+    SERVER = "1 for each server"
+    JOB = "at most 1 for each job"
+    WATCHED_GROUP = "at most 1 for each task group"
+    WATCHED_CLIENT = "at most 1 for each client"
+    ALERT = "1 for each open alert"
     OTHER = "1 for each set of labels"
 
 
@@ -82,9 +88,16 @@ class ClusterSize:
                 raise ValueError(f"{each.name} is {getattr(self, each.name)}; it cannot be negative")
 
 
-def per(metric: Metric) -> Per:
-    """Return the dimension that the series count of *metric* grows with."""
+def per(metric: Metric, role: Role = Role.AGENT) -> Per:
+    """Return the dimension that the series count of *metric* grows with.
+
+    *role* matters only for a metric that both an agent and the exporter export.
+    """
     labels = set(metric.labels)
+    if Role.EXPORTER in (role, metric.exporter):
+        return _EXPORTER_EXCEPTIONS.get(metric) or _OF_AN_EXPORTER.get(frozenset(labels - _DETAILS), Per.OTHER)
+    if metric.exporter is Role.FOREIGN:
+        return Per.OTHER if labels else Per.AGENT
     if Role.CLIENT in metric.exporter:
         # Node labels have a single value per client.
         for label, what in _OF_A_CLIENT:
@@ -122,6 +135,39 @@ _OF_A_SERVER = (
     ("type", Per.SCHEDULER),
 )
 
+_DETAILS = {"version", "team", "severity", "runbook", "together", "cause"}
+"""Labels of the exporter that describe a series and do not add series."""
+_OF_AN_EXPORTER: dict[frozenset[str], Per] = {
+    frozenset(): Per.AGENT,
+    frozenset({"server"}): Per.SERVER,
+    frozenset({"client", "node_id"}): Per.WATCHED_CLIENT,
+    frozenset({"namespace", "job"}): Per.JOB,
+    frozenset({"namespace", "job", "task_group"}): Per.WATCHED_GROUP,
+}
+"""The labels must match exactly, because any further label can multiply the series."""
+_EXPORTER_EXCEPTIONS = {
+    # These are read once for the region. Their label `server` names only one server.
+    exporter.AUTOPILOT_HEALTHY: Per.AGENT,
+    exporter.AUTOPILOT_FAILURE_TOLERANCE: Per.AGENT,
+    exporter.AUTOPILOT_MEMBER: Per.SERVER,
+    outrider.NODES_DRAINING: Per.AGENT,
+    # The further labels of these have one value at a time, such as the last failed run.
+    verdicts.ALERT: Per.ALERT,
+    verdicts.SERVERS_SILENT: Per.AGENT,
+    conditions.TEST_JOB_DENIED: Per.AGENT,
+    conditions.DRAIN_ALLOCATIONS: Per.WATCHED_CLIENT,
+    workload.NAME: Per.JOB,
+    workload.RUNS_FAILED: Per.JOB,
+    workload.RUN_WAITING_SECONDS: Per.JOB,
+    workload.CHANGE_DEADLINE: Per.WATCHED_GROUP,
+    workload.STATE_SECONDS: Per.WATCHED_GROUP,
+    workload.MISSING: Per.WATCHED_GROUP,
+    workload.UNPLACED: Per.WATCHED_GROUP,
+    workload.UNUSABLE: Per.WATCHED_GROUP,
+    workload.TEMPLATE_LOOP_SECONDS: Per.WATCHED_GROUP,
+    workload.FAILURES: Per.WATCHED_GROUP,
+}
+
 
 def series(metric: Metric, size: ClusterSize, role: Role = Role.AGENT) -> int | None:
     """Return how many series of *metric* one process exports at this cluster size, or None if that is unbounded.
@@ -148,12 +194,15 @@ def series(metric: Metric, size: ClusterSize, role: Role = Role.AGENT) -> int | 
         Per.MEMBER_STATE: _MEMBER_STATES,
         Per.SCHEDULER: _SCHEDULERS,
         Per.SINK: _SINKS,
-    }.get(per(metric))
+        Per.SERVER: size.servers,
+        Per.JOB: size.jobs,
+        Per.WATCHED_GROUP: size.jobs,
+        Per.WATCHED_CLIENT: size.clients,
+    }.get(per(metric, role))
     if many is None:
         return None
     states = size.node_states if _STATUS in metric.labels else 1
-    servers = size.servers if role is Role.EXPORTER and "server" in metric.labels else 1
-    return many * max(1, len(metric.expansions)) * states * servers
+    return many * max(1, len(metric.expansions)) * states
 
 
 def lines(metric: Metric, size: ClusterSize) -> int:

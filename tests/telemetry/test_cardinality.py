@@ -19,6 +19,7 @@ from telemetry.catalogue import (
     rpc,
 )
 from telemetry.catalogue.cardinality import ClusterSize, Per, lines, per, series, total_lines
+from telemetry.render import series_in_words
 from telemetry.shared.scraped import read_exposition
 from tests.telemetry.both_ways import series_by_name
 
@@ -70,6 +71,35 @@ def test_the_labels_say_how_many_series_a_metric_has(metric, counted_by, size, r
     """Peers, task groups, triggers, tasks and cores are told apart."""
     assert counted_by is per(metric)
     assert expected == series(metric, ClusterSize(**({"servers": 3} | size)), role)
+
+
+@pytest.mark.parametrize(
+    ("name", "words"),
+    [
+        ("outrider_raft_term", "1; from the exporter, 1 for each server"),
+        ("outrider_server_info", "1 for each server"),
+        ("outrider_autopilot_member", "1 for each server"),
+        ("outrider_autopilot_healthy", "1"),
+        ("outrider_nodes_draining", "1"),
+        ("outrider_job_late_seconds", "at most 1 for each job"),
+        ("outrider_job_runs_failed", "at most 1 for each job"),
+        ("outrider_job_down", "at most 1 for each task group"),
+        ("outrider_job_sidecars_down", "1 for each set of labels"),
+        ("outrider_driver_unhealthy", "1 for each set of labels"),
+        ("outrider_alert", "1 for each open alert"),
+        ("ALERTS", "1 for each set of labels"),
+    ],
+)
+def test_the_manual_counts_the_exporters_series_for_the_whole_region(name, words):
+    """A label such as `server` or `job` does not mean the same as in an agent's metrics."""
+    assert words == series_in_words(find(name).metric)
+
+
+def test_no_metric_of_the_exporter_is_counted_like_a_servers():
+    """The exporter has no Raft peers, and its label `job` does not mean a blocked evaluation."""
+    found = {per(metric) for metric in CATALOGUE if metric.exporter is Role.EXPORTER}
+
+    assert {Per.AGENT, Per.SERVER, Per.JOB, Per.WATCHED_GROUP, Per.WATCHED_CLIENT, Per.ALERT, Per.OTHER} == found
 
 
 def test_a_summary_has_five_lines_a_series_and_a_histogram_three_beside_its_buckets():
