@@ -58,20 +58,20 @@ class Webhook:
 
     url: Annotated[
         str | None,
-        Option("Where to post; a URL with a secret in it goes into url_file.", "http://10.0.0.5:9095/", is_url=True),
+        Option("The URL to post to. If it holds a secret, use url_file.", "http://10.0.0.5:9095/", is_url=True),
     ] = None
     url_file: Annotated[
         str | None,
         Option("File that holds the URL.", "/etc/alertmanager/hook-url", since=Version(0, 28), instead_of="url"),
     ] = None
     token_file: Annotated[
-        str | None, Option("File with a bearer token that is sent along.", "/etc/alertmanager/hook-token")
+        str | None, Option("File with a bearer token for each request.", "/etc/alertmanager/hook-token")
     ] = None
     username: Annotated[str | None, Option("Name for basic authentication.", "outrider", instead_of="token_file")] = (
         None
     )
     password_file: Annotated[
-        str | None, Option("File with its password.", "/etc/alertmanager/hook-password", instead_of="token_file")
+        str | None, Option("File with the user's password.", "/etc/alertmanager/hook-password", instead_of="token_file")
     ] = None
 
     def __post_init__(self) -> None:
@@ -89,14 +89,14 @@ class Webhook:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Email:
-    """A mailbox, by way of an SMTP server; subject, HTML and plain text come from outrider.tmpl."""
+    """Sends e-mail through an SMTP server. The subject, HTML and plain text come from outrider.tmpl."""
 
     kind: ClassVar[str] = "email"
     takes_heartbeat: ClassVar[bool] = True
     since: ClassVar[Version] = Version(0, 1)
 
     to: Annotated[str, Option("Addresses, separated by commas.", "oncall@example.com")]
-    sender: Annotated[str, Option("The address it comes from.", "outrider@example.com", key="from")]
+    sender: Annotated[str, Option("The sender's address.", "outrider@example.com", key="from")]
     smarthost: Annotated[str, Option("host:port of the SMTP server.", "smtp.example.com:587")]
     username: Annotated[str | None, Option("Name to log in with.", "outrider")] = None
     password_file: Annotated[
@@ -104,7 +104,7 @@ class Email:
         Option("File with the password; needs username.", "/etc/alertmanager/smtp-password", since=Version(0, 25)),
     ] = None
     require_tls: Annotated[
-        bool, Option("Refuse to send without STARTTLS. Port 465 always has TLS, and needs none.", True)
+        bool, Option("Refuse to send without STARTTLS. Port 465 always uses TLS, and needs no STARTTLS.", True)
     ] = True
 
     def __post_init__(self) -> None:
@@ -116,7 +116,7 @@ class Email:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Slack:
-    """A Slack channel, by way of an incoming webhook."""
+    """A Slack channel, through an incoming webhook."""
 
     kind: ClassVar[str] = "slack"
     takes_heartbeat: ClassVar[bool] = False
@@ -125,12 +125,12 @@ class Slack:
     api_url_file: Annotated[
         str, Option("File with the URL of the incoming webhook.", "/etc/alertmanager/slack-url", since=Version(0, 22))
     ]
-    channel: Annotated[str | None, Option("Channel or user, where the webhook leaves the choice.", "#nomad")] = None
+    channel: Annotated[str | None, Option("Channel or user, if the webhook lets you choose.", "#nomad")] = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PagerDuty:
-    """A PagerDuty service, by its Events API v2; one group of alerts is one incident, resolved with it."""
+    """A PagerDuty service, through the Events API v2. Each alert group opens and resolves one PagerDuty incident."""
 
     kind: ClassVar[str] = "pagerduty"
     takes_heartbeat: ClassVar[bool] = False
@@ -141,15 +141,15 @@ class PagerDuty:
     ]
     url: Annotated[
         str | None,
-        Option("The API, where it is not the usual one.", "https://events.eu.pagerduty.com/v2/enqueue", is_url=True),
+        Option("The API's URL, if not the default.", "https://events.eu.pagerduty.com/v2/enqueue", is_url=True),
     ] = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Opsgenie:
-    """An Opsgenie team, or one of Jira Service Management; critical alerts are P1, warnings P3.
+    """A team in Opsgenie or Jira Service Management. Critical alerts are P1, and warnings are P3.
 
-    Atlassian ends Opsgenie in April 2027. The alerts of Jira Service Management take the same requests at another
+    Atlassian ends Opsgenie in April 2027. Jira Service Management accepts the same requests at another
     address: set api_url to `https://api.atlassian.com/jsm/ops/integration/`.
     """
 
@@ -166,9 +166,9 @@ class Opsgenie:
         ),
     ]
     api_url: Annotated[
-        str | None, Option("The API, where it is not the usual one.", "https://api.eu.opsgenie.com/", is_url=True)
+        str | None, Option("The API's URL, if not the default.", "https://api.eu.opsgenie.com/", is_url=True)
     ] = None
-    responders: Annotated[tuple[str, ...], Option("Names of the teams that it is assigned to.", ["platform"])] = ()
+    responders: Annotated[tuple[str, ...], Option("The teams to assign the alert to.", ["platform"])] = ()
 
     @property
     def retired(self) -> str:
@@ -183,7 +183,7 @@ class Opsgenie:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MsTeams:
-    """A Microsoft Teams channel, by way of an Office 365 connector; Microsoft has retired these: use msteamsv2."""
+    """A Microsoft Teams channel, through an Office 365 connector. Microsoft has retired connectors, so use msteamsv2."""
 
     kind: ClassVar[str] = "msteams"
     takes_heartbeat: ClassVar[bool] = False
@@ -204,7 +204,7 @@ class MsTeams:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MsTeamsV2:
-    """A Microsoft Teams channel or chat, by way of a workflow (Power Automate)."""
+    """A Microsoft Teams channel or chat, through a workflow (Power Automate)."""
 
     kind: ClassVar[str] = "msteamsv2"
     takes_heartbeat: ClassVar[bool] = False
@@ -217,7 +217,7 @@ class MsTeamsV2:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Discord:
-    """A Discord channel, by way of its webhook."""
+    """A Discord channel, through its webhook."""
 
     kind: ClassVar[str] = "discord"
     takes_heartbeat: ClassVar[bool] = False
@@ -230,7 +230,7 @@ class Discord:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Telegram:
-    """A Telegram chat or group, by way of a bot."""
+    """A Telegram chat or group, through a bot."""
 
     kind: ClassVar[str] = "telegram"
     takes_heartbeat: ClassVar[bool] = False
@@ -239,24 +239,24 @@ class Telegram:
     bot_token_file: Annotated[
         str, Option("File with the bot's token.", "/etc/alertmanager/telegram-token", since=Version(0, 26))
     ]
-    chat_id: Annotated[int, Option("Number of the chat; that of a group is negative.", -1001234567890)]
-    message_thread_id: Annotated[
-        int | None, Option("Number of the topic within a group.", 17, since=Version(0, 28))
-    ] = None
+    chat_id: Annotated[int, Option("The chat's ID. A group's ID is negative.", -1001234567890)]
+    message_thread_id: Annotated[int | None, Option("The ID of a topic within a group.", 17, since=Version(0, 28))] = (
+        None
+    )
     api_url: Annotated[
-        str | None, Option("The API, where it is not the usual one.", "https://api.telegram.org", is_url=True)
+        str | None, Option("The API's URL, if not the default.", "https://api.telegram.org", is_url=True)
     ] = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Existing:
-    """A receiver that your own Alertmanager has already, with its secrets; only for the parts that are merged into it."""
+    """A receiver that is already defined in your own Alertmanager, with its secrets."""
 
     kind: ClassVar[str] = "existing"
     takes_heartbeat: ClassVar[bool] = True
     since: ClassVar[Version] = Version(0, 1)
 
-    receiver: Annotated[str, Option("Its name there.", "oncall-pager")]
+    receiver: Annotated[str, Option("The receiver's name in your alertmanager.yml.", "oncall-pager")]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

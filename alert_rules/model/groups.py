@@ -23,7 +23,7 @@ class Group(Enum):
     SERVERS = "Single servers that are down, and the number of servers."
     ELECTIONS = "Elections and the leader's lease."
     RAFT = "The speed of Raft, and its log."
-    STARTING = "What keeps tasks from starting while a region has a leader, and the test job."
+    STARTING = "The test job, and faults that keep tasks from starting although the region has a leader."
     PLANS = "The speed of the scheduler, and its plans."
     SCHEDULER = "Evaluations that wait, hang or fail."
     REGIONS = "Connections to other regions and to Consul."

@@ -21,11 +21,12 @@ with the default settings. [Alerts](alerts.md) has the thresholds of each alert.
 
 - The file has {alerts} alerts and {records} recording rules, in {groups} groups. A comment above each rule gives its reason.
 - Your file has one more recording rule for each further region. Every [back end](../operate/back-ends.md) gets the same rules.
-- No rule reads `ALERTS`, and no template asks a query.
+- No rule reads `ALERTS`, and no template calls `query`.
 - Every recorded series begins with `outrider:`. No rule writes to any other series.
 - Selectors of Nomad's series match the `cluster` of outrider.yaml, so the rules ignore your other targets.
 - The alerts about Prometheus and Alertmanager match `job="prometheus"` and `job="alertmanager"`.
-- The median alert has {median:g} characters, and the longest has {longest}. Consecutive white space counts as one character.
+- The median alert expression has {median:g} characters, and the longest has {longest}. Consecutive white space counts as
+  one character.
 
 ## Groups
 
@@ -39,12 +40,13 @@ Do not reorder the rules of a group, and do not move a rule to another group. A 
 just recorded.
 
 Prometheus evaluates each group at its own offset, so a rule sees another group's series up to one interval late.
-A page reads its fault from scraped series and rules of its own group, so the offsets do not delay it. Warnings may read
+A critical alert detects its fault from scraped series and the rules of its own group, so the offsets do not delay it.
+Warnings may read
 other groups, and their promised times include that delay.
 
 ## What the rules cost
 
-Most of the cost is `outrider-usage`, which reads every allocation. That group runs once a minute and delays no other.
+Most of the cost is `outrider-usage`, which reads every allocation. That group runs once a minute and delays no other group.
 The table gives the seconds of one evaluation on Prometheus 3.5 with two shared cores. Prometheus 2.42 needs about twice
 as long. The figures are from a file with 123 rules, so expect a higher cost for the other groups.
 To measure your cost, run `OUTRIDER_PROMETHEUS_DIR=FOLDER make bench ONLY=rules` with the folder of your Prometheus.
@@ -54,46 +56,53 @@ To measure your cost, run `OUTRIDER_PROMETHEUS_DIR=FOLDER make bench ONLY=rules`
 | 1,000 | 20,000 | 0.21 | 0.95 | 0.28 |
 
 With 2,500 jobs down for an hour, the expression of NomadJobDown takes 0.3 s of CPU on Prometheus 3.5, and 0.5 s on 2.42.
-That grows with the length of the outage, up to a day. With the texts of all 2,500 alerts, an evaluation takes 2.9 s and
-4.9 s. `make bench ONLY=job-down` measures both; these figures are from two overloaded cores.
+The cost grows with the length of the outage, up to a day. Including the annotations of all 2,500 alerts, an evaluation
+takes 2.9 s on Prometheus 3.5 and 4.9 s on 2.42. `make bench ONLY=job-down` measures both; these figures are from two
+overloaded cores.
 
 The second column of [Recorded series](#recorded-series) shows how many series each rule adds.
 
 ## Alerts that `serve` decides
 
-`outrider serve` exports one `outrider_alert` for each record. The value is when it last found the alert true. One generated
-rule, without `for`, says: **a record is open unless a newer judgement lacks it.**
+`outrider serve` exports one `outrider_alert` series for each open alert. The value is the last time at which `serve`
+found the condition true. Each such alert has one generated rule, without `for`. **The alert fires until a newer
+evaluation by `serve` no longer includes it.**
 
 | part of the rule | reason |
 |---|---|
-| `last_over_time(...[1d])` | The alert stays open for a day while no process can judge it. |
-| `offset 12s` | Two processes are scraped at different moments. A record that ended during a restart of Prometheus fires once more, so that its "resolved" is sent. |
-| `idelta(...) > 0` | A record that its process still confirms stays open, even if remote write holds up its samples. |
-| `topk by (...)` | Two processes give one alert. |
-| `__name__` | It carries the cause to the description. The ruler drops it from the alert. |
+| `last_over_time(...[1d])` | The alert stays open for up to a day while no `serve` process can evaluate it. |
+| `offset 12s` | Two `serve` processes are scraped at different moments. An alert that ended during a restart of Prometheus fires once more, so that its "resolved" is sent. |
+| `idelta(...) > 0` | An alert stays open while `serve` keeps confirming it, even if remote write delays the samples. |
+| `topk by (...)` | If two `serve` processes report the same alert, it fires only once. |
+| `__name__` | This label passes the cause to the description. The ruler drops the label from the alert. |
 
 ## The fall-back
 
-Alerts about the leader, servers, zones and clients also have a rule on Nomad's own metrics. It counts only while no process
-has judged the alert: for 12 s in the case of an outage's page, and otherwise for 90 s. It has the labels of a first
-incident, so a hand-over sends nothing. `outrider:NAME_by_metrics` is its condition.
+Alerts about the leader, servers, zones and clients also have a fall-back: a rule on Nomad's own metrics. The fall-back
+takes over when no `serve` process has evaluated the alert for 90 s. For pages about an outage, it takes over after 12 s.
+The fall-back sets the labels that `serve` sets for a first incident, so the switch sends no new notification.
+`outrider:NAME_by_metrics` records the fall-back's condition.
 
 The fall-back of NomadManyClientsDown waits until the leader has missed the heartbeats, which takes longer above 500 clients.
 
-- Failed scrapes count instead for six minutes after a failover, and while the leader's metrics are missing.
-- Each drain request of the last six minutes excuses one lost client.
+- The rule counts failed scrapes instead of missed heartbeats for six minutes after a failover, and while the leader's
+  metrics are missing.
+- For each drain request of the last six minutes, the rule counts one lost client fewer.
 - The page ends when the leader has enough clients again, or after a day.
 
 ## Inhibition
 
 One fault sends one notification. For example, NomadQuorumLost inhibits NomadServerDown in the same region. Only
-Alertmanager inhibits, so Prometheus lists both alerts. A cause has a longer `keep_firing_for` than its consequences, so
-that they resolve first. If a warning ends over 15 minutes before its cause, no "resolved" is sent.
+Alertmanager inhibits, so Prometheus lists both alerts. The inhibiting alert has a longer `keep_firing_for`, so that the
+inhibited alerts resolve first. If an inhibited warning ends more than 15 minutes before the inhibiting alert, you get no
+"resolved" for the warning.
 
 ## The label `incident`
 
-`serve` numbers the [incidents](alerts.md#all-alerts) of a subject. In your own routes, add `incident` to `group_by` for
-receivers that key their incidents on the group, such as PagerDuty. For chat and e-mail, add it only for jobs, so that the end of
+`serve` numbers the [incidents](alerts.md#all-alerts) of each job, agent or region. In your own routes, add `incident` to
+`group_by` for
+receivers that key their incidents on the group, such as PagerDuty. For chat and e-mail, add it only for alerts about
+jobs, so that the end of
 one outage never arrives after the start of the next.
 
 ## Recorded series
@@ -105,7 +114,8 @@ series for five minutes. The second operand drops such old samples.
 |---|---|---|
 {series_rows}
 
-The following series name a part of an alert's expression. They can change with that alert, so do not build on them.
+Each of the following series records a part of one alert's expression. These series can change with their alert, so do not
+use them in your own queries.
 
 | series | meaning |
 |---|---|

@@ -126,7 +126,7 @@ def test_the_page_names_every_setting():
 
 def test_a_channel_says_why_it_needs_a_newer_alertmanager():
     """Discord is older than the file of its secret."""
-    assert "Needs Alertmanager 0.28: it is there since 0.25, but with its secret in alertmanager.yml." in render()
+    assert "Needs Alertmanager 0.28 or newer. Version 0.25 has this receiver, but cannot read its secret" in render()
     assert "0.25" == str(Discord.since)
 
 

@@ -2287,7 +2287,7 @@ groups:
       __dashboardUid__: outrider-raft
       __panelId__: '570953'
 
-# What keeps tasks from starting while a region has a leader, and the test job.
+# The test job, and faults that keep tasks from starting although the region has a leader.
 - name: outrider-starting
   interval: 5s
   rules:
