@@ -55,8 +55,8 @@ MISSING = AlertSpec(
             )
             or 0 * outrider:servers_expected
             """,
-            "1 while `serve` knows more live servers than answer scrapes; otherwise 0. Autopilot calls a dead server healthy"
-            " for a minute.",
+            "1 while Prometheus can scrape fewer servers than `serve` finds alive; otherwise 0. Note that autopilot reports"
+            " a dead server as healthy for a minute.",
         ),
         Part(
             "ready_clients_unscraped",
@@ -76,7 +76,7 @@ MISSING = AlertSpec(
             )
             or 0 * outrider:servers_expected
             """,
-            "1 while a client fails its scrapes, and Nomad lists more ready clients than answer; otherwise 0. After a"
+            "1 while a client's scrapes fail, and fewer clients answer than Nomad lists as ready; otherwise 0. After a"
             " failover, Nomad lists a dead client as ready for five minutes.",
         ),
     ),

@@ -119,7 +119,7 @@ FAILED = AlertSpec(
             - on (cluster) group_left ()
             sum by (cluster) (max_over_time(outrider:servers_up[$events]) - outrider:servers_up)
             """,
-            "Live members that two servers have lost from their lists, minus the servers that Prometheus has lost.",
+            "Gossip members that at least two servers no longer list as alive, minus servers whose scrapes began to fail.",
         ),
         Part(
             "members_unlisted",
@@ -128,7 +128,7 @@ FAILED = AlertSpec(
             - on (cluster) group_right ()
             max by (cluster, region) (bottomk by (cluster, region) (2, last_over_time({ALIVE}[$lists])))
             """,
-            "Servers of the cluster that answer scrapes, minus the live members on the second shortest list of a region.",
+            "Servers that answer scrapes, but are missing from the gossip member lists of at least two servers.",
         ),
     ),
     onset=budget.EVENT.plus(seconds=LISTS_SECONDS),
@@ -176,7 +176,7 @@ DISAGREE = AlertSpec(
             max by (cluster, region) (max_over_time({ALIVE}[$lists]))
             - min by (cluster, region) (max_over_time({ALIVE}[$lists]))
             """,
-            "The most live members that a server of the region lists, minus the fewest.",
+            "Difference between the longest and the shortest list of live members among the region's servers.",
         ),
     ),
     onset=_lists,

@@ -203,9 +203,8 @@ LOG_GROWING = AlertSpec(
             )
             unless on (cluster, region, instance) outrider:own_has_leader
             """,
-            "Entries in a server's Raft log. Nomad does not export this number, so the growth of its index counts, or 0"
-            " after a snapshot. A minute counts for at most a quarter of the alert's limit, because the index jumps when a"
-            " snapshot is restored.",
+            "Estimated entries in a server's Raft log: the growth of its index since the last snapshot. Each minute adds"
+            " at most a quarter of the alert's limit, because the index jumps when a snapshot is restored.",
         ),
     ),
     onset=budget.SCRAPE,

@@ -1698,8 +1698,8 @@ groups:
       __dashboardUid__: outrider-raft
       __panelId__: '350998'
 
-  # 1 while `serve` knows more live servers than answer scrapes; otherwise 0. Autopilot calls a dead server healthy for
-  # a minute.
+  # 1 while Prometheus can scrape fewer servers than `serve` finds alive; otherwise 0. Note that autopilot reports a
+  # dead server as healthy for a minute.
   - record: outrider:healthy_servers_unscraped
     expr: |-
       group by (cluster, region) (
@@ -1718,7 +1718,7 @@ groups:
       )
       or 0 * outrider:servers_expected{cluster="demo"}
 
-  # 1 while a client fails its scrapes, and Nomad lists more ready clients than answer; otherwise 0. After a failover,
+  # 1 while a client's scrapes fail, and fewer clients answer than Nomad lists as ready; otherwise 0. After a failover,
   # Nomad lists a dead client as ready for five minutes.
   - record: outrider:ready_clients_unscraped
     expr: |-
@@ -2180,9 +2180,8 @@ groups:
       __dashboardUid__: outrider-raft
       __panelId__: '403519'
 
-  # Entries in a server's Raft log. Nomad does not export this number, so the growth of its index counts, or 0 after a
-  # snapshot. A minute counts for at most a quarter of the alert's limit, because the index jumps when a snapshot is
-  # restored.
+  # Estimated entries in a server's Raft log: the growth of its index since the last snapshot. Each minute adds at most
+  # a quarter of the alert's limit, because the index jumps when a snapshot is restored.
   - record: outrider:raft_log_entries
     expr: |-
       max by (cluster, region, instance) (
@@ -3001,7 +3000,7 @@ groups:
         )
       )
 
-  # Live members that two servers have lost from their lists, minus the servers that Prometheus has lost.
+  # Gossip members that at least two servers no longer list as alive, minus servers whose scrapes began to fail.
   - record: outrider:members_lost
     expr: |-
       min by (cluster, region) (
@@ -3016,7 +3015,7 @@ groups:
         - outrider:servers_up{cluster="demo"}
       )
 
-  # Servers of the cluster that answer scrapes, minus the live members on the second shortest list of a region.
+  # Servers that answer scrapes, but are missing from the gossip member lists of at least two servers.
   - record: outrider:members_unlisted
     expr: |-
       sum by (cluster) (outrider:servers_up{cluster="demo"})
@@ -3061,7 +3060,7 @@ groups:
       __dashboardUid__: outrider-raft
       __panelId__: '191202'
 
-  # The most live members that a server of the region lists, minus the fewest.
+  # Difference between the longest and the shortest list of live members among the region's servers.
   - record: outrider:member_count_spread
     expr: |-
       max by (cluster, region) (

@@ -260,13 +260,17 @@ ELSEWHERE = frozenset(
         conditions.TEST_JOB_FAILED_STEP,
         exporter.CSI_MISSING,
         exporter.CSI_VOLUMES_UNSCHEDULABLE,
+        exporter.CERT_LIFETIME_SECONDS,
+        exporter.CREDENTIAL_EXPIRATION_SECONDS,
+        exporter.CREDENTIAL_LIFETIME_SECONDS,
+        exporter.PEER_UNREACHABLE,
         client.ALLOCS_MEMORY_USAGE,
         client.ALLOCS_OOM_KILLED,
     )
     for name in metric.exported_names
 }
 """The cluster of the life has no TLS, ACLs, Consul, CSI, stream of events, variables, isolated tasks or test job, and no
-trouble while its exporter runs. So the life does not look for these names."""
+trouble while its only exporter runs. So the life does not look for these names."""
 
 
 def _step_of(metric: Metric) -> str:
