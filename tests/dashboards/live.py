@@ -46,10 +46,11 @@ NOT_LIVED: Mapping[str, str] = {
     "nomad_nomad_blocked_evals_total_quota_limit": "quotas are of Nomad Enterprise",
     "nomad_client_allocations_blocked": "a client of ours starts an allocation without waiting for an older one",
     "nomad_client_allocations_migrating": "a client of ours moves no disks",
-    "outrider_job_": "the exporter follows jobs by Nomad's event stream, which an agent of ours lacks",
-    "outrider-job: Alerts": "alerts about jobs need that stream, too",
-    "outrider_metrics_series_refused_total": "no agent has as many series as it may keep",
-    "outrider_task_failures_total": "no loop of ours ends with an error",
+    "outrider_job_": "these need faults of jobs that this life lacks; `make dashboards-grafana` has a recording of some",
+    "outrider-job: Alerts": "the job that is asked about may have no alert",
+    "outrider_jobs_skipped": "no job is past a limit",
+    "outrider_exporter_source_denied": "the cluster has no ACLs",
+    "outrider_credential_expiration_seconds": "the exporter has no token or client certificate",
 }
 """Queries that may have no answer, or none but 0, in a life of our cluster, by a part of their place; and why."""
 

@@ -13,11 +13,12 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from agent.errors import OutriderError
+from compose.inspection.check.gather import ask_agent
 from compose.lab.drill.jobs import FAIL
 from compose.lab.drill.jobs import job as failing_job
 from compose.lab.local.cluster import LocalCluster
 from compose.lab.local.settings import server_config
-from telemetry.apis.nomad_api import ApiFailure
+from telemetry.apis.nomad_api import ApiFailure, ApiSettings
 from telemetry.apis.prometheus_api import Prometheus, PrometheusFailure
 from telemetry.shared.clock import SystemClock
 from tests.harness.cluster import local_settings, watched
@@ -153,6 +154,9 @@ def _reconfigure(life: Life, name: str, *, schedules: bool = True, filtered: tup
         text = text.replace("telemetry {", f"telemetry {{\n  prefix_filter = [{rules}]", 1)
     (settings.directory / "agents" / f"{name}.hcl").write_text(text, "utf-8")
     life.cluster.restart(name)
+    # The others still name a restarted leader before it listens again.
+    url = f"http://127.0.0.1:{agent.http}"
+    life.until(lambda: ask_agent(url, ApiSettings(timeout_seconds=5.0), place=name).scrape is not None, 30.0, name)
     life.find_leader()
 
 

@@ -24,6 +24,8 @@ from tests.sim.gossip_world import GossipingWorld
 from tests.sim.run import SLOW_SECONDS, Run, isolate, resume_all, try_seeds
 
 STEPS = 14
+STABLE_SECONDS = 5.0
+"""A server that was waiting to leave does so once there is a leader, and is then started again."""
 MENDED_SECONDS = 120.0
 """A join is tried each 30 s, a server that was removed is healthy for 10 s before it votes, and one that has no leader
 says for 30 s that it is of a group."""
@@ -184,15 +186,16 @@ def _recover_all(world):
     """Mend everything; the servers become one group again."""
     resume_all(world, None, "")
     _mend(world, None, "")
-    began = world.now
-    while (disorder := world.disorder()) or world.now - began < 1.0:
-        assert world.now - began < MENDED_SECONDS, f"{MENDED_SECONDS:g} s after all was mended: {disorder}"
-        for name in world.names:
-            if world.servers[name].gone:  # also one that was about to leave
-                world.start(name)
+    began = disturbed = world.now
+    while world.now - disturbed < STABLE_SECONDS:
         world.run(0.5)
-    world.counts["seconds to mend"] = round(world.now - began)
-    world.run(1.0)
+        gone = [name for name in world.names if world.servers[name].gone]
+        if disorder := world.disorder() or gone:
+            disturbed = world.now
+            assert world.now - began < MENDED_SECONDS, f"{MENDED_SECONDS:g} s after all was mended: {disorder}"
+        for name in gone:
+            world.start(name)
+    world.counts["seconds to mend"] = round(disturbed - began)
     world.check_no_bug()
 
 
