@@ -1,7 +1,10 @@
 """The rules for a runbook. `problems` names every rule that the page of an alert breaks."""
 
 import re
+import shlex
 from functools import cache
+
+import click
 
 from alert_rules.alerts import BY_NAME
 from alert_rules.choices.settings import Severity
@@ -14,6 +17,7 @@ from alert_rules.queries.tree import (
 from alert_rules.runbooks import RunbookError, parse_runbook, runbook_page
 from alert_rules.runbooks.pages import own_labels, runbook_names, source
 from alert_rules.runbooks.subject import LABELS, VARIABLES
+from compose.cli import outrider
 from telemetry.jobs.owner import PREFIX, SETTINGS
 from telemetry.shared.nomad_version import is_older
 from tests.alert_rules.nomad_commands import RELEASES, first_release
@@ -33,7 +37,7 @@ def problems(alert):
     except RunbookError as error:
         yield str(error)
         return
-    for rule in (unscoped_queries, _form, _names, _variables, _namespaces, _outputs, _versions):
+    for rule in (unscoped_queries, _form, _names, _variables, _namespaces, _outputs, _versions, _own_commands):
         yield from (f"{alert}.md: {problem}" for problem in rule(page))
 
 
@@ -123,8 +127,23 @@ def _versions(page):
         for flag in ("", *re.findall(r" (-[a-z][a-z-]*)", text)):
             first, command = first_release(words, flag), f"nomad {words} {flag}".strip()
             if first is None:
-                yield f"no Nomad up to {RELEASES[-1]} has `{command}`: correct it, and write placeholders in capitals"
+                yield f"no Nomad up to {RELEASES[-1]} has `{command}`: correct it, or put its arguments in quotes"
             elif first != RELEASES[0] and not any(
                 is_older(RELEASES[RELEASES.index(first) - 1], each) and not is_older(first, each) for each in noted
             ):
                 yield f"`{command}` needs Nomad {first}: add a sentence 'Before Nomad {first.rpartition('.')[0]}, ...'"
+
+
+def _own_commands(page):
+    """The live test runs the checks on a real Nomad. Here our own command line parses them."""
+    texts = {each for look in page.runnable for each in nomad_commands(look.command)}
+    for text in sorted(texts - {'plugin status -- "$PLUGIN"'}):
+        words = shlex.split(text.replace('"$LOG"', "-stderr").replace("2>&1", ""))
+        command, context = outrider, click.Context(outrider, info_name="outrider")
+        try:
+            while isinstance(command, click.Group):
+                _, command, words = command.resolve_command(context, words)
+                context = click.Context(command, parent=context)
+            command.make_context("nomad", words)
+        except click.ClickException as error:
+            yield f"Outrider's agent lacks `nomad {text}` ({error.format_message()}): use `nomad operator api PATH`"

@@ -2,28 +2,24 @@
 
 import json
 import re
-import shlex
 from dataclasses import replace
 from pathlib import Path
 
-import click
 import pytest
 
 from alert_rules.choices.settings import SHIPPED, Choice, Severity
 from alert_rules.rule_set import rule_set
 from alert_rules.runbooks import RunbookError, Subject, parse_runbook, runbook_page, runbook_pages, runbooks
 from alert_rules.runbooks.pages import SAMPLES, source
-from compose.cli import outrider
 from compose.install.builder.generate import artefacts
 from compose.settings.file import load_settings
 from tests.alert_rules import runbook_rules
 from tests.alert_rules.runbook_outputs import OUTPUTS
-from tests.alert_rules.runbook_rules import nomad_commands, problems
+from tests.alert_rules.runbook_rules import problems
 from tests.integration.runbook_faults import FAULTS
 
 ROOT = Path(__file__).parents[2]
 PAGES = runbooks()
-LOOKS = {look.title: look for page in PAGES.values() for look in page.runnable}
 
 
 def test_every_page_is_where_the_annotation_points():
@@ -58,6 +54,8 @@ def test_every_page_keeps_the_rules():
         ("### Health checks", "### Checks", "no test judges the check 'Checks'"),
         ("## Silence\n", "## Silence\n```sh\namtool silence add -d 1h\n```\n", "give no command that silences it"),
         ("nomad job history", "nomad job future", "has `nomad job future`: correct it"),
+        ("nomad job history", "nomad job restart", "needs Nomad 1.5.6: add a sentence 'Before Nomad 1.5"),
+        ("nomad alloc checks", "nomad alloc checks -bogus", "Outrider's agent lacks"),
     ],
 )
 def test_a_broken_rule_is_named(monkeypatch, old, new, problem):
@@ -107,21 +105,6 @@ def test_a_sample_is_output_of_its_kind():
     assert [] == wrong
     assert "/tmp/" not in source(SAMPLES)
     assert f"Example:\n  ```text\n  {samples['Groups that are down']['bad']}\n" in PAGES["NomadJobDown"].text
-
-
-def test_outriders_agent_has_the_commands_of_the_checks():
-    """The live test runs them on a real Nomad. Here our own command line parses them."""
-    commands = {each for look in LOOKS.values() for each in nomad_commands(look.command)}
-
-    for text in sorted(commands - {'plugin status -- "$PLUGIN"'}):
-        words = shlex.split(text.replace('"$LOG"', "-stderr").replace("2>&1", ""))
-        command, context = outrider, click.Context(outrider, info_name="outrider")
-        while isinstance(command, click.Group):
-            command = command.get_command(context, words.pop(0))
-            assert command is not None, text
-            context = click.Context(command, parent=context)
-        command.make_context("nomad", words)
-    assert len(commands) > 15
 
 
 def test_pages_use_the_labels_and_selectors_of_the_settings():

@@ -236,7 +236,7 @@ def test_the_policy_that_is_shipped_allows_every_source():
     """Each rule that the log would ask for stands in policy.hcl, and none that writes."""
     policy = re.sub(r"#.*", "", (FOLDER / "policy.hcl").read_text())
     policy = " ".join(policy.split()).replace('variables { path "*" { capabilities = ["list"] } }', "")
-    rules = {" ".join(rule.split()) for rule in re.findall(r'\w+(?: "\*")? \{[^}]*\}', policy)}
+    rules = {" ".join(rule.split()) for rule in re.findall(r'\w+(?: "[^"]+")? \{[^}]*\}', policy)}
 
     assert {source.policy for source in Source} - {"none"} == rules
     assert policy_text() == (FOLDER / "policy.hcl").read_text(), "run `make generated`"

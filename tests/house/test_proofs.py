@@ -24,7 +24,7 @@ NOT_PROOFS = {
     "tests.agent.client.agent_process", "tests.agent.rpc.server_process", "tests.hostile.trapped",
     "tests.jobs.test_bridge", "tests.releases.stored_jobs",
     "tests.compatibility.record", "tests.detection.recorded_runs", "tests.detection.recordings", "tests.jobs.runs",
-    "tests.telemetry.exporting.cron_questions",
+    "tests.telemetry.exporting.cron_questions", "tests.alert_rules.nomad_commands",
 }  # fmt: skip
 """Programs that a test starts, and programs that record test data."""
 

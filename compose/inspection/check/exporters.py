@@ -18,6 +18,7 @@ from telemetry.catalogue.metric import Metric
 from telemetry.exporting.polling.check_readers import ROUND_SECONDS_MAX
 from telemetry.exporting.polling.state_file import StateWriter
 from telemetry.judging.alerts import BY_NAME
+from telemetry.judging.figures import FIGURES
 from telemetry.nomad.source import Source
 from telemetry.shared.finding import Weight
 
@@ -69,7 +70,6 @@ _READ_FROM: dict[Source, tuple[Metric, ...]] = {
     Source.PLUGINS: (exporter.CSI_MISSING,),
     Source.VOLUMES: (exporter.CSI_VOLUMES_UNSCHEDULABLE,),
     Source.WORKLOAD: _OF_JOBS,
-    Source.SCHEDULER: (conditions.BROKER_PAUSED,),
 }
 
 _LOG = "read the exporter's log"
@@ -163,6 +163,7 @@ def _blindness(watched: Watched) -> Iterator[Gap]:
     if denied:
         rules = ", ".join(dict.fromkeys(source.policy for source in sources))
         metrics = tuple(metric for source in sources for metric in _READ_FROM.get(source, ()))
+        metrics += tuple(each.alert.series for each in FIGURES if each.source in sources and each.alert.series)
         text = f"is not allowed to read this Nomad data: {', '.join(sorted(denied))}"
         yield Gap(Weight.ERROR, text, f"{_TOKEN}; the policy must contain {rules}", metrics, is_total=True)
     for reason in sorted(_label(each, "reason") for each in watched.of(workload.BLIND)):
