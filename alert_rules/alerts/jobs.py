@@ -99,7 +99,7 @@ CRASH_LOOPING = decided(
             default=alerts.CRASH_LOOPING.numbers["failures"],
             unit=Unit.COUNT,
             least=1.0,
-            why="By default Nomad restarts a service's task twice. The third failure fails the allocation.",
+            why="By default, Nomad restarts a service's task twice, and gives up at the third failure.",
         ),
     ),
     summary=group_summary("keeps failing"),

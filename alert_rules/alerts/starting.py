@@ -156,7 +156,7 @@ TEST_JOB_DENIED = AlertSpec(
     """,
     onset=Onset(scrapes=1, seconds=INTERVAL_SECONDS),
     hold_seconds=90.0,
-    hold_why="Two consecutive runs. Somebody may be changing the policy.",
+    hold_why="The test job must be denied twice in a row, because somebody may be changing the policy.",
     keep_firing_seconds=RESTART_SECONDS,
     unit=Unit.BOOLEAN,
     oldest_nomad=None,

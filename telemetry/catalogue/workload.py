@@ -132,8 +132,7 @@ DOWN = _trouble(
 PAGED = _trouble(
     "outrider_job_paged_seconds",
     Unit.UNIX_SECONDS,
-    "When the group's outage had lasted long enough to page. After the page resolves, the value is 0 for a few"
-    " minutes.",
+    "The time at which the group's page became due. After the page resolves, the value is 0 for a few minutes.",
     *_GROUP,
     "together",
 )

@@ -133,3 +133,27 @@ def test_the_dashboards_find_every_recorded_series_in_the_portable_form():
 @pytest.mark.parametrize(("section", "count"), [("", 1), ("dns: {clients: [clients.example.com]}", 0)])
 def test_dns_discovery_without_names_is_reported(section, count):
     assert count == len(list(discovery_warnings(parse_settings(f"{SERVERS}discovery: dns\n{section}"))))
+
+
+@pytest.mark.parametrize(
+    ("theirs", "remedies"),
+    [
+        ("", ["Add replica to global.external_labels", "labeldrop"]),
+        ("global: {external_labels: {replica: b}}", ["labeldrop"]),
+        (
+            (
+                "global: {external_labels: {replica: b}}\n"
+                "alerting:\n  alert_relabel_configs: [{action: labeldrop, regex: replica}]"
+            ),
+            [],
+        ),
+    ],
+)
+def test_a_merge_names_the_label_settings_that_it_does_not_apply(tmp_path, theirs, remedies):
+    """Without the relabelling, a pair of Prometheus servers sends every alert twice."""
+    settings = parse_settings(SERVERS + "external_labels: {replica: a}\nreplica_label: replica")
+    (tmp_path / "p.yml").write_text(f"{THEIRS}{theirs}\n")
+
+    warnings = merged_prometheus(settings, tmp_path / "p.yml", artefacts(settings)).warnings
+
+    assert all(remedy in warning for remedy, warning in zip(remedies, warnings, strict=True))

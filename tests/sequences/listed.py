@@ -73,7 +73,7 @@ KEYS = {
     "A service job whose counts are all 0 stays `running`": lambda key, state: (
         key == "job0/job/Status" and not any(_counts(state))
     ),
-    "A deployment that has ended keeps its counts": lambda key, state: (
+    "Allocations placed after a deployment has ended do not count towards it": lambda key, state: (
         (found := re.fullmatch(r"(job0/deployments/\d+)/2/.", key))
         and state.get(f"{found[1]}/1") == "successful"
         and _has_too_many_healthy(state.get(key))

@@ -78,7 +78,7 @@ def merged_prometheus(settings: Settings, theirs: Path, built: Mapping[str, str]
         beside=beside,
         sign=rules,
         notes=tuple(_notes(jobs, agents, prefixes, settings, theirs)),
-        warnings=tuple(_warnings(unseen, settings, theirs)),
+        warnings=(*_warnings(unseen, settings, theirs), *_unmerged_labels(top, settings, theirs)),
         dangers=tuple(_too_slow(agents, top, settings, theirs)),
     )
 
@@ -232,6 +232,19 @@ def _warnings(unseen: Sequence[str], settings: Settings, file: Path) -> Iterator
         )
     if comment := unmet(settings.description, settings.rules.dialect):
         yield " ".join(line.removeprefix("# ").strip() for line in comment.splitlines())
+
+
+def _unmerged_labels(top: yaml.Node, settings: Settings, file: Path) -> Iterator[str]:
+    """Yield a warning for each label setting that *file* lacks. Adding it would change the owner's own alerts."""
+    wanted, replica = dict(settings.description.external_labels), settings.description.replica_label
+    if missing := [name for name in wanted if not node_at(top, "global", "external_labels", name)]:
+        yield f"{file}: the merge adds no external labels. Add {', '.join(missing)} to global.external_labels yourself"
+    rules = items_at(top, "alerting", "alert_relabel_configs")
+    if replica and not any(replica in text_at(rule, key) for rule in rules for key in ("regex", "target_label")):
+        yield (
+            f"{file}: no relabelling of alerts names the label {replica}, so each Prometheus replica may send its own"
+            f" alert. Add `{{action: labeldrop, regex: {replica}}}` to alerting.alert_relabel_configs"
+        )
 
 
 def _too_slow(agents: Sequence[TheirJob], top: yaml.Node, settings: Settings, file: Path) -> Iterator[str]:
