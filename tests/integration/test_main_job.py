@@ -20,6 +20,8 @@ from tests.integration.watch import OF_A_BUSY_MACHINE, Watch
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(1_200)]
 
 LOSS = ("NomadQuorumLost", "NomadNoLeader")
+FLAPPING = {("NomadLeaderFlapping", "firing"), ("NomadLeaderFlapping", "resolved")}
+"""True after step 5: the start and steps 2 to 5 cause five elections within ten minutes."""
 IS_BESIDE_OTHERS = "PYTEST_XDIST_WORKER" in os.environ
 """Whether other tests take processors meanwhile; `make main-job` runs it alone, and nothing is forgiven."""
 
@@ -195,7 +197,7 @@ def servers_cut_from_each_other(proof):
 
     assert still_scraped, "Prometheus must reach all agents in this step"
     assert "critical" == page.severity
-    proof.expect_only(began, {(page.alert, "firing"), (page.alert, "resolved")})
+    proof.expect_only(began, {(page.alert, "firing"), (page.alert, "resolved"), *FLAPPING})
     proof.say(f"6_servers_cut_{page.alert}", page.at - began)
     proof.say("6_resolved", resolved.at - healed)
 
@@ -207,7 +209,7 @@ def client_killed(proof):
 
     warned = proof.watch.wait(["NomadClientDown"], "firing", began, WARNING_SECONDS_MAX)
 
-    proof.expect_only(began, {("NomadClientDown", "firing")})
+    proof.expect_only(began, {("NomadClientDown", "firing"), *FLAPPING})
     proof.say("7_client_down", warned.at - began)
     total = len(proof.watch.all())
     proof.say("notifications", total, "count")
