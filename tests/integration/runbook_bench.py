@@ -20,6 +20,7 @@ from compose.install.builder.generate import build
 from compose.lab.drill.disks import Disks
 from compose.settings.file import load_settings
 from compose.tools import Tool, find_tool
+from telemetry.catalogue.verdicts import ALERT_PENDING
 from tests.harness.cluster import FAST, behind_relays, local_settings, watched
 from tests.harness.ports import free_port
 from tests.harness.waiting import wait_until
@@ -349,10 +350,11 @@ class Bench:
         return load_settings(self._outrider_yaml)
 
     def conditions(self):
-        """Return the condition of each alert, as Prometheus here has to be asked."""
+        """Return the condition of each alert without its `for`, as Prometheus here has to be asked."""
         settings = self.loaded().rules
         return {
             rule.alert: settings.dialect.expression(plain(rule.condition or rule.expr))
+            + f' or {ALERT_PENDING.name}{{alert="{rule.alert}"}}'
             for rule in rule_set(settings).alerts
         }
 

@@ -480,7 +480,7 @@ FAULTS = (
     # Before a client is ineligible: for five minutes afterwards, its end is taken for planned.
     Fault(clients_dead, (
         Page("NomadManyClientsDown", ("Clients that Prometheus cannot scrape", "Clients", "Blocked evaluations")),
-        Page("NomadClientDown", ("Metrics of the agent",), "client-3"),
+        Page("NomadClientDown", ("Metrics of the agent",), "client-3", is_due=False),  # The page covers it.
         Page("NomadZoneDown", ("Agents that Prometheus cannot scrape",), is_due=False),
     )),
     Fault(follower_dead, (
@@ -503,7 +503,8 @@ FAULTS = (
         Page("NomadNoRoomForLostClient", ("Eligibility of the clients",), is_due=False),
     )),
     Fault(unseen_and_stale, (
-        Page("NomadHeartbeatsMissed", ("Missed heartbeats", "Clients")),
+        Page("NomadHeartbeatsMissed", ("Missed heartbeats", "Clients"), is_due=False),  # `serve` names the client.
+        Page("NomadClientDown", (), "client-3"),
         Page("NomadMetricsFrozen", ("Changes that Prometheus sees", "Changes between two requests"), "server"),
         Page("NomadFileDescriptorsLow", ("Share of descriptors in use",), "client-1"),
     )),
