@@ -94,7 +94,8 @@ NOTIFICATIONS_FAILING = AlertSpec(
     (
       sum by (instance) (increase(prometheus_notifications_errors_total{role="prometheus"}[$recent])) >= $failures
       unless on () (
-        up{role="alertmanager"}
+        up{role="alertmanager"} == 0
+        or process_start_time_seconds{role="alertmanager"}
         unless process_start_time_seconds{role="alertmanager"} == process_start_time_seconds{role="alertmanager"} offset $events
       )
     )

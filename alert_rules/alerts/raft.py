@@ -203,8 +203,9 @@ LOG_GROWING = AlertSpec(
             )
             unless on (cluster, region, instance) outrider:own_has_leader
             """,
-            "Estimated entries in a server's Raft log: the growth of its index since the last snapshot. Each minute adds"
-            " at most a quarter of the alert's limit, because the index jumps when a snapshot is restored.",
+            "Entries in a server's Raft log. From Nomad's metrics, this is an estimate: the growth of the index within the"
+            " alert's `span`, or 0 if there was a snapshot. Each minute adds at most a quarter of the alert's limit, because"
+            " the index jumps when a snapshot is restored.",
         ),
     ),
     onset=budget.SCRAPE,

@@ -27,8 +27,8 @@ class Figure(Generic[_Body]):
     source: Source
     body: type[_Body]
     """The type of the response, with only the fields that `faults` needs."""
-    faults: Callable[[_Body, Mapping[str, float], float], Faults]
-    """Takes the response, the alert's thresholds, and the servers' time in Unix seconds."""
+    faults: Callable[[_Body, Mapping[str, float]], Faults]
+    """Takes the response and the alert's thresholds."""
 
 
 class _Scheduler(msgspec.Struct, frozen=True):
@@ -40,7 +40,7 @@ class _SchedulerAnswer(msgspec.Struct, frozen=True):
     """Null until a new region's first leader has written it."""
 
 
-def _paused(answer: _SchedulerAnswer, _numbers: Mapping[str, float], _now: float) -> Faults:
+def _paused(answer: _SchedulerAnswer, _: Mapping[str, float]) -> Faults:
     is_paused = answer.SchedulerConfig is not None and answer.SchedulerConfig.PauseEvalBroker
     return {(): "The scheduler configuration has `PauseEvalBroker` set."} if is_paused else {}
 

@@ -2180,8 +2180,9 @@ groups:
       __dashboardUid__: outrider-raft
       __panelId__: '403519'
 
-  # Estimated entries in a server's Raft log: the growth of its index since the last snapshot. Each minute adds at most
-  # a quarter of the alert's limit, because the index jumps when a snapshot is restored.
+  # Entries in a server's Raft log. From Nomad's metrics, this is an estimate: the growth of the index within the
+  # alert's `span`, or 0 if there was a snapshot. Each minute adds at most a quarter of the alert's limit, because the
+  # index jumps when a snapshot is restored.
   - record: outrider:raft_log_entries
     expr: |-
       max by (cluster, region, instance) (
@@ -5071,9 +5072,12 @@ groups:
       or (
         sum by (instance) (increase(prometheus_notifications_errors_total{job="prometheus"}[5m])) >= 3
         unless on () (
-          up{job="alertmanager"}
-          unless process_start_time_seconds{job="alertmanager"}
-            == process_start_time_seconds{job="alertmanager"} offset 10m
+          up{job="alertmanager"} == 0
+          or (
+            process_start_time_seconds{job="alertmanager"}
+            unless process_start_time_seconds{job="alertmanager"}
+              == process_start_time_seconds{job="alertmanager"} offset 10m
+          )
         )
       )
       or (

@@ -242,8 +242,8 @@ def _unmerged_labels(top: yaml.Node, settings: Settings, file: Path) -> Iterator
     rules = items_at(top, "alerting", "alert_relabel_configs")
     if replica and not any(replica in text_at(rule, key) for rule in rules for key in ("regex", "target_label")):
         yield (
-            f"{file}: no relabelling of alerts names the label {replica}, so each Prometheus replica may send its own"
-            f" alert. Add `{{action: labeldrop, regex: {replica}}}` to alerting.alert_relabel_configs"
+            f"{file}: found no rule that drops the label {replica} from alerts, so each alert may arrive"
+            f" twice. Add `{{action: labeldrop, regex: {replica}}}` to alerting.alert_relabel_configs"
         )
 
 

@@ -71,8 +71,7 @@ class ConditionsReader:
         body = reading.read(server, figure.source, lambda: read(self._apis[server], figure.source.path, figure.body))
         if isinstance(body, Exception) or reading.is_over:
             return
-        numbers = {name: self._settings.thresholds.number(alert, name) for name in alert.numbers}
-        faults = figure.faults(body, numbers, reading.region_clock.wall())
+        faults = figure.faults(body, {name: self._settings.thresholds.number(alert, name) for name in alert.numbers})
         until = reading.clock.monotonic() + KEPT_SECONDS
         reading.board.report(alert, [Finding(*each) for each in faults.items()], until)
         if alert.series is not None:

@@ -73,6 +73,17 @@ CASES = (
         silent=(1_010.0, 1_290.0, 2_450.0),
         alone=True,
     ),
+    Case(
+        alert="OutriderNotificationsFailing",
+        name="an Alertmanager whose start time is not scraped rejects alerts, while another program restarts",
+        series={
+            _FAILURES[1]: then((0, 20), (6, 40)),
+            f"up{{{_ALERTMANAGER}}}": flat(1, 300),
+            'process_start_time_seconds{job="elsewhere",instance="x1"}': then((1, 20), (100, 40)),
+        },
+        fires=(fires(150.0, instance="p1"),),
+        alone=True,
+    ),
     *(_quiet(series, then((0, 20), (2, 100))) for series in _FAILURES),
     Case(
         alert="OutriderRulesFailing",
