@@ -10,7 +10,7 @@ from dataclasses import KW_ONLY, dataclass, field, replace
 import msgspec
 
 from telemetry.jobs.members import LOOP_SECONDS, RECOVERED_SECONDS, Loop, Member, Standing
-from telemetry.jobs.outages import REPLACED_SECONDS, GroupState, History, Verdict, advance
+from telemetry.jobs.outages import REPLACED_SECONDS, GroupState, History, Verdict, advance, may_page
 from telemetry.jobs.owner import DOWN_AFTER_SECONDS
 from telemetry.jobs.service_checks import Checks, Passes
 from telemetry.jobs.spans import OPEN, Span, union, without
@@ -102,6 +102,7 @@ class Group:
     """Whether a version after *floor* deployed successfully. None until any missed versions have been read."""
     unplaced_at: float = OPEN
     verdict: Verdict = field(default_factory=lambda: Verdict(GroupState.STARTING))
+    may_page: bool = False
     streaks: dict[str, Streak] = field(default_factory=dict)
     ooms: list[float] = field(default_factory=list)
     loop: Loop | None = None
@@ -429,6 +430,7 @@ class Group:
             migrate_deadline_seconds=_deadline(self.spec.Migrate),
         )
         self.verdict = advance(replace(self.verdict, since=self.verdict.since or history.began_at), history)
+        self.may_page = may_page(self.verdict, history)
 
     def _forget_collected(self) -> None:
         """Forget garbage-collected allocations, unless they show how a current problem began."""

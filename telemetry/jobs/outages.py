@@ -132,6 +132,18 @@ def advance(verdict: Verdict, history: History) -> Verdict:
     return verdict
 
 
+def may_page(verdict: Verdict, history: History) -> bool:
+    """Return whether a new page may open.
+
+    A group stays DOWN if it recovered and stopped again during a gap in the data, so that an open page does not
+    resolve. If no page is open, the second outage must be due by itself.
+    """
+    if verdict.state is not GroupState.DOWN:
+        return False
+    has_recovered = any(start > verdict.since and end - start >= RECOVERED_SECONDS for start, end in history.served)
+    return not has_recovered or Event.DUE in dict(_events(replace(verdict, state=GroupState.INTERRUPTED), history))
+
+
 def _events(last: Verdict, history: History) -> Iterator[tuple[Event, Verdict]]:
     """Yield each event that applies, with the verdict that holds its updated times."""
     now, running_since = history.now, history.running_since

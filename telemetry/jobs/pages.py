@@ -59,7 +59,7 @@ def judge_jobs(
             origins[key[:2]].get(key[2]),
             age_seconds=now - _start(group),
             wait_seconds=group.down_after_seconds,
-            may_open=group.verdict.state is GroupState.DOWN,
+            may_open=group.may_page,
         )
         for key, group in outages.items()
         if group.verdict.state.is_paged

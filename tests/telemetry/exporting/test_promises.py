@@ -65,12 +65,17 @@ class Watcher:
         return decoded(encoded(Memory(self.workload.ledger.records(), self.workload.stored())))
 
     @property
+    def now(self):
+        """A moment after all events of this second, which are microseconds apart."""
+        return START + self.nomad.now + 0.001
+
+    @property
     def sees(self):
         return self.nomad.now >= max(self.dead_until, self.blind_until)
 
     def tick(self):
         """Return the series of this second's scrape, by metric."""
-        nomad, now = self.nomad, START + self.nomad.now
+        nomad, now = self.nomad, self.now
         events, nomad.events = nomad.events, []
         if nomad.now < self.dead_until:
             self.start(self.memory() if self.has_file else None)
@@ -94,7 +99,7 @@ class Watcher:
         return {sample.metric: sample for sample in samples}
 
     def compare(self):
-        nomad, now = self.nomad, START + self.nomad.now
+        nomad, now = self.nomad, self.now
         stubs = [nomad.stub()]
         jobs = [versions_as_intended(nomad.versions)[-1] for _ in self.workload.changed(stubs)]
         self.workload.load(jobs, stubs, map(nomad.body, nomad.allocations), [], now, NAMESPACES)
@@ -130,9 +135,9 @@ class Truth:
         self.nomad = nomad
         self.streak = 0
         self.has_served = self.may_have_served = False
-        self.served = self.steady = self.certain = self.long = self.unwanted = self.excused = self.blind = self.lost = (
-            self.unknown
-        ) = -NEVER
+        self.served = self.steady = self.unwanted = self.excused = self.blind = self.lost = self.unknown = -NEVER
+        self.serving = []
+        """For each second, the allocations that served. Empty if the service broke within that second."""
         self.replaced, self.was_healthy, self.graced = None, False, -NEVER
 
     def tick(self, watcher):
@@ -145,8 +150,7 @@ class Truth:
         self.may_have_served |= self.streak >= 9 or any(each.runs for each in nomad.allocations)
         self.served = now if nomad.serves else self.served
         self.steady = now if self.streak >= 26 else self.steady
-        self.certain = now if self.streak >= 36 else self.certain
-        self.long = now if self.streak >= 51 else self.long
+        self.serving.append({each for each in nomad.allocations if each.runs and self.streak > 1})
         self.unknown = now if nomad.is_unknown else self.unknown
         self.blind = self.blind if watcher.sees else now
         if self.replaced is not None:
@@ -161,6 +165,17 @@ class Truth:
             and any(each.created == self.replaced for each in nomad.live())
         ):
             self.graced = now
+
+    def lose(self, allocation):
+        """Nomad marks an allocation as lost 15 s after its client died."""
+        self.lost, self.was_healthy = self.nomad.now, False
+        for second in self.serving[-16:]:
+            second.discard(allocation)
+
+    @property
+    def is_outage(self):
+        """Whether the group's last run of 35 s or more ended at least 28 s ago."""
+        return "x" * 35 not in "".join("x" if second else " " for second in self.serving[-(35 + 27) :])
 
     @property
     def must_page(self):
@@ -197,7 +212,7 @@ def disturb(random, nomad, watcher, truth, kinds=KINDS):
             truth.streak *= nomad.serves  # The replacement may run within the second.
         case "lose" if one:
             nomad.lose(one)
-            truth.lost, truth.was_healthy = now, False
+            truth.lose(one)
         case "disconnect" if one:
             nomad.disconnect(one)
         case "check":
@@ -232,12 +247,10 @@ def live_through(seed):
         if fires and opened is None:
             opened, page = now, watcher.pages
             judged["pages"] += 1
-            # A lost allocation is dated back by 15 s, which shortens both the wait and the run before it.
-            is_outage = now - truth.certain >= 28 if now - truth.lost > 90 else now - truth.long >= 15
             assert truth.may_have_served, f"page for a group that never served: {place}"
             # A healthy group gets its grace. A blind exporter may not have seen that it was healthy.
             assert truth.graced < now or truth.blind > truth.replaced - 40, f"page during the grace: {place}"
-            assert is_outage, f"false page: {place}"
+            assert truth.is_outage, f"false page: {place}"
             assert series.STATE_SECONDS in said, f"no state: {place}"
             assert said[series.STATE_SECONDS].labels[4].endswith("."), f"no cause: {place}"
         elif opened is not None and not fires:
@@ -268,6 +281,11 @@ def test_every_page_is_true(part):
 def test_a_page_ends_when_allocations_that_keep_crashing_serve_in_turns(seed):
     """The group serves without a break, although no allocation runs for 30 s."""
     assert live_through(seed)["ends"]
+
+
+def test_an_outage_that_ended_unseen_does_not_page_at_the_next_interruption():
+    """The group recovers while the exporter is down, and its client disconnects just before the exporter is back."""
+    live_through(791)
 
 
 def verdict(said):
