@@ -45,6 +45,7 @@ NOT_LIVED: Mapping[str, str] = {
     "nomad_nomad_blocked_evals_total_escaped": "an agent of ours tries all that is blocked at each change, and counts none",
     "nomad_nomad_blocked_evals_total_quota_limit": "quotas are of Nomad Enterprise",
     "nomad_client_allocations_blocked": "a client of ours starts an allocation without waiting for an older one",
+    "nomad_client_allocations_pending": "a task starts in milliseconds; a scrape that meets one that waits is luck",
     "nomad_client_allocations_migrating": "a client of ours moves no disks",
     "outrider_job_": "these need faults of jobs that this life lacks; `make dashboards-grafana` has a recording of some",
     "outrider-job: Alerts": "the job that is asked about may have no alert",

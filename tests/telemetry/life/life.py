@@ -127,8 +127,7 @@ class Life:
 
     def find_leader(self, seconds: float = 30.0) -> str:
         """Wait for a leader, and return and keep its name."""
-        self.until(lambda: self.cluster.leader() in self.servers, seconds, "a leader")
-        self.leader = self.cluster.leader() or self.leader
+        self.leader = self.until(lambda: (name := self.cluster.leader()) in self.servers and name, seconds, "a leader")
         return self.leader
 
     # Looking.
