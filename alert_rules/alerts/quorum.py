@@ -69,10 +69,10 @@ def _verdict_on_leader(context: Context) -> Onset:
     return probed(verdicts.FAILOVER_SECONDS if context.settings.smallest_region > _SMALL else verdicts.SMALL_SECONDS)
 
 
-def _verdict_on_risk(context: Context) -> Onset:
-    """Return how long the exporter waits for a server. In a large region autopilot may first remove it."""
+def _removal_seconds(context: Context) -> float:
+    """Return how long NomadQuorumAtRisk waits for autopilot to remove dead servers. With three servers it is 0."""
     is_large = any(region.expected_servers > _SMALL + 1 for region in context.settings.regions)
-    return probed(_GOSSIP_SECONDS + (context.numbers["removal"] if is_large else 0.0))
+    return context.numbers["removal"] if is_large else 0.0
 
 
 def _leaderless(context: Context) -> Onset:
@@ -253,7 +253,7 @@ AT_RISK = decided(
         """,
         why="One or two servers never tolerate a failure, so they are never at risk. In a rolling restart, each server's "
         "restart resets `for`.",
-        onset=budget.JUDGED,
+        onset=lambda context: budget.JUDGED.plus(seconds=_removal_seconds(context)),
         steps=(
             Recorded(
                 recorded.NO_FAILURE_TOLERATED,
@@ -289,7 +289,7 @@ AT_RISK = decided(
             ),
         ),
     ),
-    onset=_verdict_on_risk,
+    onset=lambda context: probed(_GOSSIP_SECONDS + _removal_seconds(context)),
     hold_why="Longer than a restart. A server that left and rejoined also has no vote for 20 to 33 s.",
     keep_firing_seconds=KEPT_SECONDS,
     numbers=(

@@ -141,3 +141,11 @@ def test_each_region_has_its_own_expected_size():
 
     sizes = [rule for rule in group["rules"] if rule.get("record") == "outrider:servers_expected"]
     assert [("eu", "vector(3)"), ("us", "vector(5)")] == [(rule["labels"]["region"], rule["expr"]) for rule in sizes]
+
+
+@pytest.mark.parametrize(("servers", "seconds"), [(3, 66), (5, 141)])
+def test_the_time_of_a_quorum_at_risk_includes_the_wait_for_autopilot(servers, seconds):
+    """Autopilot removes two dead servers of five, and the rule waits for that."""
+    settings = replace(SHIPPED, regions=(ExpectedRegion(name="global", expected_servers=servers),))
+
+    assert seconds == rule_set(settings).alert("NomadQuorumAtRisk").promised_seconds(settings.times)
