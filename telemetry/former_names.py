@@ -63,7 +63,8 @@ class _Finder:
         self._names = {}
         for each in (each for each in self._entries if each.name):
             self._names.setdefault(self.present(each.module), []).append(each)
-        for each in (each for each in self._entries if each.name == "*"):  # the classes may have gone there
+        # Classes may have moved to the new module, so register their former members there too.
+        for each in (each for each in self._entries if each.name == "*"):
             members = [own for own in self._names[self.present(each.module)] if _is_member(own)]
             self._names.setdefault(self.present(each.new_module), []).extend(members)
         for name in self._names.keys() & sys.modules.keys():
@@ -93,7 +94,7 @@ class _Finder:
         for entry in filter(_is_member, entries):
             path, is_call, parameters = entry.name.rstrip(")").partition("(")
             class_name, _, name = path.rpartition(".")
-            if (class_name or name) not in vars(module):  # it went to another module
+            if (class_name or name) not in vars(module):  # the class or function is in another module
                 continue
             owner = vars(module)[class_name] if class_name else module
             if not is_call:
@@ -112,7 +113,8 @@ class _Alias:
         return module
 
     def exec_module(self, module: Any) -> None:
-        module.__spec__ = module.__spec__.loader_state  # the import of the former name has overwritten it
+        # Restore the module's real spec, which importing the former name has overwritten.
+        module.__spec__ = module.__spec__.loader_state
 
     def get_code(self, name: str) -> CodeType:
         """Let `python -m` run a module by its former name."""

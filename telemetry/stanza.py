@@ -15,7 +15,7 @@ DEFAULT_COLLECTION_INTERVAL_SECONDS = 1.0
 DEFAULT_IN_MEMORY_COLLECTION_INTERVAL_SECONDS = 10.0
 DEFAULT_IN_MEMORY_RETENTION_PERIOD_SECONDS = 60.0
 
-# With a shorter interval, a window of the in-memory view would be shorter than one collection takes.
+# With a shorter interval, one collection would outlast a window of the in-memory view.
 IN_MEMORY_COLLECTION_INTERVAL_SECONDS_MIN = 1.0
 
 # A Prometheus series lives this long after its last update. Source: go-metrics prometheus.DefaultPrometheusOpts.

@@ -8,11 +8,14 @@ from pathlib import Path
 USER = "outrider"
 FILE_VARIABLE = "OUTRIDER_PASSWORD_FILE"
 _GUARDED = ("/", "/incident", "/metrics", "/state", "/targets")
-"""Without ACLs, the pages would show every job. The other paths show no job, or ask for a Nomad token."""
+"""The paths that require the login. Without ACLs, they would show every job to anyone.
+
+The other paths show no job, or ask for a Nomad token.
+"""
 
 
 def own_login() -> str:
-    """Return USER:PASSWORD, with the password that the file has now; empty without a login. Raises ValueError."""
+    """Return USER:PASSWORD, or "" if no login is set. Each call reads the password file. Raises ValueError."""
     path = os.environ.get(FILE_VARIABLE)
     try:
         return f"{USER}:{Path(path).read_text(encoding='utf-8').strip()}" if path else ""

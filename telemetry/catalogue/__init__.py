@@ -1,7 +1,7 @@
-"""The catalogue of metrics: what each series is, who exports it and when.
+"""The catalogue of metrics: what each series means, which process exports it, and when.
 
-`telemetry.catalogue.<subsystem>.<CONSTANT>` names one metric; the names below serve lookups over all of them.
-Use the constants from their modules: importing this package imports every one of them.
+To refer to one metric, use `telemetry.catalogue.<subsystem>.<CONSTANT>`. To search all metrics, use the names exported
+below. Importing this package imports every subsystem module.
 """
 
 from telemetry.catalogue.catalogue import CATALOGUE, MODULES, TARGET_LABELS, Catalogue, Entry, Part, find, metrics_of

@@ -146,12 +146,12 @@ _OF_AN_EXPORTER: dict[frozenset[str], Per] = {
 }
 """The labels must match exactly, because any further label can multiply the series."""
 _EXPORTER_EXCEPTIONS = {
-    # These are read once for the region. Their label `server` names only one server.
+    # These metrics are read once per region, so their `server` label has only one value.
     exporter.AUTOPILOT_HEALTHY: Per.AGENT,
     exporter.AUTOPILOT_FAILURE_TOLERANCE: Per.AGENT,
     exporter.AUTOPILOT_MEMBER: Per.SERVER,
     outrider.NODES_DRAINING: Per.AGENT,
-    # The further labels of these have one value at a time, such as the last failed run.
+    # The extra labels of these metrics add no series: each has one value at a time, such as the last failed run.
     verdicts.ALERT: Per.ALERT,
     verdicts.SERVERS_SILENT: Per.AGENT,
     conditions.TEST_JOB_DENIED: Per.AGENT,

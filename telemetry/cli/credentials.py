@@ -25,7 +25,7 @@ _CREDENTIAL_NAMES = ("token", "ca_cert", "ca_path", "client_cert", "client_key",
 
 
 def with_credentials(command: Callable[..., None], *before: Callable[[Any], Any]) -> Callable[..., None]:
-    """Add the options for the token and for TLS to *command*, below the options *before*."""
+    """Add the options in *before* to *command*, followed by the token and TLS options."""
     for option in reversed((*before, *CREDENTIALS)):
         command = option(command)
     return command

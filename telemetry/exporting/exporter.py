@@ -92,7 +92,7 @@ class RegionExporter:
         return self.board.status(self._clock.monotonic())
 
     def leader_first(self, settings: ExporterSettings) -> ExporterSettings:
-        """Return *settings* with only the servers that answer, so that a visitor does not wait for dead ones."""
+        """Return *settings* with only the responding servers, so that web pages do not wait for dead servers."""
         servers = tuple(each for name in self.board.candidates() for each in settings.servers if each.name == name)
         return replace(settings, servers=servers or settings.servers[:1])
 

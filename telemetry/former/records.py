@@ -59,7 +59,7 @@ def make_run(
 
 
 def _up_at(self: Group) -> float:
-    """Return when the group stopped serving, or when it began if it serves now."""
+    """Return when the group began serving if it still serves, or else when it stopped."""
     return {GroupState.STARTING: 0.0, GroupState.SERVING: self.verdict.served_from}.get(
         self.verdict.state, self.verdict.since
     )

@@ -41,7 +41,7 @@ def merged(one: Allocation, other: Allocation) -> Allocation:
     old, new = (other, one) if one.ModifyIndex > other.ModifyIndex else (one, other)
     before = old.TaskStates or {}
     states = {task: _merged_task(before.get(task), state) for task, state in (new.TaskStates or {}).items()}
-    # A lost allocation changes again when its client returns, but was lost at the earlier time.
+    # Keep the time of the loss: Nomad updates a lost allocation's `ModifyTime` again when its client returns.
     changed = old.ModifyTime if old.was_lost and new.was_lost else new.ModifyTime
     version = old.JobVersion if new.JobVersion is None else new.JobVersion
     return replace(new, TaskStates=before | states, ModifyTime=changed, JobVersion=version)

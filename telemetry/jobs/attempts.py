@@ -1,4 +1,4 @@
-"""The allocations of one batch job or child, and what they say about its run. Pure."""
+"""Derives the state and result of a batch run from the allocations of one job or child job. Pure."""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
@@ -35,7 +35,7 @@ class Result(NamedTuple):
 
 
 class Wait(NamedTuple):
-    """A part of a run that has not started. Waits sort by their beginning."""
+    """A group or allocation of a run that is waiting to start. The longest wait sorts first."""
 
     since: float
     job: str

@@ -17,7 +17,7 @@ NAMES_MAX = 3
 
 
 def group_samples(key: GroupKey, group: Group, owner: Owner, now: float) -> Iterator[Sampled]:
-    """Yield the series of a group as it was at *now*, apart from those of its page."""
+    """Yield a group's series at *now*, except the series for NomadJobDown."""
     change = group.change(now)
     if change is not None:
         yield Sampled(series.CHANGE_DEADLINE, change.deadline, (*key, change.kind))

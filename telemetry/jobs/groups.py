@@ -115,7 +115,10 @@ class Group:
     """Allocations marked healthy up to this time were not tested against the group's current checks."""
     _index: int = 0
     _judged_index: int = 0
-    """The Raft index of the job's version, now and at the last verdict. Only a stop after that verdict ends its page."""
+    """The Raft index of the job's version at the last verdict; `_index` is that of the current version.
+
+    A job stop resolves the page only if it comes after this index.
+    """
 
     @property
     def is_system(self) -> bool:
@@ -400,7 +403,7 @@ class Group:
         return [each for each in self.members.values() if each.is_wanted and each.standing.status == "pending"]
 
     def _is_emptied_on_purpose(self, members: list[Member]) -> bool:
-        """Return whether a drain, `alloc stop` or an autoscaler took the last allocation of a system job."""
+        """Return whether a drain, `alloc stop` or an autoscaler removed the last allocation of a system job."""
         if not self.is_system or not members or self.verdict.state.is_paged or self._system_slots():
             return False
         last = max(members, key=lambda each: each.spans[-1].end if each.spans else 0.0)
@@ -413,7 +416,7 @@ class Group:
         if self.verdict.state.is_paged or any(spans[-1].end == OPEN for spans in dark.values()):
             now = min(now, self.checks.known_until(self.members))  # Old results neither open a page nor end one.
         was_healthy = any(each.has_forgotten and each.healthy_at < each.failed_at for each in members)
-        # Nomad also calls a system job stable that matches no client.
+        # `Stable` proves nothing for a system job: Nomad sets it even if the job matches no client.
         was_deployed = bool(self.was_stable) and not self.is_system
         signs = (each.failed_at if each.has_forgotten else each.standing.created_at for each in members)
         history = History(
@@ -458,7 +461,7 @@ def _wanted_since(members: Sequence[Member], now: float) -> float:
 
     A sidecar that keeps failing usually fails its allocation, after about 35 s with Nomad's defaults.
     """
-    # Nomad stops a failed allocation when it replaces it. Its times are reliable: the client reported them earlier.
+    # Trust a failed allocation even if Nomad stopped it to replace it: the client reported its times before the stop.
     trusted = (each for each in members if each.desired == "run" or each.client_status == "failed")
     wanted = union(span for each in trusted for span in each.spans)
     if not wanted or wanted[-1].end <= now:

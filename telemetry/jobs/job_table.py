@@ -273,7 +273,7 @@ class JobTable:
     # Mutations. The caller holds the lock.
 
     def _runs_of(self, namespace: str, job: str) -> Runs | None:
-        """Return the runs of the batch job that *job* is, or descends from."""
+        """Return the `Runs` that *job* belongs to. *job* is a batch job or one of its descendants."""
         for name in lineage(job):
             known = self._jobs.get((namespace, name))
             if known is not None and known.runs is not None and known.runs.has(job):

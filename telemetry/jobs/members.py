@@ -125,7 +125,7 @@ class Member:
         return min(self.failures[0].at / NANOSECONDS if self.failures else OPEN, self.unhealthy_at, ended)
 
     def was_stopped_at(self, moment: float) -> bool:
-        """Return whether it served until *moment*, and ended then only because Nomad stopped it on purpose."""
+        """Return whether the allocation stopped serving at *moment* only because Nomad stopped it on purpose."""
         if self.is_stopped_by_revert or self.desired != "stop" or self.client_status in {"failed", "lost", "unknown"}:
             return False
         has_crashed = bool(self.failures) and self.failures[-1].at / NANOSECONDS >= moment
@@ -136,7 +136,8 @@ class Member:
         self.is_collected, self.standing.modified = False, allocation.ModifyIndex
         self.replacement = allocation.NextAllocation or ""
         if self.client_status == "lost":
-            # A client that returns reports its tasks as ending now, although they may have died with it.
+            # Ignore the task times. A returning client reports that its tasks have just ended, although they may have
+            # died when the client did.
             self.desired = allocation.DesiredStatus
             return
         status = "lost" if allocation.was_lost else allocation.ClientStatus
@@ -174,7 +175,7 @@ class Member:
             name
             for name, state in states.items()
             if roles.get(name) is Role.SIDECAR and state.State != "running" and not state.is_paused
-            # A task that finished successfully was not a sidecar in this allocation's job version.
+            # Skip a task that finished successfully: it was not a sidecar in this allocation's job version.
             if state.State != "dead" or any(each.task == name for each in self.failures)
         )
 
@@ -261,7 +262,7 @@ def _runs(known: list[Span], state: TaskState, changed_at: float, created_at: fl
         elif is_open and not is_start:
             runs[-1] = Span(runs[-1].start, at)
         elif not runs:
-            runs.append(Span(at, at))  # a run whose start is forgotten
+            runs.append(Span(at, at))  # Nomad has dropped this run's start event.
     # Where events and state disagree, the state is right.
     if runs and state.State == "running":
         runs[-1] = Span(runs[-1].start, OPEN)

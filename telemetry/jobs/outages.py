@@ -104,9 +104,10 @@ class History:
     broken_at: Collection[float] = ()
     """The times at which a check went from passing to failing on one allocation."""
     wanted_since: float = 0.0
-    """When the allocations that Nomad has not stopped began serving. Only they resolve a page.
+    """When the wanted allocations began serving. Allocations that Nomad has stopped cannot resolve a page.
 
-    A returning client reports stopped allocations as ending now, although they may have died with it.
+    Their times are unreliable: a returning client reports that they have just ended, although they may have died when
+    the client did.
     """
     recovered_since: float = -OPEN
     """The start of the last allocation that served for 30 s, and that Nomad then replaced on purpose."""
@@ -135,8 +136,8 @@ def advance(verdict: Verdict, history: History) -> Verdict:
 def may_page(verdict: Verdict, history: History) -> bool:
     """Return whether a new page may open.
 
-    A group stays DOWN if it recovered and stopped again during a gap in the data, so that an open page does not
-    resolve. If no page is open, the second outage must be due by itself.
+    A group stays DOWN if it recovered and failed again during a gap in the data, so that an open page does not resolve.
+    In that case a new page opens only once the second outage alone has lasted long enough.
     """
     if verdict.state is not GroupState.DOWN:
         return False
@@ -173,7 +174,11 @@ def _events(last: Verdict, history: History) -> Iterator[tuple[Event, Verdict]]:
 
 
 def _first_service(history: History) -> float | None:
-    """Return when the group first served. Nomad may call a shorter run healthy, as the job's `min_healthy_time` allows."""
+    """Return when the group first served, or None.
+
+    A run counts if it lasted `STEADY_SECONDS`, or if Nomad marked it healthy. With a short `min_healthy_time`, Nomad
+    does that sooner.
+    """
     for start, end in history.served:
         is_healthy = any(start <= each.healthy_at <= min(end, history.now) for each in history.members)
         if is_healthy or min(end, history.now) - start >= STEADY_SECONDS:

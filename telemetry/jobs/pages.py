@@ -32,7 +32,7 @@ def judge_jobs(
     signs: Signs,
     vanished: Iterable[Finding] = (),
 ) -> None:
-    """Judge every alert about jobs. *troubled* has each job that is not calm, with its series."""
+    """Evaluate all job alerts. *troubled* holds each changing or unhealthy job with its series."""
     kept = {
         alert: [each for each in ledger.kept(alert) if is_unseen(alert, each.subject)]
         for alert in (JOB_DOWN, *WARNINGS)
@@ -103,5 +103,5 @@ def _outages(jobs: Mapping[JobKey, Known], paged: Container[Subject] = ()) -> It
 
 
 def _start(group: Group) -> float:
-    """Return when the wait for the page began, which is after any grace."""
+    """Return when the group's `down_after_seconds` began to count. Any grace period comes before that."""
     return group.verdict.due_at - group.down_after_seconds

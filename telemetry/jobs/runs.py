@@ -202,7 +202,7 @@ class Runs:
         return self._overdue_seconds(since if is_last_start_known else max(since, self.known_at), now)
 
     def blocked_seconds(self, now: float) -> float:
-        """Return how long ago Nomad first skipped a start, because a run that got a client has not ended."""
+        """Return the time since Nomad first skipped a launch to avoid overlapping a placed run that is still active."""
         if not self.cron or self.may_overlap:
             return 0.0
         starts = [run.started_at for run in self.open.values() if run.attempts and run.is_active]
@@ -247,7 +247,7 @@ class Runs:
         after = [each for each in before if not rounds or each.ended_at < rounds[0][0].created_at]
         after += [run.result(attempts) for attempts in (rounds if run.placed_at() is None else rounds[:-1])]
         if is_over and not rounds and run.is_stopped:
-            self.ended_at = max(self.ended_at, now)  # Nomad does not say when.
+            self.ended_at = max(self.ended_at, now)  # Nomad does not report when the run was stopped.
         elif is_over and not run.was_placed and self._main_tasks:
             after = [run.never_placed(min(self._main_tasks))]
         if after != before:

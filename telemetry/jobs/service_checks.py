@@ -20,7 +20,7 @@ HOLDS_SECONDS = 2 * READ_SECONDS
 UNREADABLE_SECONDS = 60.0
 """How long reads may fail before the services count as not watched; a dead client is marked lost sooner."""
 YOUNG_SECONDS = 60.0
-"""An allocation that fails its first check within this time after its start has never passed."""
+"""If the first check result is a failure and the allocation is younger than this, assume that it never passed."""
 
 NO_CONSUL, UNREADABLE = "no consul", "unreadable"
 
@@ -50,7 +50,7 @@ class Checks:
     first_read_at: float = OPEN
     """When this process got its first result. Nomad keeps only the latest result, so earlier health is unknown."""
     broken_at: tuple[float, ...] = ()
-    """When a service last failed on an allocation on which it had passed."""
+    """The recent times at which a service went from passing to failing on one allocation."""
     _results: dict[tuple[str, str], _Results] = field(default_factory=dict)
     """The results, keyed by allocation and provider."""
 
@@ -127,7 +127,8 @@ class Checks:
     def vouch(self, healthy: Collection[str], members: Mapping[str, Member], now: float) -> bool:
         """Record that Nomad marked the allocations *healthy* based on checks, and return whether anything changed.
 
-        This proves that a failing service once passed, although no read saw that. Its outage counts from *now*.
+        This proves that a failing service once passed, even if the exporter never saw it pass. The service's outage
+        then counts from *now*.
         """
         unseen = self.failing(members).keys() - self.passed if healthy else set()
         proven = set(filter(self.decides_health, unseen))
@@ -138,7 +139,10 @@ class Checks:
         return bool(proven)
 
     def dark(self, members: Mapping[str, Member]) -> dict[str, list[Span]]:
-        """Return, for each service that once passed, when it failed on every allocation that ran."""
+        """Return the periods in which each service failed on all running allocations.
+
+        Services that have never passed are omitted.
+        """
         found = {}
         for service in self.passed:
             failing: list[Span] = []

@@ -44,7 +44,7 @@ def past_limit(job: Job | JobStub) -> str:
     if job.ID in {".", ".."}:
         return "no URL of Nomad's API can name its ID"
     if isinstance(job, JobStub):
-        # A summary also has the groups of earlier versions, so only the whole job shows their number.
+        # Do not count a stub's groups, because its summary includes the groups of earlier job versions.
         return _LONG * is_long(job.ID)
     groups = job.TaskGroups or []
     parts = (part.Name for group in groups for part in (*(group.Tasks or ()), *group.checked_services))

@@ -25,7 +25,7 @@ class VanishedGroup(msgspec.Struct, frozen=True):
     owner: tuple[str, str, str]
 
     def hand_over(self, group: Group) -> None:
-        """Keep the page open until *group*, which was submitted again, has served."""
+        """Mark the resubmitted *group* as down, so that the page stays open until the group serves."""
         if group.wanted:
             group.verdict = Verdict(GroupState.DOWN, self.since, self.since + DOWN_AFTER_SECONDS)
 

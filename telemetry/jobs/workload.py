@@ -113,7 +113,10 @@ class Workload(JobTable):
             return list(self._registering), {key for key, each in groups if UNREGISTERED in each.unusable.values()}
 
     def registered(self, key: JobKey, catalog: Sequence[Registration], now: float) -> None:
-        """Record a job's catalog entries, unless an earlier version, perhaps with fewer services, may still run."""
+        """Record a job's catalog entries.
+
+        Do nothing while an earlier job version may still run, because that version may have fewer services.
+        """
         with self._lock:
             known = self._jobs.get(key)
             for group in known.groups.values() if known and known.is_deployed else ():
@@ -121,7 +124,7 @@ class Workload(JobTable):
                     self._restless.add(key)
 
     def breaks(self, since: float) -> list[tuple[float, JobKey, set[str]]]:
-        """Return the time, the job and the clients of each group's last break after *since*, the newest first."""
+        """Return (time, job, clients) for each group whose latest failure was after *since*, newest first."""
         with self._lock:
             found = (
                 (

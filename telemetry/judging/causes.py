@@ -43,7 +43,10 @@ class Cause(NamedTuple):
 
     @property
     def key(self) -> str:
-        """The identity of the cause. CUT and CLIENTS share a key, because the difference shows only after the loss."""
+        """The identity of the cause.
+
+        CUT and CLIENTS share a key, because they look the same until the lost clients have been probed.
+        """
         return f"{(CauseKind.CLIENTS if self.kind is CauseKind.CUT else self.kind).name} {self.name}"
 
     @property
@@ -53,7 +56,10 @@ class Cause(NamedTuple):
 
     @property
     def has_own_alert(self) -> bool:
-        """Whether `serve` also reports the cause itself, so that one affected job already makes two alerts."""
+        """Whether `serve` has an alert for the cause itself.
+
+        If so, one affected job is enough for a shared incident.
+        """
         return self.kind in {CauseKind.ZONE, CauseKind.CLIENTS, CauseKind.CUT, CauseKind.DRIVER}
 
 
@@ -68,7 +74,10 @@ class Visit(NamedTuple):
 
 @dataclass(slots=True)
 class Signs:
-    """Evidence beyond a job's own allocations, by node ID or by job. One thread replaces each field whole."""
+    """Evidence from outside a job's allocations, keyed by node ID or by job.
+
+    Each field is written by one thread, which replaces the whole value.
+    """
 
     names: Mapping[str, str] = field(default_factory=dict)
     ready: tuple[str, ...] = ()
@@ -80,7 +89,7 @@ class Signs:
     """Each client with an unhealthy driver, and that driver."""
     full_disks: Collection[str] = ()
     variables: Mapping[JobKey, Cause] = field(default_factory=dict)
-    """The variable of a job's templates that changed just before the job failed."""
+    """For each job, the Nomad variable that changed just before the job failed and that its templates read."""
 
 
 def cause_in(fault: Fault) -> Cause | None:

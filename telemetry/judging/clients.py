@@ -24,7 +24,10 @@ log = logging.getLogger(__name__)
 HEARTBEAT_SECONDS = 20.0
 """The least time from a client's last heartbeat until Nomad marks it down."""
 TOGETHER_SECONDS = 15.0
-"""Added to the wait of a single client: Nomad marks clients that died together up to 20 s apart."""
+"""Extra wait before the alert about a single client, in case more clients follow.
+
+Nomad marks clients that died together as down up to 20 s apart.
+"""
 OUTAGE_SECONDS = 600.0
 """Losses that are at most this far apart are one outage. After an election, Nomad needs five minutes to notice a loss."""
 AHEAD_SECONDS = 300.0
@@ -34,7 +37,10 @@ YOUNGER_SECONDS = 10.0
 FIRST_AGE_SECONDS = 8.0
 """The assumed age of the clients in the first list. They are usually old, but a new cluster may still be starting."""
 RECONNECT_SECONDS = 90.0
-"""The wait for an unconfirmed client that a firewall may hide. A client can take 40 s to give up on a hung server."""
+"""How long to wait for an unconfirmed client if a firewall may block direct probes.
+
+The client must then respond through a server, and it can take 40 s to give up on a hung server.
+"""
 DOUBTED_MAX = 500
 """Maximum clients probed after an election."""
 VISIT_SECONDS = 3.0
@@ -65,7 +71,7 @@ class Clients:
         self.reached: Mapping[str, bool] = {}
         """For each zone with no responding server, whether a ready client responds to this process or a server."""
         self.doubted = {node_id: 0.0 for node_id, each in self.known.items() if each.is_unreachable}
-        """The time of the election, for each client that has not answered after it."""
+        """Maps each client that has not responded since an election to the time of that election."""
         self._unreachable = set(self.doubted)
         self.signs = Signs()
         self._term = 0
@@ -141,7 +147,7 @@ class Clients:
         self.signs.drivers = {each[1:3] for each in nodes.unhealthy_drivers}
 
     def _sign(self, zones: list[Finding], now: float) -> None:
-        """Give each lost client its cause. A client keeps the cause of its zone when the zone's servers return."""
+        """Assign a cause to each lost client. A zone outage remains the cause even after the zone's servers return."""
         lost = {node: each for node, each in self.signs.lost.items() if now - each.since <= OUTAGE_SECONDS}
         fresh = {each.node_id: at for each in self.missing if now - (at := self._lost_at(each)) <= CAUSE_SECONDS}
         answers = {each.answers for each in self._visits(fresh)} - {None}
@@ -175,7 +181,7 @@ class Clients:
         for client in lost:
             known, lost_at, pool = self.known[client.node_id], self._lost_at(client), pools.get(client.pool, [])
             first = bisect_left(pool, (max(known.joined_at + YOUNGER_SECONDS, lost_at - AHEAD_SECONDS), ""))
-            # A new client that replaced a much earlier loss can replace this client too.
+            # A new client can count as a replacement again if the last client that it replaced was lost much earlier.
             free = (new for _, new in pool[first:] if new not in used_at or used_at[new] < lost_at - OUTAGE_SECONDS)
             if not known.replaced_by and (found := next(free, "")):
                 self.known[client.node_id], used_at[found] = replace(known, replaced_by=found), lost_at
@@ -253,7 +259,10 @@ class Clients:
         return (names[0] if len(names) == 1 else client.name,)
 
     def _age(self, client: ListedClient, now: float) -> float:
-        """Return the initial age of a finding. A client still missing after a page gets 0, as it may be starting."""
+        """Return the initial age of a finding: the heartbeat timeout for a client that was just lost, or else 0.
+
+        A client that is still missing when a page resolves may be starting, so it gets the full wait.
+        """
         return HEARTBEAT_SECONDS if now - self._lost_at(client) <= GAP_SECONDS else 0.0
 
     def _lost_at(self, client: ListedClient) -> float:

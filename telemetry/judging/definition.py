@@ -8,7 +8,7 @@ from telemetry.catalogue.metric import Metric
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Alert:
-    """An alert as `serve` knows it."""
+    """The definition of an alert that `serve` evaluates."""
 
     name: str
     subject: tuple[str, ...] = ()
@@ -34,7 +34,10 @@ class Alert:
     fewest_servers: int = 1
     """A region with fewer servers cannot have this alert."""
     series: Metric | None = None
-    """A series from the same data. If it is missing, `outrider check` reports that the alert cannot fire."""
+    """A series built from the same data as the alert.
+
+    Without it, `outrider check` reports that the alert cannot fire.
+    """
 
     @property
     def can_share(self) -> bool:

@@ -39,7 +39,10 @@ _OTHERS = (
 WARNINGS = (*_PRECISE, *GENERAL, *_OTHERS)
 
 TEMPLATE_LOOP_SECONDS = 300.0
-"""How long templates may keep restarting a task. The deployment of a service that they read causes a few restarts."""
+"""How long templates may keep restarting a task before the alert fires.
+
+A few restarts are normal during the deployment of a service that a template reads.
+"""
 _STUCK = {"paused": "It is paused.", "promotion": "The canaries are healthy and are waiting to be promoted."}
 
 

@@ -61,7 +61,10 @@ class _Book:
     """A peer's open records for which this process had no finding, each with the time it was last received."""
     judged_at: float = -math.inf
     complete_at: int | None = None
-    """The time of the last evaluation, if it may resolve alerts that an earlier process or the fall-back opened."""
+    """The time of the last evaluation, or None if it was incomplete.
+
+    Only a complete evaluation may resolve alerts that an earlier process or the fall-back opened.
+    """
 
     def judge(self, findings: Sequence[Finding], hold: float, defer: float, now: float, stamp: int) -> list[Finding]:
         """Return the findings that open a record now."""
@@ -120,7 +123,10 @@ class _Book:
                 self.open[subject] = theirs
 
     def _start(self, finding: Finding, now: float) -> float:
-        """Return when a new finding began. Its age does not count if it includes an outage that another process saw end."""
+        """Return when a new finding began.
+
+        If its age reaches back into an outage that another process has already resolved, the finding begins *now*.
+        """
         last, start = self.ended.get(finding.subject), now - finding.age_seconds
         return now if last is not None and start < last.opened_at else start
 
@@ -176,9 +182,10 @@ class Ledger:
             (book.ended if record.ended_at else book.open)[record.subject] = record
 
     def judge(self, findings: Findings, now: float, *, is_complete: bool = True, early: Sequence[Trouble] = ()) -> None:
-        """Apply an evaluation. Unless it *is_complete*, it resolves no alert that only Prometheus remembers.
+        """Open and end records according to the *findings* of one evaluation.
 
-        *early* holds the jobs that failed too recently to have a finding. They count towards a shared incident.
+        If *is_complete* is False, alerts that fire in Prometheus but have no record here keep firing. *early* holds the
+        jobs that failed too recently to have a finding. They count towards a shared incident.
         """
         with self._lock:
             # A clock that is set back must not make an open record look older than an earlier judgement.
@@ -203,15 +210,15 @@ class Ledger:
             *(Trouble(book.pending[each.subject].since, each.subject[_JOB], each.origin) for each in waiting),
         ]
         own = [each for each in (*book.open.values(), *book.ended.values()) if each.job and not each.shared]
-        # A job with a separate notification keeps it, even after a relapse without a known cause. Otherwise a late
-        # "resolved" could be the last message about the job.
+        # A job that was notified separately stays out of shared incidents, even if it fails again without a known
+        # cause. Otherwise a late "resolved" could be the last message about the job.
         alone = {each.job for each in own if each.ended_at > now - RELAPSE_SECONDS} & {
             each.job for each in troubles if not each.origin
         }
         alone = {each.job for each in own if not each.ended_at} | (alone if len(alone) < WAVE_JOBS else set())
         troubles = [each for each in troubles if each.job not in alone]
         if book.alert is not JOB_DOWN:
-            # Warnings without a wait open one by one, so those that were just sent count too.
+            # Warnings without a `for` open one by one, so recently opened warnings also count towards an incident.
             troubles += (
                 Trouble(each.opened_at - self.thresholds.hold(book.alert), each.job)
                 for each in own
@@ -276,7 +283,8 @@ class Ledger:
 
     def _samples(self, now: float, hold_seconds: float) -> Iterator[Sampled]:
         for name, book in self._books.items():
-            # A stored record has no series until it is confirmed: Prometheus has its last sample.
+            # A restored record is exported only after an evaluation confirms it. Until then, the rules use its last
+            # sample in Prometheus.
             for subject, stamp in book.found_at.items():
                 if subject in book.open or now - stamp <= hold_seconds:
                     yield Sampled(series.ALERT, stamp, (book.open.get(subject) or book.ended[subject]).labels)

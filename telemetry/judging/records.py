@@ -46,7 +46,10 @@ Findings = Mapping[Alert, Sequence[Finding] | None]
 
 
 class Shared(msgspec.Struct, frozen=True):
-    """An incident of several alerts. *key* and *since* are those of its cause; *jobs* lists the jobs affected at its start."""
+    """An incident that several alerts share.
+
+    *key* and *since* identify its cause. *jobs* lists the jobs that were affected when the incident opened.
+    """
 
     incident: str
     title: str
@@ -57,12 +60,15 @@ class Shared(msgspec.Struct, frozen=True):
     jobs: str = ""
 
     def names(self, job: Subject) -> bool:
-        """Return whether its first message names *job*. A list that was cut off counts as naming every job."""
+        """Return whether the incident's first message names *job*. A truncated list counts as naming every job."""
         return self.jobs.endswith(AND_MORE) or "/".join(job) in self.jobs.split(", ")
 
 
 class Record(msgspec.Struct, frozen=True, omit_defaults=True):
-    """One alert, as it is stored. Only *ended_at* changes: with other labels, Alertmanager would report it as resolved."""
+    """A stored alert.
+
+    Only *ended_at* may change. If a label changed, Alertmanager would report the alert as resolved.
+    """
 
     alert: str
     subject: Subject

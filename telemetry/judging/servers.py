@@ -36,7 +36,7 @@ JOINING_SECONDS = 90.0
 """Extra wait after a server returns. The leader adds a server without data within 60 s, and promotes it 20 s later."""
 
 _VIEW_SECONDS = 5.0
-"""Default interval between reads of a server's Raft state. A second leader may be this old when first seen."""
+"""Default interval between reads of a server's Raft state. A second leader can go unnoticed for this long."""
 _SMALL = 2
 _WARNINGS = (alerts.AT_RISK, alerts.SHRUNK, alerts.SERVER_DOWN, alerts.SERVER_UNHEALTHY)
 _STATES = {"nonvoter": "has no vote", "failed": "is marked as failed in gossip", "unhealthy": "is unhealthy"}
@@ -215,7 +215,7 @@ class Servers:
         if pilot is None or pilot.voters_healthy is None:
             return max(0, tally.size - len(failed | tally.gone) - quorum)
         members = {name for name, _, _ in pilot.members}
-        # Autopilot's count leaves out a server that Raft has dropped, and includes its unlisted successor.
+        # Ignore failed servers that Raft has removed. Autopilot counts their replacements instead, even unlisted ones.
         failed -= {name for name, each in self.known.items() if members and each.member not in members}
         return max(0, min(tally.size - len(failed) - quorum, pilot.voters_healthy - quorum, pilot.failure_tolerance))
 
@@ -226,8 +226,8 @@ class Servers:
             # resolves.
             is_unknown = tally.is_leaderless is None and not tally.having(Answer.DENIED)
             return {alert: None if is_unknown else self._ledger.kept(alert) for alert in _WARNINGS}
-        # Autopilot reports a server as healthy that does not respond here. Either it hangs, or only this process is cut
-        # off from it.
+        # Autopilot may report a server as healthy although the server does not respond to our probes. Either the server
+        # hangs, or only this process cannot reach it.
         is_disputed = pilot is not None and (pilot.voters_healthy or 0) > tally.size - len(tally.gone)
         disputed = tally.having(Answer.SILENT) if is_disputed else set()
         cause = f"{self._troubles(pilot)}Failures tolerated: {self.tolerated}."

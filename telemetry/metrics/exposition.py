@@ -109,7 +109,7 @@ _FLOAT32 = struct.Struct("f")
 
 
 def float32(value: float) -> float:
-    """Return *value* as a Nomad keeps its gauges: rounded to 24 bits; infinite beyond 3.4e38."""
+    """Round *value* to a float32, as Nomad does for gauges: 24 bits of precision, and infinite beyond 3.4e38."""
     try:
         return float(_FLOAT32.unpack(_FLOAT32.pack(value))[0])
     except OverflowError:

@@ -28,8 +28,9 @@ _PAUSES_KEPT = 1_000
 _MADE_A_RECORDING = 4.0
 """Minimum increase of the malloc count per recording: gc.get_stats() alone creates a list and three dictionaries.
 
-CPython does not count allocations. An idle process's block count is unchanged in one interval out of nine (measured,
-for up to 3 s), and a rule treats unchanged gauges as a dead collection loop.
+CPython does not count allocations, so the count is estimated from memory blocks. In an idle process, the block count is
+unchanged in one interval out of nine (measured, for up to 3 s). Without this minimum, a rule would mistake the
+unchanged gauges for a dead collection loop.
 """
 
 

@@ -37,10 +37,10 @@ SERIES_MAX = 100_000
 """Nomad with 5,000 jobs exported this many series, 10 MB per scrape. Further series are refused and counted."""
 
 JOBS_SHARE = 0.95
-"""Series of single jobs are refused once the registry is this full. Alerts about the cluster need the rest."""
+"""New per-job series are refused once the registry is this full, to leave room for the series of cluster alerts."""
 
 JOB_SAMPLES_MAX = 500
-"""Maximum per-job series of one sample. Further jobs share an empty `job` label, so that sums stay correct."""
+"""Maximum per-job series of one summary metric. Further jobs share an empty `job` label, so that sums stay correct."""
 
 _JOB = "job"
 
@@ -112,7 +112,7 @@ class _Family(Generic[S]):
         return self._ordered
 
     def gauge_rows(self, ordered: list[Gauge]) -> list[Row]:
-        """Return the lines of its gauges. Most families of jobs have not changed since the last scrape."""
+        """Return the lines of the family's gauges. Cached, because most job metrics do not change between scrapes."""
         values = list(map(_VALUE, ordered))
         series, shown, rows = self._shown
         if ordered is not series or values != shown:

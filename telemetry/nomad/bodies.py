@@ -255,7 +255,7 @@ def decode_statuses(body: bytes) -> Any:
 
 
 def statuses(items: Iterable[Any], known: tuple[str, ...]) -> dict[str, int]:
-    """Return how many *items* of a list have each of the *known* statuses, or another."""
+    """Count *items* by status. Statuses that are not in *known* count as `OTHER`."""
     counts = Counter((item if isinstance(item, _WithStatus) else typed(item, _WithStatus)).Status for item in items)
     return {status: counts.pop(status, 0) for status in known} | {OTHER: counts.total()}
 
@@ -378,7 +378,10 @@ class Member(msgspec.Struct, frozen=True):
 
     @property
     def vote(self) -> str:
-        """The key of the server's vote. In Nomad Enterprise a redundancy zone shares one, and a read replica has none."""
+        """A key that identifies the server's vote, or "" if it has no vote.
+
+        In Nomad Enterprise, the servers of a redundancy zone share one vote, and read replicas do not vote.
+        """
         return "" if self.tag("nonvoter") else self.tag("ap_zone") or self.Name
 
     @property

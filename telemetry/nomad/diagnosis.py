@@ -89,7 +89,7 @@ class Failure(NamedTuple):
 
 
 _Cause = tuple[Kind, str, str]
-"""A kind, a reason, and a sentence about the task without its subject."""
+"""A fault's kind, its reason, and the text that follows the task's name in the explanation."""
 
 
 def diagnose(allocation: Allocation) -> list[Fault]:
@@ -195,7 +195,10 @@ def _of_task(allocation: Allocation, task: str, state: TaskState) -> list[Fault]
 
 
 def _is_counted(event: TaskEvent) -> bool:
-    """Return whether Nomad counts a failure. A restart that a person or a template asked for has no reason."""
+    """Return whether Nomad counts *event* as a failure.
+
+    A restart requested by an operator or a template has no `RestartReason`, and does not count.
+    """
     if event.Type in _RESTARTS and (event.RestartReason or (event.Details or {}).get("restart_reason")):
         return True
     return event.FailsTask or (event.Type == "Killing" and is_about_vault(event.DisplayMessage))

@@ -124,7 +124,7 @@ class Allocation(msgspec.Struct, frozen=True):
 
     @property
     def ran_well(self) -> bool:
-        """Whether it was healthy once, or had run for a while when it ended."""
+        """Whether the allocation was marked healthy, or one of its finished tasks ran for at least `STEADY_SECONDS`."""
         if self.DeploymentStatus is not None and self.DeploymentStatus.Healthy:
             return True
         ended = ((state.StartedAt, state.FinishedAt) for state in (self.TaskStates or {}).values())

@@ -59,7 +59,10 @@ LIST_SECONDS = 30.0
 
 
 def index_only(path: str) -> dict[str, str | int]:
-    """Return the query for the index of a list. It matches no job, because a header with a job's ID can be too long."""
+    """Return the query parameters for reading only the index of a list.
+
+    For the job list, the query matches no job. Otherwise the paging header would hold a job ID, and could be too long.
+    """
     return {"per_page": 1, "prefix": "no such job"} if path == Source.JOBS.path else {"per_page": 1}
 
 

@@ -184,7 +184,7 @@ def _agents(job: Job, description: ClusterDescription) -> dict[str, Any]:
 
 
 def _discoveries(description: ClusterDescription) -> Iterator[dict[str, Any]]:
-    """Yield a job for each region that `outrider discovery serve` lists, so that an alert can say when that fails."""
+    """Yield a scrape job for `outrider discovery serve` in each region, so that an alert fires if discovery fails."""
     for region in description.regions:
         lookup, cluster = region.lookup, region.cluster or description.cluster
         if not isinstance(lookup, HttpLookup) or not lookup.is_scraped:
@@ -210,7 +210,10 @@ def _sample_limit(job: Job, description: ClusterDescription) -> int:
 
 _KEEP_BOTH = {"source_labels": ["role"], "regex": f"({SERVER_AND_CLIENT})", "target_label": "__tmp_role"}
 _RESTORE_BOTH = {"source_labels": ["__tmp_role"], "regex": "(.+)", "target_label": "role"}
-"""These rules wrap a job's constant labels, so that an agent that is both server and client keeps its role."""
+"""These two rules save `role` before a scrape job sets its constant labels, and restore it afterwards.
+
+An agent that is both server and client would otherwise lose its role.
+"""
 
 
 def _constants(labels: dict[str, str]) -> list[dict[str, Any]]:

@@ -54,7 +54,7 @@ class Target:
     datacenter: str = ""
     """Empty for a target without the label `datacenter`."""
     has_all_regions: bool = False
-    """Whether it has the series of every region, as `outrider serve` does. A scrape then names the region."""
+    """Whether the target exports every region, as `outrider serve` does. URL parameters then select the region."""
 
     def __post_init__(self) -> None:
         if not self.name:

@@ -38,7 +38,7 @@ class HttpLookup:
     access: Access = field(default_factory=Access)
     refresh_seconds: float = 15.0
     other_urls: tuple[str, ...] = ()
-    """Further endpoints with the same list. Prometheus scrapes a target once, however many list it."""
+    """Further endpoints with the same list. Prometheus scrapes a target once, even if several endpoints list it."""
     is_scraped: bool = False
     """Whether it is `outrider discovery serve`, whose own series then need a scrape job."""
 
@@ -173,7 +173,10 @@ class NomadLookup:
         return {"nomad_sd_configs": [config | self.access.client()]}
 
     def relabelling(self, role: str) -> Rules:
-        """Keep only the role's service, as Nomad lists them all. `instance` stays the address: no names are given."""
+        """Return rules that keep only the service of *role*, because Nomad lists all services.
+
+        `instance` stays the address, because Nomad's service discovery provides no node names.
+        """
         service = escape_regex(self.services[role])
         return [
             {"source_labels": [LISTED, "__meta_nomad_service"], "regex": f"yes;.*|;{service}", "action": "keep"},

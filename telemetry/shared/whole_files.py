@@ -47,7 +47,7 @@ class File:
     mode: int = 0o666
     """The mode of a new file, before the umask."""
     secrets_of: Path | None = None
-    """The file whose secrets this one holds. Group and others may read it only if they may read that file."""
+    """The source of the secrets in this file. Group and others may read this file only if they may read the source."""
 
 
 class NotWritten(OSError):

@@ -31,7 +31,7 @@ FULL_BYTES = 8 * 1024 * 1024
 """A disk with less free space counts as full."""
 _VISIT_SECONDS = 0.25
 _HURRIED_SECONDS = 1.0
-"""Timeout for requests that delay a page."""
+"""A short timeout for the requests that an alert waits for before it pages."""
 _THREADS = 25
 
 T = TypeVar("T")
@@ -112,9 +112,9 @@ class LossReader(_Asking):
         return _VISIT_SECONDS
 
     def _silent(self) -> set[str]:
-        """Return the ready clients that no server reaches.
+        """Return the clients that Nomad lists as ready but that do not respond through a server.
 
-        Clients that fail together may be marked down up to 20 s apart.
+        They may be part of the same outage: Nomad marks clients that fail together as down up to 20 s apart.
         """
         if (server := answering_server(self._settings, self._reading)) is None:
             return set()
@@ -174,7 +174,10 @@ class FailureReader(_Asking):
         return found
 
     def _changes(self, namespace: str) -> list[tuple[float, str]]:
-        """Return the time and path of the latest changes, the newest last. Nomad lists only what the token may list."""
+        """Return the time and path of the latest variable changes, newest last.
+
+        Nomad omits the variables that the token may not list.
+        """
         listed = self._find("/v1/vars", list[_Variable], namespace=namespace) or ()
         return sorted((each.ModifyTime / NANOSECONDS, each.Path) for each in listed)[-READS_MAX:]
 

@@ -32,11 +32,14 @@ CONSUL_SECONDS = 5.0
 ROUND_SECONDS_MIN, ROUND_SECONDS_MAX = 5.0, 10.0
 """Interval between reads of a healthy group.
 
-The 60 s paging budget leaves 10 s after the outage threshold, scrape, evaluation and `group_wait`.
+A page must arrive within 60 s. The outage threshold, scrape, evaluation and `group_wait` leave 10 s for this interval.
 """
 OVERDUE_SECONDS = 15.0
 QUIET_READS = 15
-"""Reads per second. If more are needed, the interval grows to its maximum before the rate rises."""
+"""The preferred number of reads per second.
+
+With more groups, the interval first grows to its maximum, then the rate rises.
+"""
 SERVER_READS_MAX = 250
 """Reads per second per responding server. A client gets at most one read per allocation every 4 s."""
 LANES = 8
@@ -150,7 +153,7 @@ class NomadChecksReader:
 
 
 class CatalogReader:
-    """Reads the entries of each job in Nomad's catalog. The list of all services does not name allocations."""
+    """Reads Nomad's service catalog job by job, because the list of all services does not name allocations."""
 
     task = "checks"
 
@@ -174,9 +177,9 @@ class CatalogReader:
         keys, urgent = workload.registering()
         self._failed.intersection_update(keys)
         due = self._rota.due(keys, (), CATALOG_SECONDS, clock.monotonic())
-        # A missing entry is read again before its warning opens, however long a round takes.
+        # Jobs with a missing entry go first, so that even in a long round they are read again before a warning fires.
         first = [key for key in due if key in urgent][: 4 * CATALOG_READS]
-        # A failed read ends the turn, so jobs that failed before come last.
+        # A failed read ends this step, so jobs whose last read failed go last.
         last = [key for key in due if key in self._failed][:CATALOG_READS]
         others = (key for key in dict.fromkeys((*first, *due)) if key not in self._failed)
         for key in (*islice(others, round(CATALOG_READS * ROUND_SECONDS_MAX) - len(last)), *last):

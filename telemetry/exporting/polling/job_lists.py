@@ -1,4 +1,4 @@
-"""Reads the lists of jobs, allocations and deployments from one server, and what the token may see there."""
+"""Reads the job, allocation and deployment lists from one server, and checks which namespaces the token may read."""
 
 import logging
 from collections.abc import Callable, Collection, Iterator
@@ -83,7 +83,10 @@ class JobLists:
         return tuple(map(self._index, _LISTS))
 
     def _index(self, path: str, *, stale: bool = True) -> int:
-        """Return 0 only if the header is missing. Nomad sends 0 for a list that has never had an item."""
+        """Return the index of the list at *path*, or 0 if the index header is missing.
+
+        Nomad sends 0 for a list that has never had an item. Return 1 in that case.
+        """
         answer = self._api.get(path, _ALL | index_only(path), stale=stale)
         return answer.index or int("X-Nomad-Index" in answer.headers)
 

@@ -34,11 +34,11 @@ AGAIN_SECONDS = 5.0
 """Retry interval after a failed attempt. Reading the lists costs the servers more than all other reads."""
 DENIED_SECONDS = 5.0
 COMPARE_SHARE = 0.01
-"""The share of the time that comparisons may take, so that a large cluster is compared less often."""
+"""The share of time that re-reading the lists may take. A large cluster's lists are therefore read less often."""
 STREAM_AGAIN_SECONDS = 60.0
 """Retry interval for a refused stream."""
 DELETED_SECONDS = 3_600.0
-"""How long a deleted namespace still counts as seen, so that every Prometheus learns that its pages have ended."""
+"""How long a deleted namespace still counts as watched, so that every Prometheus sees its alerts resolve."""
 
 
 @dataclass(slots=True)
@@ -110,7 +110,8 @@ class JobsReader:
         self._failed_at[self._server] = now
         reason = _blindness(read)
         if reason is Blindness.NO_LEADER and 2 * len(self._reading.board.candidates()) <= len(self._settings.servers):
-            reason = Blindness.UNREACHABLE  # The others may have a leader, and then no other alert fires.
+            # The unreachable servers may have a leader, and in that case no other alert fires.
+            reason = Blindness.UNREACHABLE
         self._lose(reason)
         if was_connected or reason in {Blindness.NO_LEADER, Blindness.UNREACHABLE}:
             return LEADERLESS_POLL_SECONDS
@@ -140,7 +141,8 @@ class JobsReader:
         if not is_partial and connection.stream is None:
             one = self._open(min(connection.listed & connection.allowed), index)
             if one is not None:
-                # Either the server was slow, or a namespace is denied by name, which no list shows.
+                # The stream for `*` failed because the server was slow, or because the token is denied one namespace by
+                # name. No list shows such a denial, so try again.
                 one.close()
                 connection.stream = self._open("*", index)
                 is_partial = connection.stream is None
@@ -204,7 +206,7 @@ class JobsReader:
         if connection.stream is None:
             connection.probes.catch_up()  # Without a stream, a server restart would go unnoticed.
             connection.indexes = connection.probes.indexes()
-        # In a large region, the view would go stale while the lists are being read.
+        # Keep confirming the view while the lists are read. In a large region it would otherwise go stale.
         meanwhile = partial(self._keep_current, connection) if connection.stream and connection.probe_due else None
         return connection.lists.read_into(self._workload, connection.allowed, self._reading.clock.wall(), meanwhile)
 

@@ -27,7 +27,10 @@ _AT_ONCE = 32
 
 
 class ServerProbe:
-    """Asks one server for the leader every second. `ServerReader` asks the same less often, and logs what goes wrong."""
+    """Asks one server for the leader every second.
+
+    Failures are logged by `ServerReader`, which sends the same request less often.
+    """
 
     task = "probe"
 
@@ -194,7 +197,7 @@ def answering_server(settings: ExporterSettings, reading: Reading) -> Target | N
 
 
 def _client_api(settings: ExporterSettings, address: str) -> NomadApi:
-    """Return a session with a client. It has no token, because only Nomad's node list vouches for the address."""
+    """Return a session with a client. It sends no token, because addresses from Nomad's node list are not trusted."""
     api = settings.api_of(Target(name=address, address=address), settings.timeout_seconds)
     name = settings.client_tls_name or api.tls_server_name
     return NomadApi(replace(api, token="", http_auth="", tls_server_name=name))

@@ -83,7 +83,7 @@ def job_body(job: SyntheticJob, name: str) -> dict[str, Any]:
 
 
 def outcome(allocation: Allocation | None) -> tuple[Step, str]:
-    """Return the step that a run with this *allocation* has not passed, and what Nomad says about it."""
+    """Return the first step that the run has not passed, and Nomad's explanation."""
     if allocation is None:
         return Step.SCHEDULING, "Nomad created no allocation"
     events = [event for state in (allocation.TaskStates or {}).values() for event in state.Events or ()]
@@ -113,7 +113,7 @@ class SyntheticJobRunner:
     def close(self) -> None:
         """Purge a run that is under way, and close the connections."""
         if self._is_running and (api := self._api()):
-            with suppress(ApiFailure):  # The next runner purges what is left.
+            with suppress(ApiFailure):  # If this fails, the next runner purges the job.
                 self._purge(api, self._name)
         self._apis.close()
 

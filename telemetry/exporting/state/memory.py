@@ -24,13 +24,17 @@ class Memory(msgspec.Struct, frozen=True, tag_field="version", tag=2):
     clients: dict[str, KnownClient] = {}
     client_addresses: dict[str, str] = {}
     started_at: float = 0.0
-    """When the process started. Only its peers get this."""
+    """When the process started. This field is sent to peers, but is not saved in the state file."""
     vanished: list[VanishedGroup] = []
     drivers: dict[str, tuple[str, ...]] = {}
 
 
 class _Version1(msgspec.Struct, frozen=True, tag_field="version", tag=1):
-    """Each entry begins with namespace, job and group. *served* ends with the Raft index of a version that has served."""
+    """Version 1 of the state file.
+
+    Each entry begins with namespace, job and group. An entry of *served* ends with the Raft index of a job version that
+    has served.
+    """
 
     passed: list[tuple[str, str, str, str]] = []
     served: list[tuple[str, str, str, int]] = []

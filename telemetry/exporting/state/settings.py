@@ -134,7 +134,7 @@ class ExporterSettings:
 
     @property
     def clients_kept_seconds(self) -> float:
-        """How old the clients' answer may be: two rounds in which each of their two requests times out."""
+        """Maximum age of the client probe's result: two rounds in which both requests to every client time out."""
         return 2 * (1 + 2 * CLIENTS_ASKED * self.timeout_seconds)
 
     @property

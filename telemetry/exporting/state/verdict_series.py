@@ -1,4 +1,7 @@
-"""The series `outrider_verdict_*`, which show the records about servers as 1 and 0. The rules of release 0.2 page on them."""
+"""The `outrider_verdict_*` series, which export the state of each server alert as 1 or 0.
+
+The rules of release 0.2 page on these series.
+"""
 
 import math
 from collections.abc import Iterator
@@ -34,7 +37,7 @@ class VerdictSeries:
         self._down_at: dict[tuple[str, str], float] = {}
 
     def update(self, nodes: NodeCounts | None, now: float, hold_seconds: float) -> None:
-        """Rebuild the samples. A 1 stays for *hold_seconds* from its start, so that a slow scraper sees it."""
+        """Rebuild the samples. A verdict stays 1 for at least *hold_seconds*, so that a slow scraper sees it."""
         tally, tolerated = self._servers.tally, self._servers.tolerated
         self._unknown_since = min(self._unknown_since, now) if tally.is_leaderless is None else math.inf
         self.samples = [
