@@ -65,7 +65,10 @@ class Reach:
     _recorded: dict[str, _Value] = field(default_factory=dict)
 
     def can_fire(self, alert: AlertRule) -> tuple[bool, tuple[str, ...]]:
-        """Return whether *alert* can fire, and the reasons if not. No reason means that its constants rule it out."""
+        """Return whether *alert* can fire, and the reasons if it cannot.
+
+        The reasons are empty if a constant, such as the expected number of servers, rules the alert out.
+        """
         if alert.is_judged and self._expected() < alerts.BY_NAME[alert.alert].fewest_servers:
             return False, ()
         value = self._value(parse(alert.condition or alert.expr))

@@ -90,7 +90,7 @@ def _is_built(spec: AlertSpec, settings: RuleSettings) -> bool:
 
 
 def _as_served(rule: AlertRule, settings: RuleSettings) -> AlertRule:
-    """Return *rule* with the times of `outrider serve` in place of those of its fall-back, if `serve` runs."""
+    """If `outrider serve` decides *rule*, replace the fall-back's onset and `for` with those of `serve`."""
     if not (rule.is_judged and (settings.has_serve or settings.needs_verdicts)):
         return rule
     spec, chosen = BY_NAME[rule.alert], settings.choices.get(rule.alert, Choice()).hold_seconds
@@ -132,7 +132,7 @@ def _slowed(spec: AlertSpec, rule: AlertRule, recording: Sequence[RecordingRule]
         lag = interval * _crossings(rule, recording) * spec.special.waits_for_other_groups
     else:
         lag = _lag_seconds(rule.expr, recording, interval)
-        hold += lag  # Inputs of different age can disagree for as long as the oldest lags.
+        hold += lag  # Inputs can disagree until the slowest input has caught up.
         lag += interval * bool(parts)
     is_fixed = spec.special.hold_is_stated or settings.choices.get(spec.alert, Choice()).hold_seconds is not None
     hold = rule.hold_seconds if is_fixed else max(rule.hold_seconds, hold)
@@ -205,9 +205,9 @@ def rule_comments(settings: RuleSettings) -> dict[str, str]:
 
 
 def _crossings(rule: AlertRule | RecordingRule, recording: Sequence[RecordingRule]) -> int:
-    """Return by how many evaluations *rule* can be late: one for each step from a group to another one.
+    """Return how many evaluations *rule* can lag: one for each group boundary in its chain of inputs.
 
-    Constants are never late, and the onsets include the interval of the slow group.
+    Two groups do not count. Constants never lag, and the onsets already include the slow group's interval.
     """
     read = resolve(rule.expr).metrics
     return max(
@@ -225,9 +225,9 @@ def _hold_seconds(
 ) -> float:
     """Return an alert's `for`: the default or configured value, but long enough for its inhibitors to fire first.
 
-    An alert that fires before its inhibitor is sent, unless the inhibitor fires within `group_wait`. A configured `for`
-    is checked against *on_time*, the inhibitors without the lag between groups, so that regrouping rules cannot
-    invalidate settings.
+    If an alert fires more than `group_wait` before its inhibitor, Alertmanager sends it. *on_time* holds the inhibitors
+    without the lag between rule groups. A configured `for` is checked against *on_time*, so that regrouping rules
+    cannot invalidate settings.
     """
     chosen = settings.choices.get(spec.alert, Choice()).hold_seconds
     if chosen is None:

@@ -54,8 +54,9 @@ def own_matchers(settings: RuleSettings) -> list[str]:
 def fragment(settings: RuleSettings, alerts: Mapping[str, bool]) -> dict[str, Any]:
     """Return the fragment's parts, keyed by the list in alertmanager.yml that each belongs to.
 
-    *alerts* maps each alert to route to whether it always has a `cluster` label. If not, as for alerts about Prometheus
-    itself, it is matched by name alone. Without receivers the fragment has no route, and the operator's routes apply.
+    The keys of *alerts* are the alerts to route. Each value says whether the alert always has a `cluster` label. Alerts
+    that may not, such as those about Prometheus itself, are matched by name alone. Without receivers the fragment has
+    no route, and the operator's routes apply.
     """
     prefix = prefix_of(settings)
     parts: dict[str, Any] = {

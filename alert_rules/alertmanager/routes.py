@@ -28,11 +28,12 @@ _UPDATE_SECONDS, _UPDATE_INTERVALS = 300.0, 5
 # Prometheus sends the alerts of one evaluation in several requests.
 _BATCH_SECONDS = 2.0
 
-# A change in an existing group waits for its interval. A page has 60 s, and reaches Alertmanager after 41 s at most.
+# An alert that joins an existing group waits for group_interval. That wait must be short: a page is due within 60 s,
+# and takes up to 41 s to reach Alertmanager.
 _JOB_INTERVAL_SECONDS = 10.0
-# The second Alertmanager of a pair sends its state from 15 s ago (--cluster.peer-timeout), unless it matches the first
-# one's last notification. With a shorter interval, the first may have sent "resolved" by then, and the second would
-# page again.
+# The second Alertmanager of a pair waits 15 s (--cluster.peer-timeout). It then sends its notification, unless that
+# matches the first Alertmanager's last notification. With a shorter group_interval, the first could send "resolved"
+# during the wait, and the second would page again.
 _PAIR_INTERVAL_SECONDS = 18.0
 
 # Alertmanager checks a group every group_interval, and notifies again once repeat_interval has passed. With the shorter

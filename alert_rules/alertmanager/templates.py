@@ -28,7 +28,8 @@ _VARIABLES = {
     # $severity: the highest among the firing alerts, or among all if none fires.
     "SEVERITY": """$severity := .CommonLabels.severity }}{{ if not $severity }}{{ range or .Alerts.Firing .Alerts }}
 {{- if or (eq .Labels.severity "critical") (not (eq $severity "critical" "warning")) }}{{ $severity = .Labels.severity }}{{ end }}{{ end }}{{ end""",
-    # $isOneJob: false if alerts about several jobs fire, unless they share an incident, which one silence can match.
+    # $isOneJob: true if the alerts are about one job. Also true for a shared incident, because one silence can match
+    # it.
     "ONE_JOB": """$isOneJob := true }}{{ $one := (index (or .Alerts.Firing .Alerts) 0).Labels }}{{ range or .Alerts.Firing .Alerts }}
 {{- if not $isOneJob }}{{ else if or (ne .Labels.exported_job $one.exported_job) (and $one.exported_job (ne .Labels.namespace $one.namespace)) }}{{ $isOneJob = false }}{{ end }}{{ end }}
 {{- if and .GroupLabels.about (not .GroupLabels.alertname) }}{{ $isOneJob = true }}{{ end""",
@@ -40,9 +41,10 @@ _VARIABLES = {
     "DURATION": """$began := (index .Alerts 0).StartsAt }}{{ $ended := (index .Alerts 0).EndsAt }}
 {{- range .Alerts }}{{ if .StartsAt.Before $began }}{{ $began = .StartsAt }}{{ end }}{{ if .EndsAt.After $ended }}{{ $ended = .EndsAt }}{{ end }}{{ end }}
 {{- $duration := ($ended.Sub $began).Round 1000000000""",
-    # $shown: the firing alerts, or all if none fires. $jobs has a dot for each of their jobs, and $groups for each group
-    # of the first job. $keys lists both in hexadecimal, which `match` takes literally. Searching it takes quadratic
-    # time, so after 100 jobs only neighbours are compared: Alertmanager sorts the alerts by their labels.
+    # $shown: the firing alerts, or all alerts if none fires. $jobs counts their jobs, and $groups counts the groups of
+    # the first job; each counter is a string of dots. $keys lists the jobs and groups seen so far, in hexadecimal so
+    # that `match` finds no special characters. Searching $keys takes quadratic time, so after 100 jobs each alert is
+    # compared only with the previous alert. That works because Alertmanager sorts the alerts by their labels.
     "SHOWN": """$shown := or .Alerts.Firing .Alerts }}{{ $first := index $shown 0 }}{{ $keys := " " }}{{ $jobs := "" }}{{ $groups := "" }}{{ $before := "" }}
 {{- range $shown }}{{ $job := printf "%x-%x" .Labels.namespace .Labels.exported_job }}
   {{- if eq $job $before }}{{ else if ge (len $jobs) 100 }}{{ $jobs = print $jobs "." }}

@@ -1,4 +1,4 @@
-"""Alerts about an exporter that cannot see the jobs. Without these, silence about jobs would mean nothing."""
+"""Alerts about an exporter that cannot see the jobs. Without these alerts, unwatched jobs would look healthy."""
 
 from alert_rules.choices.settings import Severity
 from alert_rules.model import budget
@@ -27,7 +27,7 @@ _SIGHT = "Jobs seen by the exporter"
 _NEEDS_ACLS = "Needs ACLs, which the drill's cluster with an exporter does not have."
 
 SEES_NO_JOB = "starting|denied|unreachable|no leader|unreadable"
-"""The reasons of `outrider_jobs_blind` with which an exporter has no current view of any job."""
+"""The `reason` values of `outrider_jobs_blind` that mean that the exporter has no current data on any job."""
 
 _REMEDIES = {
     "starting": "Read the exporter's log. The exporter has not finished reading the jobs.",

@@ -1,4 +1,4 @@
-"""The alert about the memory of servers. A Nomad server exports what it uses, but not what its host has."""
+"""The alert about server memory. A Nomad server exports its memory use, but not its host's total memory."""
 
 from alert_rules.choices.settings import Severity
 from alert_rules.model import budget

@@ -21,7 +21,10 @@ class Kind(Enum):
 
 
 class Form(Enum):
-    """The values of `backend.form`. The rules have one form, and `standard` allows slow evaluations without `serve`."""
+    """The values of `backend.form`.
+
+    The rules have the same form for every value. `standard` allows a long evaluation interval without `serve`.
+    """
 
     STANDARD = "standard"
     VERDICTS = "verdicts"
@@ -40,10 +43,13 @@ GAP_SECONDS = 120.0
 """How long remote write may stall without effect on any alert: longer than a restart of the receiving side."""
 
 FAST_SECONDS = 15.0
-"""The longest interval at which Nomad's own metrics suffice. Its event series live for 60 s, and four scrapes must see them."""
+"""The longest scrape or evaluation interval at which Nomad's metrics suffice without `serve`.
+
+Nomad exports an event's series for 60 s, and four scrapes must see that series.
+"""
 
 SLOWEST_SECONDS = 60.0
-"""The longest interval with verdicts. Four scrapes still fit into the five minutes that a query looks back."""
+"""The longest interval with `serve` or an exporter. Four scrapes still fit into a query's five-minute look-back."""
 
 GRAFANA_STEP_SECONDS = 10.0
 """Grafana's scheduler tick. Grafana rejects a group whose interval is not a multiple of it."""
@@ -51,7 +57,7 @@ GRAFANA_STEP_SECONDS = 10.0
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Backend:
-    """With *remote_write* the series arrive from other scrapers."""
+    """The back end's settings. *remote_write* means that other processes scrape the series and send them to it."""
 
     kind: Kind = Kind.PROMETHEUS
     remote_write: bool = False

@@ -144,7 +144,7 @@ def _of_list(kind: str, items: list[Any], path: tuple[str | int, ...], version: 
 
 
 def _of_headers(headers: dict[str, Any], path: tuple[str | int, ...]) -> Iterator[Refusal]:
-    """Refuse headers with a secret: those with `secrets`, and those with the name of a secret."""
+    """Refuse each header that has a `secrets` key, or that has an inline value and a name that suggests a secret."""
     for name, header in headers.items():
         given = set(header) if isinstance(header, dict) else {""}
         if "secrets" in given or (_SECRET_HEADER.search(str(name)) and given - {"files"}):

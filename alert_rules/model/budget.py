@@ -88,10 +88,10 @@ GONE = Onset(scrapes=1, timeouts=1)
 FROZEN = Onset(scrapes=2, seconds=LEASE_SECONDS)
 """Two scrapes return the same value for a counter that normally increases."""
 JUDGED = FROZEN
-"""The live leader re-evaluates server health.
+"""The delay until the live leader has re-evaluated server health.
 
-At worst a new leader does so, while the old leader is partitioned but still scraped. The old leader counts as live
-until two scrapes return the same value. Autopilot's round is shorter than that.
+In the worst case there is a new leader, and the old leader is partitioned but still scraped. The old leader counts as
+live until two scrapes return the same value. Autopilot's health check interval is shorter than that.
 """
 OUTAGE = Onset(scrapes=max(GONE.scrapes + GONE.timeouts, FROZEN.scrapes), seconds=max(LEASE_SECONDS, EXPORTER_SECONDS))
 """Scrapes of the lost servers fail, the other servers' counters freeze, and the exporter's requests time out."""
@@ -150,9 +150,9 @@ def bridge_seconds(times: Times) -> float:
 
 
 def overlap_seconds(times: Times) -> float:
-    """Return how old a judgement must be to end a record.
+    """Return how long the rules wait before an evaluation by `serve` may resolve an alert.
 
-    By then every process has been scraped, and the rules have seen the record once.
+    By then every `serve` process has been scraped, and the rules have seen the alert's record once.
     """
     return (BRIDGE_SCRAPES - 1) * times.scrape_interval_seconds + times.evaluation_interval_seconds
 

@@ -52,8 +52,8 @@ def judged(alert: Alert, within: str) -> str:
 def open_records(alert: Alert) -> str:
     """Return PromQL for the open records of *alert*, with all their labels.
 
-    The last line keeps a record that its process still confirms. Its samples may be held up in remote write, or the
-    clock of another process may be ahead.
+    The final `or` keeps a record open while its `serve` process still updates it. Such a record can look outdated if
+    remote write delays its samples, or if another process's clock is ahead.
     """
     record = f'outrider_alert{{alert="{alert.name}"}}'
     last = f'last_over_time(outrider_alert_judged_seconds{{alert="{alert.name}"}}[$memory] offset $overlap)'
@@ -73,7 +73,8 @@ def record_rule(alert: Alert, defaults: Mapping[str, str]) -> str:
     """
     records, identity = open_records(alert), [*labels_of(alert), INCIDENT]
     if "datacenter" in identity:
-        # Two processes may differ only in these labels, so they are merged before the labels are overwritten.
+        # The records of two `serve` processes may differ only in these labels. Merge them first, or overwriting the
+        # labels would create duplicate series.
         records = f"max without (instance, datacenter) {records}"
     for theirs, ours in (("agent", "instance"), ("zone", "datacenter")):
         if ours in identity:
@@ -81,7 +82,8 @@ def record_rule(alert: Alert, defaults: Mapping[str, str]) -> str:
     identity += [TOGETHER, ABOUT] if alert.can_share else []
     if "job" in alert.subject:
         identity += OWNER
-        # If only one of two records sets a default value explicitly, this label keeps them distinct until `max`.
+        # Two records would become duplicates if one sets a value that the other gets by default. The label `chosen`
+        # keeps them distinct until `max` merges them.
         records = f'label_join({records}, "chosen", "/", "team", "severity", "runbook")'
         for name in OWNER:
             if name in defaults and "{{" not in defaults[name]:  # only the ruler can fill in a template
@@ -91,7 +93,10 @@ def record_rule(alert: Alert, defaults: Mapping[str, str]) -> str:
 
 
 def carrying(expr: str, identity: str, *labels: str) -> str:
-    """Return PromQL for the greatest series of *expr* for each *identity*, with the values of *labels* as its name."""
+    """Return PromQL that keeps the series of *expr* with the highest value for each *identity*.
+
+    The values of *labels* are joined and stored in `__name__`.
+    """
     sources = ", ".join(f'"{label}"' for label in labels)
     named = f'label_join({expr}, "__name__", "{_SEPARATOR}", {sources})'
     return f"topk without (__name__) (1, max by ({identity}, __name__) ({named}))"
@@ -115,7 +120,10 @@ class Fallback:
     """PromQL that keeps the alert firing after the condition becomes false."""
 
     def recorded(self, alert: Alert, group: Group, hold_seconds: float, *, yields: bool) -> Iterator[Recorded]:
-        """Yield the rules behind the fall-back. Their series end with a 0, because a staleness marker can get lost."""
+        """Yield the fall-back's recording rules.
+
+        They record 0 when the condition ends, because the staleness marker of a vanished series can get lost.
+        """
         subject, condition = ", ".join(labels_of(alert)), BY_METRICS[alert]
 
         def flag(expr: str, name: str) -> str:
@@ -159,8 +167,8 @@ class Fallback:
     def _judged(self, alert: Alert) -> str:
         """Return PromQL that matches while `serve` evaluates *alert*.
 
-        Fall-backs with `stays` page and take over at once, because `serve` may die in the same outage. The others allow
-        time for `serve` to restart.
+        A fall-back with `stays` belongs to a paging alert. It takes over at once, because `serve` may die in the same
+        outage. Other fall-backs allow time for `serve` to restart.
         """
         if not self.stays:
             return judged(alert, "90s")

@@ -40,10 +40,10 @@ class RuleError(ValueError):
 
 @dataclass(frozen=True, slots=True)
 class Part:
-    """A part of an alert's expression that has a name. The rule file records it directly above the alert, with *why*.
+    """A named subexpression of an alert. Its recording rule is directly above the alert, with *why* as the comment.
 
-    A restarted Prometheus keeps the last sample of a series for five minutes. So a part must exist in every evaluation,
-    or vanish only together with its inputs: record a value or 0 and 1, and keep the threshold in the alert.
+    After a Prometheus restart, a series that vanishes keeps its last value for five minutes. So a part must have a
+    value whenever its inputs exist. Record a measurement or a 0/1 flag, and apply the threshold in the alert.
     """
 
     name: str
@@ -94,7 +94,7 @@ class AlertRule:
     is_owned: bool = False
     """Whether the owner of a job may choose severity, team and runbook."""
     is_about_serve: bool = False
-    """Whether it fires while `outrider serve` is down, so that a link to the runbooks there would be dead."""
+    """Whether the alert fires while `outrider serve` is down. If so, it must not link to pages that `serve` hosts."""
     is_judged: bool = False
     """Whether `outrider serve` decides the alert. The rule then has no `for`: the expression includes the wait."""
     affected: str = ""
@@ -189,7 +189,7 @@ class AlertRule:
     def _query(self, dialect: Dialect, wanted: Sequence[str]) -> str:
         # Use only the expression's labels. The rule's `labels` are not available when Prometheus expands the template.
         labels = resolve(self.condition or self.expr).shape.labels
-        # The series of a target may have these two labels, but need not.
+        # These two labels are optional on a target's series, so the link omits them.
         unsure = {"exported_job", "datacenter"} if "instance" in labels else set()
         names = [name for name in wanted if name in labels - unsure or (name == INCIDENT and self.is_judged)]
         return "&".join(

@@ -88,7 +88,10 @@ class Special:
     same_onset_as: str = ""
     """An inhibiting alert that waits for the same evidence. Only their `for` decides which fires first."""
     lengthens_holds: bool = True
-    """Whether the alerts that this alert inhibits wait for it. False if it can never fire on many clusters."""
+    """Whether the alerts that this alert inhibits get a longer `for`, so that this alert fires first.
+
+    Set it to False if many clusters can never raise this alert.
+    """
     is_owned: bool = False
     """Whether the owner of a job may choose its severity, team and runbook."""
     is_about_serve: bool = False
@@ -168,7 +171,7 @@ class AlertSpec:
         return None if self.expr else judging.BY_NAME[self.alert]
 
     def onset_with(self, settings: RuleSettings, *, has_serve: bool) -> Onset:
-        """Return what has to happen before the alert's `for` begins."""
+        """Return the delay from the fault until the alert's `for` begins."""
         onset = self.onset if has_serve or self.fallback is None else self.fallback.onset
         numbers = self.chosen(settings.choices.get(self.alert, Choice()))
         return onset if isinstance(onset, Onset) else onset(Context(settings, numbers))

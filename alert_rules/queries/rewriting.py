@@ -14,7 +14,7 @@ _ANY_RANGE_WILL_DO = {"last_over_time", "present_over_time", "irate", "rate"}
 
 
 def widened(expr: str, seconds: float) -> str:
-    """Return *expr* with a range of at least *seconds* wherever it only needs to find samples of a scraped series."""
+    """Widen the ranges of scraped series in *expr* to at least *seconds*, but only inside `_ANY_RANGE_WILL_DO`."""
 
     def widen(node: Node) -> Node:
         match node:
@@ -26,7 +26,10 @@ def widened(expr: str, seconds: float) -> str:
 
 
 def has_range_below(expr: str, seconds: float) -> bool:
-    """Return whether *expr* reads less than *seconds* of a scraped series. `up` is exempt: its ranges time an outage."""
+    """Return whether *expr* has a range shorter than *seconds* on a scraped series.
+
+    `up` is exempt, because its ranges measure how long an outage has lasted.
+    """
     return any(_is_short(each, seconds) and each.name != "up" for each in walk(parse(expr), subqueries=False))
 
 

@@ -1,7 +1,7 @@
 """PromQL that keeps an old sample from counting as current, and a missing series from counting as proof.
 
-Prometheus marks a series stale when a scrape or a rule stops yielding it. After a restart it does not know what they
-yielded before, so the last sample of such a series, scraped or recorded, answers queries for five more minutes.
+Prometheus marks a series stale when a scrape or a rule stops returning it. A restarted Prometheus does not know which
+series existed before, so it cannot mark them stale. Queries then return their last samples for five more minutes.
 """
 
 
@@ -19,7 +19,10 @@ OF_THE_LEADER = f"and on (cluster, region, instance) {current('outrider:leader')
 """Keeps only the current leader's series."""
 
 SCRAPED = 'count_over_time(up{role="server"}[$window]) > 2'
-"""Servers with three recent scrapes, failed or not. By then every other server has the two that `irate()` needs."""
+"""Servers with three recent scrapes, failed or not.
+
+Once one server has three scrapes, every other server has the two scrapes that `irate()` needs.
+"""
 
 LEADERLESS = "outrider:no_leader_by_metrics == 1"
 """Regions without a leader. Alerts that an outage would trigger exclude them, so `for` starts after the outage."""

@@ -62,7 +62,7 @@ _FREE = "nomad_client_host_disk_available"
 
 
 def _largest(what: str) -> str:
-    """Return PromQL for node pools in which the work of one client is more than the others have free."""
+    """Return PromQL for node pools in which one client's allocations would not fit on the other clients."""
     free = f'nomad_client_unallocated_{what}{{node_scheduling_eligibility="eligible"}}'
     client = f"{_POOL}, instance"
     return f"""

@@ -1,8 +1,9 @@
 """Renders the runbooks with the thresholds, labels and selectors of the settings.
 
-A file names its numbers: `$limit` belongs to its own alert, `$NomadCommitSlow.limit` to another one, and `$for` is the
-rule's `for`. `$events` is a window of the settings. Queries also know the durations of `alert_rules.model.spec.standard`, and
-`$left_days` for a number `left` in seconds.
+Runbook files use placeholders for numbers. `$limit` is a threshold of the runbook's alert, and `$NomadCommitSlow.limit`
+is a threshold of another alert. `$for` is the rule's `for`, and `$events` is a window from the settings. Queries may
+also use the durations of `alert_rules.model.spec.standard`. In a query, `$left_days` is the number `left` converted
+from seconds to days.
 """
 
 import json
@@ -45,7 +46,10 @@ PANELS_LINE_LETTERS_MAX = 110
 
 SHARED_CHECKS = "_checks.md"
 SAMPLES = "samples.json"
-"""Real output by the title of its check, and by "good", "bad" or "look for". `make runbooks-samples` records it."""
+"""Real command output, keyed by check title and then by "good", "bad" or "look for".
+
+`make runbooks-samples` records this file.
+"""
 
 _NOTHING_KNOWN = Subject()
 _NUMBER = re.compile(r"\$(?:(\w+)\.)?([a-z][a-z_]*)")
@@ -129,7 +133,7 @@ def _with_queries(page: str, alert: str, numbers: Mapping[str, str], dialect: Di
 
 
 def _with_silence(page: str, alert: str, dialect: Dialect) -> str:
-    """Return *page* with the matchers in its silence: the alert, its region, and its job, instance or plugin."""
+    """Add matchers to the silence command in *page*: the alert, its region, and its job, instance or plugin."""
     names = ["CLUSTER", "REGION", "NAMESPACE", "JOB", "INSTANCE", "PLUGIN", "NODE_ID", "POOL"]
     labels = own_labels(alert)
     matchers = "".join(
@@ -145,7 +149,7 @@ def own_labels(alert: str) -> frozenset[str]:
     """Return the labels of *alert* that a page may use."""
     labels = _labels()[alert] & set(LABELS.values())
     if "instance" in labels:
-        # A target's series may have these two as well, but need not.
+        # These two labels are optional on a target's series, so a runbook cannot rely on them.
         labels -= {"exported_job", "datacenter"}
     return labels
 
@@ -205,7 +209,7 @@ def _listed(names: Iterable[str]) -> str:
 
 
 def _with_samples(check: re.Match[str]) -> str:
-    """Return a check with the recorded output below each description of it."""
+    """Return *check* with recorded example output below each result that it describes."""
     samples = _samples().get(check[1], {})
 
     def with_sample(result: re.Match[str]) -> str:

@@ -95,7 +95,7 @@ def shell_word(text: str) -> str:
 
 
 def _set_up(alert: str, names: list[str], subject: Subject) -> Iterator[str]:
-    """Yield the paragraphs that set the variables *names*, or that say how to."""
+    """Yield commands that set the shell variables *names*, and instructions for variables with unknown values."""
     urls = {"PROMETHEUS": subject.prometheus, "ALERTMANAGER": subject.alertmanager, "ADDRESS": subject.address}
     lines = {name: f"{name}={shell_word(url)}" for name, url in urls.items() if url and name in names}
     if subject.servers and "NOMAD_ADDR" in names:

@@ -1,7 +1,8 @@
-"""Keeps the values of labels from changing what a description says, or what its commands do.
+"""Quotes label values, so that they cannot change the meaning of a description or of its commands.
 
 Nomad accepts nearly any character in the name of a job, group or task. A description is one line, and backticks mark
-its commands, so Prometheus must quote each value as it writes it: Alertmanager cannot tell a name from our words.
+its commands. Alertmanager receives the finished line and cannot tell a name from our text. So Prometheus must quote
+each value when it expands the template.
 """
 
 import re
@@ -17,11 +18,11 @@ _WORD = (
 )
 """Writes one word of a shell command, with a backslash before each special character.
 
-A backslash does not help with a backtick, which ends the command's mark-up, with spaces, which HTML collapses, or with
-a control character, which the terminal obeys before the shell reads it. Such a name is written in hexadecimal. A shell
-without `$'...'`, such as dash, passes a wrong name and runs nothing else.
+A backslash cannot protect three kinds of character. A backtick ends the command's mark-up, HTML collapses spaces, and
+the terminal acts on a control character before the shell reads it. A name with any of these is written in hexadecimal.
+A shell without `$'...'`, such as dash, then passes a wrong name but runs no other command.
 
-Prometheus compiles each pattern for each alert, and a Unicode class is slow to compile. So plain names skip it.
+Plain names skip the pattern with Unicode classes. It is slow to compile, and Prometheus compiles it for each alert.
 """
 
 
