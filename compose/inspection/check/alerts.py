@@ -65,7 +65,7 @@ def verdicts(facts: Facts, settings: RuleSettings) -> Iterator[Coverage]:
 
 
 def _limits(rule: AlertRule, strict: Iterable[Reach]) -> tuple[str, ...]:
-    """Return the exporter gaps that affect series which *rule* needs in order to fire."""
+    """Return the exporter gaps that can keep *rule* from firing."""
     reasons = (reason for reach in strict for reason in reach.can_fire(rule)[1])
     return tuple(dict.fromkeys(reason for reason in reasons if reason.startswith(_EXPORTER)))
 

@@ -57,7 +57,7 @@ def alertmanagers_of(ruler: Prometheus) -> list[str] | None:
 
 
 def targets_of(client: Prometheus, listed: Sequence[ScrapeTarget], now: float) -> tuple[ScrapeTarget, ...]:
-    """Return the *listed* targets, and those whose series arrive in another way. Raises PrometheusFailure."""
+    """Return the *listed* targets, plus unlisted targets that have an `up` series. Raises PrometheusFailure."""
     known = {_identity(target.labels) for target in listed}
     ups = [each for each in client.query("up", now) if each.labels.get("__name__") == "up"]
     others = [each for each in ups if _identity(each.labels) not in known]
@@ -73,7 +73,9 @@ def targets_of(client: Prometheus, listed: Sequence[ScrapeTarget], now: float) -
         target = _target(up, intervals.get(job, 0.0), is_agent=job in of_agents)
         if age <= GAP_SECONDS + target.interval_seconds:
             found.append(target)
-        elif job not in scraped_here:  # otherwise it was removed during a restart, which marks no series as stale
+        # If this Prometheus scrapes the job, an unlisted target is not down: it was removed during a restart. Its old
+        # `up` sample is still visible because a restart writes no stale markers.
+        elif job not in scraped_here:
             found.append(replace(target, health="down", error=f"the last `up` sample arrived {age:.0f} s ago"))
     return (*listed, *found)
 

@@ -1,4 +1,4 @@
-"""Checks of `outrider exporter`: whether it runs, and what it cannot see. Both come from Prometheus."""
+"""Checks whether `outrider exporter` runs and what it cannot see, using the exporter's metrics in Prometheus."""
 
 import math
 from collections.abc import Iterator, Mapping
@@ -310,7 +310,7 @@ def _sees(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
 
 def _release(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
     loaded = [rule.expr for rule in prometheus.rules if rule.name in BY_NAME]
-    # Grafana does not list its rules, so they count as current.
+    # Grafana does not list its rules, so assume that they are up to date.
     reads_records = not loaded or any(verdicts.ALERT_JUDGED.name in expr for expr in loaded)
     for each in exporters_of(prometheus, facts):
         place, judges = f"{prometheus.url}, {each.place}", bool(each.of(verdicts.ALERT_JUDGED))

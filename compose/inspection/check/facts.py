@@ -284,7 +284,7 @@ class PrometheusFacts:
     """Metrics that show what exporters can see. Empty if the query failed; see *exporter_views_error*."""
     exporter_views_error: str = ""
     undelivered: Mapping[str, float] = field(default_factory=dict)
-    """The types of receivers whose last notification failed, with its age in seconds."""
+    """Maps each receiver type whose last notification failed to the seconds since that failure."""
     undelivered_error: str = ""
 
     @cached_property

@@ -42,7 +42,7 @@ from telemetry.shared.scraped import NotAnExposition, read_exposition
 _AT_ONCE_MAX = 16
 _REQUESTS = "alertmanager_notification_requests"
 _LOOKS_BACK = ((900.0, 5.0), (86_400.0, 60.0))
-"""Ranges and their steps, in seconds."""
+"""The range and step, in seconds, of each query for failed notifications."""
 
 
 def ask_agent(
@@ -165,7 +165,10 @@ def ask_prometheus(
 
 
 def _clock_seconds(client: Prometheus, clock: Clock) -> float:
-    """Return the smallest possible offset of *client*'s clock from ours, so that latency does not look like skew."""
+    """Return the offset of *client*'s clock from ours.
+
+    A server time between our request and its response counts as no offset, so latency does not look like skew.
+    """
     before = clock.wall()
     data = client.read("query", {"query": "time()"})
     # VictoriaMetrics answers with a vector. Its value is 30 s old, and its timestamp is cut to a second.

@@ -44,7 +44,7 @@ def _receivers(_: Facts, facts: Facts) -> Iterator[Seen]:
 
 
 def _routes_by_target(alertmanager: AlertmanagerFacts, facts: Facts) -> Iterator[Seen]:
-    """Yield the receivers that would get an alert about an agent only if the alert had all labels of its target."""
+    """Report receivers that miss an alert about an agent because their route needs a label that only the target has."""
     routing, dialect = alertmanager.routing, facts.dialect
     if routing is None or facts.settings is None:
         return

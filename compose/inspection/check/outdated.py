@@ -17,7 +17,10 @@ from telemetry.shared.finding import Weight
 
 
 def _alerts(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
-    """Report loaded alerts that are now disabled, or have our expression but another `for`, labels or annotations."""
+    """Report loaded alerts that are out of date.
+
+    Such an alert is disabled in the settings, or has the right expression but the wrong `for`, labels or annotations.
+    """
     assert facts.settings is not None
     groups = rule_files(facts.settings)[NOMAD_FILE]["groups"]
     written = {

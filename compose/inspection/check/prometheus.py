@@ -16,11 +16,14 @@ from telemetry.shared.finding import Weight
 from telemetry.stanza import PROMETHEUS_EXPIRY_SECONDS
 
 SCRAPES_OF_AN_EVENT = 2
-"""A counter appears at its first event and expires 60 s later. It takes two scrapes to distinguish that from a gap."""
+"""The scrapes needed to distinguish an event from a gap.
+
+A counter appears at its first event and expires 60 s later.
+"""
 AGENT_SAMPLES_MAX = 25_000
 """Samples per agent, about 2.5 MB per scrape. A real Nomad leader serves that in 0.1 s; 8 MB made `up` flap."""
 HEAD_SERIES_MAX = 2_000_000
-"""Series that a Prometheus with some 8 GB of memory holds; about 4 kB each."""
+"""The number of series that fit in a Prometheus with about 8 GB of memory, at about 4 kB each."""
 _LOAD = "Then run `outrider build` and load the new rules."
 _CLOCK_SECONDS_MAX = 1.0
 _SIGNS_OF_RULES = ("outrider:servers_expected", "Watchdog")

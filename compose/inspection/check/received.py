@@ -27,7 +27,7 @@ def lost_series(prometheus: PrometheusFacts, facts: Facts) -> frozenset[str]:
 
 
 def _relabelled(prometheus: PrometheusFacts, facts: Facts) -> dict[str, dict[str, str]]:
-    """Return by scrape job the needed series that its metric_relabel_configs drop or rename, with their new names."""
+    """Return the needed series that metric_relabel_configs drop or rename, as {scrape job: {old name: new name}}."""
     if facts.settings is None:
         return {}
     roles: dict[str, Role] = {}
@@ -122,7 +122,10 @@ def _received(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
 
 
 def _seen(place: str, seen: str, lost: Iterable[str], facts: Facts, remedy: str) -> Seen:
-    """Return a finding about missing series. It is an error if alerts need the entirely missing series in *lost*."""
+    """Return a finding about missing series.
+
+    *lost* names the series that are missing entirely. The finding is an error if an alert cannot fire without them.
+    """
     silent = _silenced(frozenset(lost), facts)
     why = (
         f"Without these series, {some(silent)} cannot fire."
@@ -133,7 +136,7 @@ def _seen(place: str, seen: str, lost: Iterable[str], facts: Facts, remedy: str)
 
 
 def _silenced(names: frozenset[str], facts: Facts) -> list[str]:
-    """Return the alerts that could fire with the series *names* and cannot without."""
+    """Return the alerts that lose the ability to fire if the series *names* are missing."""
     if facts.settings is None:
         return []
     rules = rule_set(facts.settings)

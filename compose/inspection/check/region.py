@@ -250,7 +250,10 @@ def _log(agent: AgentFacts, _: Facts) -> Iterator[Seen]:
 
 
 def _snapshot(agent: AgentFacts, entries: int) -> Iterator[Seen]:
-    """Report a snapshot that is old despite *entries* newer entries. A real Nomad does not export the age."""
+    """Report an overdue snapshot. *entries* is the number of log entries since the last snapshot.
+
+    A real Nomad does not export the snapshot's age, so it is never reported.
+    """
     due = (agent.config.get("Server") or {}).get("RaftSnapshotThreshold") or SNAPSHOT_ENTRIES
     age = agent.scrape.value(outrider.RAFT_SNAPSHOT_AGE_SECONDS.name) if agent.scrape is not None else None
     if age is not None and age > SNAPSHOT_SECONDS_MAX and entries > SNAPSHOT_LATE * due:

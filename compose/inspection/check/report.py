@@ -13,7 +13,7 @@ FOUND_NOTHING, FOUND, COULD_NOT_LOOK = 0, 1, 2
 """Exit codes."""
 
 ALIKE_MAX = 3
-"""Up to this many similar findings are printed separately. They differ only in place, numbers and addresses."""
+"""Similar findings are merged if there are more than this many. They may differ in place, numbers and addresses."""
 _NUMBERS = re.compile(r"[\w.:-]*\d[\w.:-]*")
 _ORDER = (Weight.ERROR, Weight.WARNING)
 _WORST = (

@@ -41,7 +41,7 @@ def with_settings(facts: Facts) -> Sequence[PrometheusFacts]:
 
 
 def from_build(facts: Facts) -> str:
-    """Return the words that say how to add a generated scrape job."""
+    """Return the part of a remedy that explains how to add a generated scrape job."""
     if facts.backend.is_plain_prometheus:
         return "with `outrider build --apply --merge-prometheus YOURS.yml`"
     return "from generated/fragments/scrape_configs.yml to your scraper"
@@ -103,7 +103,7 @@ def target_of(agent: AgentFacts, prometheus: PrometheusFacts, facts: Facts) -> S
     where = urlsplit(agent.address).netloc
     if where in prometheus.agents:
         by_address = prometheus.agents[where]
-        # Another job may scrape the same agent for somebody else.
+        # Several scrape jobs may scrape this agent. Prefer the target that our rules select.
         ours = of_clusters(by_address, facts.clusters, facts.dialect) or by_address
         return next((target for target in ours if roles_of(target, facts.dialect)), ours[0])
     instance, names = facts.dialect.label(INSTANCE), {agent.name, where}

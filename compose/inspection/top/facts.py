@@ -50,7 +50,7 @@ class Alert:
     name: str
     severity: str
     about: str
-    """The job (as namespace/job), server, client or region that it names, "" for none."""
+    """The job (as namespace/job), server, client or region that the alert is about; "" if there is none."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

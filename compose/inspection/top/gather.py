@@ -139,6 +139,6 @@ def _since(facts: Facts, where: str, prometheus: Prometheus, instance: str) -> t
         return began, False
     # The election happened during the step before the first sample, so search that step.
     since = unbroken_since(began - SINCE_STEP_SECONDS, began, 1.0) or began
-    # If Prometheus started after the election, the series begins at its start, not at the election.
+    # If Prometheus started after the election, `since` is the start of Prometheus and not the election time.
     watched = f"present_over_time(outrider:servers_expected{{{where}}}[1m])"
     return since, bool(prometheus.query(watched, since - SETTLED_SECONDS))

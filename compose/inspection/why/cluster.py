@@ -102,7 +102,7 @@ def _lists(
 
 
 def _newest_first(alerts: Sequence[Firing]) -> list[Firing]:
-    """Return the alerts of the newest incident first. A lost leader comes before it, because it stops every repair."""
+    """Sort *alerts* with the newest incident first. A lost leader ranks even higher, because it blocks all recovery."""
     starts = {each.incident or each: each.since for each in sorted(alerts, key=lambda each: -each.since)}
     newest = max((starts[each.incident or each] for each in alerts if not each.is_inhibited), default=0.0)
     pages = {each.incident or each for each in alerts if each.is_critical}
@@ -204,7 +204,8 @@ def _ranked(
     if firing and not any(each.is_critical and each.job is None for each in alerts):
         return [*leaderless, *firing.values(), *seen[len(leaderless) :], *others]
     if not firing and others and others[0].kind not in _OF_CLIENTS:
-        # Rank this job above lost clients: it failed for another reason, and Nomad does not list when they were lost.
+        # Rank this job above the lost clients. They did not cause its failure, and Nomad does not list when a client
+        # was lost.
         return [*leaderless, others[0], *seen[len(leaderless) :], *others[1:]]
     return [*firing.values(), *seen, *others]
 

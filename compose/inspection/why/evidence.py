@@ -58,16 +58,16 @@ class Evidence:
         return self.versions[0] if self.versions else None
 
     def follows_a_gap(self, allocation: Allocation) -> bool:
-        """Return whether *allocation* replaced a failed one that neither Nomad nor the history has."""
+        """Return whether *allocation* replaced a failed allocation that is missing from both Nomad and the history."""
         earlier = (each for each in self.allocations if each.CreateIndex < allocation.CreateIndex)
         return allocation.RescheduleTracker is not None and not any(
             each.Name == allocation.Name and each.ClientStatus in {"failed", "lost"} for each in earlier
         )
 
     def version_of(self, allocation: Allocation) -> Job | None:
-        """Return the version that *allocation* was created for; None if Nomad has dropped that version.
+        """Return the job version that *allocation* was created for; None if Nomad has dropped that version.
 
-        An update in place raises an allocation's `JobVersion`, and the event stream does not send that field.
+        `JobVersion` alone is unreliable: an in-place update increments it, and the event stream omits it.
         """
         earlier = [job for job in self.versions if job.JobModifyIndex <= allocation.CreateIndex]
         stated = [job for job in earlier if job.Version == allocation.JobVersion]

@@ -170,7 +170,10 @@ class Gatherer:
         return self._history.read(self.nomad.api, self.nomad.region(), namespace, name) if self._history else noted()
 
     def _run(self, namespace: str, parent: str, history: History, notes: list[str]) -> tuple[str, int]:
-        """Return the newest run of *parent* that has failed, or else its newest run; and how many have finished since."""
+        """Return the run of *parent* to explain, and the number of later runs that have finished.
+
+        The run to explain is the newest failed run, or the newest run if none has failed.
+        """
         params = {"namespace": namespace, "prefix": f"{parent}/"}
         stubs = optional("the runs", "list-jobs", notes, lambda: self.nomad.find("/v1/jobs", list[JobStub], params))
         runs = {each.ID: each for each in stubs or () if each.ParentID == parent}
@@ -252,7 +255,7 @@ def optional(what: str, right: str, notes: list[str], read: Callable[[], T | Non
 
 
 def cannot_read(what: str, right: str, error: ApiFailure) -> str:
-    """Return a note that names *what*, and the *right* if that is missing."""
+    """Return a note that *what* cannot be read. If permission was denied, the note names the missing *right*."""
     name, space, where = right.partition(" ")
     reason = f"your token does not have `{name}`{space}{where}." if is_refusal(error) else str(error)
     if isinstance(error, ApiError) and error.status == HTTPStatus.NOT_FOUND:
@@ -261,7 +264,10 @@ def cannot_read(what: str, right: str, error: ApiFailure) -> str:
 
 
 def _about_old_reason(evidence: Evidence, planned: Mapping[str, object], problem: str) -> list[str]:
-    """Return a note if the reason why a group waits comes from an evaluation, which Nomad does not update."""
+    """Return a note if a placement failure may be outdated, because it comes from an evaluation and not a fresh plan.
+
+    Nomad does not update an evaluation's reason while the group waits.
+    """
     unplanned = {group for group, count in evidence.queued.items() if count and group not in planned}
     times = [each.CreateTime for each in evidence.evaluations if unplanned.intersection(each.FailedTGAllocs or ())]
     if not times:
@@ -276,7 +282,7 @@ def _has_failed(run: JobStub) -> bool:
 
 
 def _has_lost_evidence(summary: Summaries, evidence: Evidence) -> bool:
-    """Return whether Nomad has already removed all of the job's failed allocations, or the earlier ones."""
+    """Return whether Nomad has removed the job's earliest failed allocations, or all of them."""
     had_some = any(each.Failed or each.Lost for each in (summary.Summary or {}).values())
     left = [each for each in evidence.allocations if each.ClientStatus in {"failed", "lost"}]
     return had_some and (not left or evidence.follows_a_gap(min(left, key=lambda each: each.CreateIndex)))

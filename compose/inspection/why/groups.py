@@ -88,7 +88,7 @@ class GroupCase:
         past = [fault for fault in past if fault.kind is not Kind.DRAIN]
         current = [*(fault for fault in past if self._is_in_loop(fault) or self._goes_on(fault)), *self._waits()]
         if placement and is_waiting:
-            # The placement failure already names a lost client, unless that client is back.
+            # Keep only task failures. If a client is still lost, the placement failure already names it.
             current = [placement, *(fault for fault in current if fault.task)]
         earlier = [*past, *([placement] if placement else [])]
         # Checks come second: a task that keeps failing also fails its checks.
@@ -117,7 +117,10 @@ class GroupCase:
         )
 
     def _is_routine(self, fault: Fault) -> bool:
-        """Return whether *fault* is a requested restart that neither cut a run short nor is part of an outage."""
+        """Return whether *fault* is a harmless requested restart.
+
+        A restart is not harmless if it is part of an outage, or if the task ran for less than `RECOVERED_SECONDS`.
+        """
         judged = self._judged.verdict
         is_in_outage = (judged.state.is_paged and fault.at >= judged.since) or self._is_in_loop(fault)
         return fault.kind is Kind.RESTART and not is_in_outage and not 0 < fault.ran < RECOVERED_SECONDS
@@ -169,7 +172,7 @@ class GroupCase:
             # A prestart task can succeed at its second try.
             return state.State == "pending" or seconds_of(state.StartedAt) <= fault.at
         if allocation.CreateIndex < self._job.CreateIndex and not self._evidence.run:
-            return False  # It belongs to a purged job of the same name.
+            return False  # The allocation belongs to a purged job of the same name.
         if self._on_every_client:
             if fault.kind is Kind.LOST_CLIENT and self._settled:
                 return False
@@ -201,7 +204,10 @@ class GroupCase:
         return found
 
     def _failing_checks(self) -> Iterator[Fault]:
-        """Yield checks that fail on all allocations, or where they must pass. Replicas may fail a check by design."""
+        """Yield the checks that fail on every allocation, or on an allocation that must pass them.
+
+        Other failures are ignored, because a replica may fail a check by design.
+        """
         for service, results in sorted(self._results().items()):
             for allocation, result in results:
                 is_everywhere = all(each is not None for _, each in results)
@@ -231,7 +237,7 @@ class GroupCase:
                 return None, is_waiting
             failure, is_waiting = PlacementFailure(), True
         elif self._on_every_client and not failure.DimensionExhausted:
-            # Constraints choose the clients of a system job.
+            # A system job selects its clients with constraints, so it is normal that some clients are filtered out.
             if self._all and not self._judged.blocked:
                 return None, is_waiting
             is_waiting = True
@@ -318,8 +324,8 @@ class GroupCase:
             and any(each.Stable for each in evidence.versions)
         ):
             return version
-        # Nomad's health verdict is missing or based on only ten seconds. Use the events if they include the version's
-        # first start.
+        # Nomad's health verdict is missing, or covers only ten seconds. So decide from the task events, provided that
+        # they go back to the version's first start.
         state = (own[0].TaskStates or {}).get(first.task)
         is_from_start = state is not None and [each.Type for each in state.Events or ()][:1] == ["Received"]
         is_first = own[0].CreateTime / NANOSECONDS - submitted <= RECOVERED_SECONDS

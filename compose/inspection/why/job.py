@@ -202,7 +202,7 @@ def _with_cause(answer: Answer, evidence: Evidence, verdict: GroupReport) -> Ans
 
 
 def _is_short(evidence: Evidence, verdict: GroupReport) -> bool:
-    """Return whether the job is in trouble now for a reason that its earlier failure does not explain."""
+    """Return whether the job still exists and the group has fewer working allocations than it wants."""
     return evidence.job is not None and verdict.working < verdict.wanted
 
 
@@ -218,7 +218,7 @@ def _subject(evidence: Evidence, verdict: GroupReport) -> tuple[Allocation, str]
 
 
 def _changed(evidence: Evidence, verdict: GroupReport) -> Iterator[str]:
-    """Yield the last version before the failures began, and what it changed."""
+    """Yield lines that describe the last job version submitted before the failures, and its changes."""
     began = verdict.since or evidence.now
     earlier = (job for job in evidence.versions if job.SubmitTime / NANOSECONDS <= began)
     version = verdict.blamed or next(earlier, evidence.job)
