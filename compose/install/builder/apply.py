@@ -61,7 +61,7 @@ def apply(
     if merged.original not in {None, old.get(merged.theirs)}:
         raise NotApplied(f"{merged.theirs} was edited while this command ran; the edit is kept")
     kept = list(_backups(merged, old))
-    # The program runs as another user, and new files beside its configuration hold no secrets.
+    # Make new files readable by all, because the program runs as another user. They hold no secrets.
     mask = os.umask(0o022)
     try:
         changed = write_files([*kept, *(File(path, text) for path, text in new.items())])

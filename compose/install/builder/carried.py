@@ -54,8 +54,8 @@ class Carried:
 class Update:
     """Settings that a running job loads instead of its embedded settings.
 
-    They apply to one *revision* of the job, so a job that Nomad reverts gets its last working settings. The first task
-    logs the *name* with the outcome.
+    An update applies to only one *revision* of the job. So if Nomad reverts the job, the last working settings apply
+    again. The job's first task logs the update's *name* and whether it was loaded.
     """
 
     revision: str

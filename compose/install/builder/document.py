@@ -100,7 +100,7 @@ class Document:
 
 
 def _end(lines: list[str], limit: int) -> int:
-    """Return where the block before the line *limit* ends: blank lines and unindented comments belong to the next."""
+    """Return the end of the block before line *limit*. Blank lines and unindented comments belong to the next block."""
     while limit > 0 and (not lines[limit - 1].strip() or lines[limit - 1].startswith("#")):
         limit -= 1
     return limit

@@ -62,7 +62,7 @@ def form_warnings(rules: RuleSettings) -> Iterator[str]:
 
 
 def form_notes(rules: RuleSettings) -> Iterator[str]:
-    """Yield how soon the rules page, unless the times are the usual ones. Name the flag for vmalert."""
+    """Yield the time to page if the back end or slow intervals change it. For vmalert, also recommend a flag."""
     if not rules.needs_verdicts:
         return
     times = [

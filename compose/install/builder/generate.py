@@ -131,7 +131,7 @@ def alertmanager_fragment(settings: Settings) -> dict[str, Any]:
 
 
 def mark_in(parts: Mapping[str, Any]) -> str:
-    """Return the fingerprint in *parts*, which `alertmanager_fragment` gave."""
+    """Return the fingerprint in *parts*, the result of `alertmanager_fragment`."""
     return str(parts["time_intervals"][-1]["name"])
 
 

@@ -47,7 +47,11 @@ _RELOADING = (
     f"seen=$(cat {CONFIG}/{STAMP}); while sleep 1 && kill -0 $$; do now=$(cat {CONFIG}/{STAMP});"
     ' test "$now" = "$seen" || kill -HUP $$; seen=$now; done & exec "$0" "$@"'
 )
-"""Tasks cannot signal each other, and enabling Prometheus's reload endpoint also enables its quit endpoint."""
+"""A shell wrapper that sends SIGHUP to its program when the stamp file changes.
+
+It is needed because tasks cannot signal each other. Prometheus's reload endpoint is no alternative: enabling it also
+enables the quit endpoint.
+"""
 _START_DELAY = "--dispatch.start-delay"
 _ALERTMANAGER_SCRIPT = (
     f'{_RELOADING} $(test -s "$NFLOG" && "$0" --help 2>&1 | grep -q -e {_START_DELAY} && echo {_START_DELAY}=70s)'
@@ -315,8 +319,9 @@ def _gossip(deploy: DeploySettings) -> Iterator[object]:
         return
     yield from (interpolated(f"--cluster.{use}-address=${{NOMAD_ADDR_gossip}}") for use in ("listen", "advertise"))
     yield from (f"--cluster.peer={join_host_port(each, deploy.gossip_port)}" for each in deploy.addresses)
-    # The second Alertmanager waits this long, and then sends the state from before the wait. If the first has sent
-    # "resolved" meanwhile, that pages again. With 5 s, it happened to three of 14 pages on a busy machine.
+    # The second Alertmanager waits this long, then sends the alerts as they were before the wait. If the first has sent
+    # "resolved" in the meantime, the receiver is paged again. With a 5 s timeout, this happened to three of 14 pages on
+    # a busy machine.
     yield "--cluster.peer-timeout=2s"
 
 
@@ -377,7 +382,7 @@ def _grafana(deploy: DeploySettings, inside: Carried, password: str) -> Block:
         }
     script = _GRAFANA_SCRIPT if deploy.driver is Driver.EXEC else ""
     if script:
-        # The image has its own folders, which every user may write.
+        # Only the exec driver needs these paths. The Docker image has folders that every user may write.
         env |= {"GF_PATHS_DATA": "/alloc/tmp", "GF_PATHS_PLUGINS": "/alloc/tmp/plugins", "GF_LOG_MODE": "console"}
     task = _task(GRAFANA.name, deploy, GRAFANA, [], Block("env", env), script=script)
     return replace(

@@ -56,7 +56,7 @@ def silence_leftovers(
 
 
 def end_silences(settings: Settings, merged: Merged, urls: Sequence[str]) -> None:
-    """Expire those silences for alerts that the routes of *merged* match again. Raises AlertmanagerError."""
+    """Expire each silence from `silence_leftovers` whose alert *merged* routes again. Raises AlertmanagerError."""
     prefix, api = prefix_of(settings.rules), Alertmanagers(urls)
     routes = _our_routes(merged.text, prefix)
     for silence in api.silences():

@@ -248,7 +248,7 @@ def _unmerged_labels(top: yaml.Node, settings: Settings, file: Path) -> Iterator
 
 
 def _too_slow(agents: Sequence[TheirJob], top: yaml.Node, settings: Settings, file: Path) -> Iterator[str]:
-    """Yield a sentence for each job of *agents* that leaves the windows of the rules without samples."""
+    """Yield a warning for each scrape job in *agents* whose interval is too long for the rules' range windows."""
     expected = settings.description.scrape_interval_seconds
     for job in agents:
         interval = (

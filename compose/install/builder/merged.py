@@ -22,7 +22,7 @@ class Merged:
     beside: Mapping[str, str]
     """The files that *text* names, by their paths relative to it."""
     sign: str
-    """A word that only a configuration with our parts contains."""
+    """A marker string that appears in a configuration only after our parts are merged in."""
     notes: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
     dangers: tuple[str, ...] = ()

@@ -13,7 +13,7 @@ from alert_rules.rule_set import NOMAD_FILE
 FOLDER = "nomad-templates"
 _NAMES = {NOMAD_FILE: "rules.yml", TEMPLATES_FILE: TEMPLATES_FILE, "alertmanager.yml": "alertmanager.yml"}
 _OPENING = re.compile(r"[{$%]+\{[$%]*")
-"""Matches a whole run of these characters, so that none is left next to the action that replaces the run."""
+"""Matches `{{`, `${` or `%{` with all adjacent `{`, `$` and `%`. A leftover character could form a new delimiter."""
 
 
 def literal(text: str) -> str:

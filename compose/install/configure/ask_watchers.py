@@ -52,7 +52,8 @@ def ask_prometheus(
         raise ConfigureError(str(error)) from None
     except (ValueError, LookupError, TypeError, AttributeError) as error:
         raise ConfigureError(f"--prometheus {url}: {error}") from None
-    # The next build would drop the jobs that follow outrider.yaml, so they do not count as the operator's.
+    # Ignore the scrape jobs that come from outrider.yaml. If they counted as the operator's jobs, the next build would
+    # drop them.
     ours = (PREFIX, JOB_SERVERS, JOB_CLIENTS) if asks_us else (PREFIX,)
     given = {name: value for name, value in asdict(login).items() if value != getattr(Login(), name)}
     return FoundPrometheus(

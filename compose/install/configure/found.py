@@ -46,7 +46,7 @@ class FoundCluster:
     is_outrider: bool = False
     """Whether *version* is that of our own agent."""
     asked_as: str = ""
-    """The name in the certificate of the agent that was asked, if that is not its address."""
+    """The TLS server name of the queried agent, if it differs from the agent's address."""
 
     @property
     def servers(self) -> tuple[Server, ...]:
@@ -81,7 +81,7 @@ class FoundPrometheus:
     alertmanagers: tuple[str, ...] = ()
     """The host:port of each Alertmanager that it sends alerts to."""
     unscraped: tuple[str, ...] = ()
-    """Those of `prometheus` and `alertmanager` that it does not scrape."""
+    """The programs that this Prometheus does not scrape: `prometheus`, `alertmanager` or both."""
 
     @property
     def takes_merged_file(self) -> bool:

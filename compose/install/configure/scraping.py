@@ -82,7 +82,7 @@ def _is_client(region: FoundRegion, host: str, names: set[str]) -> bool:
 
 
 def _named(server: Server, target: ScrapeTarget) -> tuple[str, str]:
-    """Return name and address of *server*, one of which is the label `instance` of its target."""
+    """Return the name and address of *server*, chosen so that one of them equals the target's `instance` label."""
     address, instance = target.address or server.address, target.labels.get("instance", "")
     return (server.name if instance in {"", server.name, address} else instance), address
 

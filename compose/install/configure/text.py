@@ -142,7 +142,10 @@ def _agents(region: FoundRegion, scraping: Scraping | None) -> dict[str, Any]:
 
 
 def _serve(found: Found) -> Block:
-    """Return the block for a process beside Prometheus. A URL with https or a path is that of a proxy."""
+    """Return the `serve` block, assuming that `serve` runs on the host of Prometheus.
+
+    A Prometheus URL with https or a path points to a proxy, so the block then uses the default address.
+    """
     parts = urlsplit(found.prometheus.url if found.prometheus else "")
     is_direct = parts.scheme == "http" and parts.port and parts.path in {"", "/"}
     address = join_host_port(parts.hostname or "", DEFAULT_PORT) if is_direct else DEFAULT_ADDRESS
@@ -265,7 +268,7 @@ def _receivers(alertmanager: FoundAlertmanager | None) -> Block:
 
 
 def _existing(name: str, severities: tuple[str, ...] = ()) -> dict[str, Any]:
-    """Return the entry for an existing receiver. If its name is reserved in outrider.yaml, the entry gets another."""
+    """Return the entry for an existing receiver. Rename the entry if outrider.yaml reserves the receiver's name."""
     own = f"{name} of mine" if name == NOBODY else name
     some = {"severities": list(severities)} if 0 < len(severities) < len(NOTIFYING) else {}
     return {"name": own, Existing.kind: {"receiver": name}, **some}

@@ -17,7 +17,10 @@ _ANSWER_SECONDS = 2.0
 _SENDING = "\nalerting:\n"
 _HOLDING = _SENDING + "  alert_relabel_configs: [{action: drop, regex: '.*'}]\n"
 _JUDGED = f'max({ALERT_JUDGED.name}{{alert="NomadJobDown"}} offset 20s)'
-"""The rules resolve an alert 12 s after a newer verdict, at their next evaluation."""
+"""Queries the time of the latest verdict, as of 20 s ago.
+
+The offset gives the rules time to resolve old alerts. They need 12 s after a newer verdict, plus one evaluation.
+"""
 
 
 def holding(text: str) -> str:

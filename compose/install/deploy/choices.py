@@ -75,7 +75,7 @@ def checked_secret(option: ReceiverOption, text: str) -> str:
 
 
 def add_receivers(document: Document, secrets: Collection[str], names: Collection[str]) -> None:
-    """Add a receiver for each option that gave one of the *secrets*; *names* are the receivers that exist."""
+    """Add a receiver for each option whose secret is in *secrets*. Skip the existing receivers in *names*."""
     for option in RECEIVER_OPTIONS:
         if option.item in secrets and option.name not in names:
             document.append("receivers", option.entry)
@@ -113,7 +113,7 @@ def candidates(nodes: Sequence[Node], servers: Collection[str], driver: str, cli
 
 
 def settle(document: Document, node: Body, driver: Driver, *, has_acl: bool, regions: int) -> None:
-    """Write the client and the driver, and choose volume and identity unless the file does. Raises DeployError."""
+    """Write the client and the driver to *document*. Choose the volume and identity if unset. Raises DeployError."""
     version = node["Attributes"].get("nomad.version", "")
     if is_older(version, OLDEST):
         raise DeployError(
@@ -125,7 +125,7 @@ def settle(document: Document, node: Body, driver: Driver, *, has_acl: bool, reg
         can_have = VOLUME in (node.get("HostVolumes") or {}) or can_make_volumes(node)
         document.put("deploy", "volume", value=VOLUME if can_have else "")
     if has_acl and not document.has("deploy", "identity"):
-        # Nomad refuses the identity of an allocation whose client it has lost, although the tasks keep running.
+        # Use a token. Once a client is lost, Nomad rejects its workload identities, although the tasks keep running.
         document.put("deploy", "identity", value=False)
     if not has_acl and regions > 1:
         # Without ACLs, no token can be made and none is needed.

@@ -29,7 +29,7 @@ from telemetry.shared.whole_files import File, Way, write_files
 _TRIALS_MAX = 10
 """Clients that are tried before the operator is asked to name one."""
 _SAMPLE = "cluster: sample\nservers: [{name: s, address: 's:1'}]\nserve: {}\n"
-"""Sample settings. The files generated from them distinguish two builds with the same version."""
+"""Sample settings. The files generated from them show whether the generator changed without a new version number."""
 _FORMER_IMAGE = "outrider:local"
 
 
@@ -41,7 +41,7 @@ class Plan:
     steps: list[Step]
     warnings: list[str]
     is_on_hold: bool = False
-    """Whether all its clients are down or drained."""
+    """Whether all of the job's clients are down or drained."""
 
 
 def plan(cluster: Cluster, settings: Settings, file: str, secrets: Mapping[str, str], waiting: rollout.Waiting) -> Plan:
@@ -113,7 +113,8 @@ def _places(
     def able(name: str) -> list[tuple[Node, Driver]]:
         own = [each for each in nodes if each.Name == name]
         if name in deployed.clients and own and not any(each.takes_work for each in own):
-            return [(own[0], deploy.driver)]  # A reload must work during a drain.
+            # Keep the job's current client even while it drains, so that the settings can still be reloaded.
+            return [(own[0], deploy.driver)]
         return choices.candidates(nodes, servers, driver, name)[:_TRIALS_MAX]
 
     first, second = (*named, "", "")[:2]

@@ -77,9 +77,10 @@ def signed_in(text: str, settings: Settings) -> str:
 
 
 def versioned(text: str, values: Mapping[str, str], salt: str) -> tuple[str, dict[str, str]]:
-    """Return the prometheus.yml in *text* with a content hash in the name of each password and token file.
+    """Add a content hash to the name of each password and token file in *text*, a prometheus.yml.
 
-    Also return those files. Prometheus 3.5 scrapes with the old value until the job's configuration changes.
+    Return the new text and the renamed files. A changed secret needs a new file name, because Prometheus 3.5 keeps
+    using the old secret until the scrape job's configuration changes.
     """
     copies = {}
 

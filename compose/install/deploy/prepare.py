@@ -62,7 +62,7 @@ class Task:
 
 @dataclass(frozen=True, slots=True)
 class Wanted:
-    """The settings and the secrets with which the job should run. *name* is that of their update, if there is one."""
+    """The settings and secrets that the job should run with. If they come from an `Update`, *name* is its name."""
 
     name: str
     text: str
@@ -70,9 +70,10 @@ class Wanted:
 
 
 def prepare(task: Task, data: Path, items: Sequence[str]) -> Wanted | None:
-    """Write the *items* below *data*, and the configuration, unless they are there; return what was written.
+    """Write the configuration, and save the variable *items* below *data*.
 
-    Raises DeployError, SettingsError or NotWritten.
+    Return the settings and secrets that were written; None if the files already exist. Raises DeployError,
+    SettingsError or NotWritten.
     """
     link, own = Path(task["NOMAD_ALLOC_DIR"], "secrets"), data / "secrets" / task["NOMAD_ALLOC_ID"]
     if link.is_dir():
@@ -95,7 +96,10 @@ def prepare(task: Task, data: Path, items: Sequence[str]) -> Wanted | None:
 
 
 def files_of(task: Task, found: Wanted, folder: Path, *, is_back: bool = False) -> list[File]:
-    """Return the configuration, and the secrets in *folder*. A copy that *is_back* has old data. Raises SettingsError."""
+    """Return the configuration files, and the secret files to write to *folder*. Raises SettingsError.
+
+    *is_back* is true if this copy starts with Prometheus data from an earlier run.
+    """
     files = configuration(found.text, task.addresses)
     deploy = parse_settings(files["outrider.yaml"]).deploy
     web = guard.web_file(deploy, found.values[Path(deploy.password_file).name] if deploy.password_file else "")
@@ -126,7 +130,8 @@ def configuration(text: str, addresses: Mapping[str, str]) -> dict[str, str]:
         use_items(document)
         return {"outrider.yaml": document.bare()}
     if split_address(addresses[PROMETHEUS.name])[0] not in document.texts_at("deploy", "addresses"):
-        # A copy whose client has a new address pages alone, and the other copy reports it as lost.
+        # The client's address has changed, so run this copy without its peer. It still pages, and the other copy
+        # reports it as lost.
         document.drop("deploy", "addresses")
     place(document, addresses)
     outside = parse_settings(document.bare())
@@ -152,7 +157,7 @@ def wanted(task: Task, items: Sequence[str]) -> Wanted:
     """Read the variables. *items* are those that the settings in the job need. Raises DeployError."""
     text, revision = read_text(Path(task["NOMAD_TASK_DIR"], "outrider.yaml")), task.env.get("REVISION", "")
     folder, paths = Path(task["NOMAD_SECRETS_DIR"]), variable_paths(task["NOMAD_JOB_ID"])
-    # A job file of an older release that needs no item has neither the template nor the identity.
+    # In job files from older releases, the template and the identity exist only if the job needs an item.
     found = _rendered(folder / RENDERED) if items or (revision and (folder / RENDERED).exists()) else {}
     if found is None:
         found = {name: text for path in paths for name, text in _read(folder, path, task["NOMAD_NAMESPACE"]).items()}

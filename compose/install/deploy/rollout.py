@@ -125,7 +125,10 @@ def reloaded(cluster: Cluster, name: str, waiting: Waiting) -> None:
 
 
 def _failure(cluster: Cluster, allocation: str, task: str, reason: str, *, version: int) -> str:
-    """Fail the deployment and return the error text. Otherwise nothing would monitor the cluster until its deadline."""
+    """Mark the deployment as failed, and return the error text.
+
+    If the deployment kept running, nothing would monitor the cluster until the progress deadline.
+    """
     log = "".join(f"\n  {line}" for line in cluster.log_end(allocation, task).splitlines()[-6:])
     deployment = cluster.deployment(version)
     after = "Fix the cause and run `outrider deploy` again."

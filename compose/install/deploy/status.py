@@ -9,7 +9,7 @@ from telemetry.apis.nomad_api import ApiSettings, NomadApi
 
 
 def ask_job(deploy: DeploySettings, api: ApiSettings) -> JobFacts | None:
-    """Return where the job of `outrider deploy` is missing; None if the cluster has no such job."""
+    """Return which configured clients do not run the job of `outrider deploy`; None if the job does not exist."""
     clients = deploy.clients
     try:
         with NomadApi(api) as session:

@@ -224,7 +224,7 @@ class Planner:
     def _policy(self, wish: Wish) -> Iterator[Step]:
         name, old = self._cluster.policy_name, self._deployed.policy
         task = {"Namespace": self._cluster.namespace, "JobID": JOB, "Group": GROUP, "Task": SERVE.name}
-        # Keep the old JobACL: a task that uses its identity runs on during the update, and again after a rollback.
+        # Keep the old JobACL. The old task may use its workload identity during the update and after a rollback.
         new = {"Rules": wish.policy, "JobACL": task if wish.deploy.has_identity else (old or {}).get("JobACL")}
         if self._deployed.has_acl and (old is None or any(old.get(key) != value for key, value in new.items())):
             body = {"Name": name, "Description": "Written by outrider deploy", **new}
@@ -278,9 +278,10 @@ class Planner:
         self._waiting.until(lambda: "" if self._cluster.get(path)["State"] == "ready" else complaint, _VOLUME_SECONDS)
 
     def _revision(self, wish: Wish) -> str:
-        """Return the revision of a new job. It differs from the running one, and from that of each earlier update.
+        """Return a revision that differs from those of the running job and of all earlier updates.
 
-        Nomad does not retry a failed deployment, even if the missing image is there by now.
+        A new revision forces a new deployment. Nomad does not retry a failed deployment, even after its cause, such as
+        a missing image, is fixed.
         """
         last = self._running_revision.rpartition("-")[2]
         return (
