@@ -27,7 +27,10 @@ class Autopilot:
         self._changed = not removes
 
     def forget(self, member: str) -> None:
-        """Prune the departed *member* from gossip. Otherwise a new Nomad leader removes any server at its address."""
+        """Prune the departed *member* from gossip.
+
+        Otherwise a new Nomad leader would remove any server that reuses the member's address.
+        """
         anywhere(self._servers, lambda api: api.put("/v1/agent/force-leave", None, {"node": member, "prune": "true"}))
 
     def is_well(self, servers: int) -> bool:

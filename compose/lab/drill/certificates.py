@@ -19,7 +19,7 @@ Until = Callable[[Callable[[], bool], float], object]
 
 
 class Certificates:
-    """Replaces the certificates of a TLS *cluster*. Tracks the short-lived ones, so that healing needs no names."""
+    """Replaces the certificates of a TLS *cluster*. Tracks the short-lived certificates for `give_back`."""
 
     def __init__(self, cluster: LocalCluster, until: Until, clock: Clock) -> None:
         self._cluster = cluster

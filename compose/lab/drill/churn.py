@@ -55,7 +55,7 @@ class Deed(Enum):
 
     @property
     def elections(self) -> int:
-        """How many elections it costs at most."""
+        """The maximum number of elections that the operation causes."""
         return 1 if self in {Deed.FAIL_OVER, Deed.TRANSFER, Deed.ROLLING_RESTART} else 0
 
 
@@ -63,7 +63,7 @@ class Deed(Enum):
 class ChurnPlan:
     """Chooses the next operation at random; pure, because the caller passes the time.
 
-    It allows as many elections in ten minutes as restarting every server causes. More would not be healthy.
+    The plan allows `ELECTIONS_MAX` elections in ten minutes, enough to restart every server. More would not be healthy.
     """
 
     rng: random.Random

@@ -16,11 +16,11 @@ class RemoveExporterTarget(Action):
     """The exporter runs, but is missing from Prometheus' targets."""
 
     def inject(self, stage: Stage) -> None:
-        """Take it out."""
+        """Remove the exporter from the targets."""
         local(stage).watching.without_targets((EXPORTER,))
 
     def heal(self, stage: Stage) -> None:
-        """Put it back."""
+        """Restore the exporter's target."""
         local(stage).watching.restore()
 
 
@@ -28,7 +28,7 @@ class MisdirectExporter(Action):
     """The exporter restarts with wrong addresses of the servers. Prometheus keeps the right ones."""
 
     def inject(self, stage: Stage) -> None:
-        """Restart it with wrong addresses."""
+        """Restart the exporter with wrong server addresses."""
         cluster = local(stage).cluster
         settings = cluster.settings
         unused = {server.name: server.http + _UNUSED_PORT for server in settings.server_agents}
@@ -37,7 +37,7 @@ class MisdirectExporter(Action):
         cluster.restart_with(EXPORTER, {str(settings.serve_file): str(wrong)})
 
     def heal(self, stage: Stage) -> None:
-        """Restart it with the right ones."""
+        """Restart the exporter with the right server addresses."""
         cluster = local(stage).cluster
         cluster.restart_with(
             EXPORTER, {str(cluster.settings.directory / _MISDIRECTED): str(cluster.settings.serve_file)}

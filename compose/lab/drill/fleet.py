@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from itertools import pairwise
 
 _PERCENTS = (0, 10, 50, 100)
-"""Where the clients are divided between processes, so that a tenth or a half can die at once."""
+"""The percentages at which the clients are split into processes, so that a tenth or a half can be killed at once."""
 PROCESSES = len(_PERCENTS) - 1
 
 
@@ -16,7 +16,7 @@ def name_of(number: int) -> str:
 
 
 class Fleet:
-    """*count* simulated clients of the *servers* (RPC addresses); *ports* has a port for the scrapes of each process."""
+    """Runs *count* simulated clients. *servers* are RPC addresses, and *ports* has one scrape port per process."""
 
     def __init__(self, count: int, servers: Sequence[str], ports: Sequence[int]) -> None:
         self._count = count

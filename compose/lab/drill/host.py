@@ -53,7 +53,7 @@ class SmallDisk:
         self._mounts.write_text(f"1 1 0:1 / {place} rw - ext4 /dev/small rw\n", "utf-8")
 
     def empty(self) -> None:
-        """Delete every file on it."""
+        """Delete every file on the disk."""
         for file in self.path.iterdir():
             file.unlink()
 

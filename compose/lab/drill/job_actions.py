@@ -12,7 +12,10 @@ from telemetry.jobs.runs import USUAL_MIN
 
 _DEPLOYED_SECONDS = 60.0
 RUN_SECONDS = 50.0
-"""Time for a short run to finish on a busy machine and for the exporter to see that. Closer runs count as one."""
+"""Time for a short run to finish on a busy machine, and for the exporter to notice.
+
+The exporter would count runs that start closer together as one run.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,11 +26,11 @@ class Register(Action):
     purge: bool = False
 
     def inject(self, stage: Stage) -> None:
-        """Register it."""
+        """Register the job."""
         local(stage).jobs.register(self.body(stage.clients))
 
     def heal(self, stage: Stage) -> None:
-        """Stop it."""
+        """Stop the job."""
         local(stage).jobs.stop(self.body(stage.clients)["Job"]["ID"], purge=self.purge)
 
 
@@ -108,7 +111,7 @@ class WriteToDisk(Action):
     script: str
 
     def inject(self, stage: Stage) -> None:
-        """Register its job."""
+        """Register a job that runs the script."""
         here = local(stage)
         command = ("/bin/sh", "-c", f'cd "$1" || exit; {self.script}', "sh", str(here.small_disk.path))
         # Files on a tmpfs count as the memory of the task that wrote them.

@@ -66,7 +66,7 @@ def batch_job(name: str, command: Sequence[str] = ("/bin/sleep", "3")) -> Body:
 
 
 def every_minute(body: Body) -> Body:
-    """Return the batch job *body* as one that starts every minute, unless its last run is not over."""
+    """Return the batch job *body* with a schedule of one run per minute. Runs never overlap."""
     return with_job(body, Periodic={"Enabled": True, "SpecType": "cron", "Spec": "* * * * *", "ProhibitOverlap": True})
 
 

@@ -95,7 +95,7 @@ class RecordTail:
 
 @dataclass(slots=True)
 class _Seen:
-    """One alert of one region since the fault began; times are Unix seconds."""
+    """The observations of one alert in one region since the fault began. Times are Unix seconds."""
 
     severity: str = ""
     pending_at: float | None = None
@@ -117,7 +117,10 @@ class Traces:
         self._received: set[tuple[str, str]] = set()
 
     def begin(self, at: float, *, keeps_received: bool = False) -> None:
-        """Start over for a fault that begins *at*. With *keeps_received*, earlier notifications count against it."""
+        """Reset the observations for a fault that begins *at*.
+
+        With *keeps_received*, notifications that arrived earlier are attributed to this fault.
+        """
         self._began = at
         self._seen = {key: seen for key, seen in self._seen.items() if keeps_received and seen.received_at}
 

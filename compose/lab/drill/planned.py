@@ -10,7 +10,10 @@ from compose.lab.local.cluster import LocalError
 _WELL_SECONDS = 90.0
 """Timeout for a returning server to become a voter. Autopilot first observes a new server for ten seconds."""
 _SEEN_SECONDS = 20.0
-"""Time until autopilot counts a new voter and a scrape sees it. A faster pace keeps the quorum constantly at risk."""
+"""Time for autopilot to count a new voter, and for Prometheus to scrape that count.
+
+With a shorter wait between servers, the quorum would be at risk without a break.
+"""
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,8 +1,8 @@
-"""The scoreboard as a value: what was run, how, and how it came out. Pure.
+"""The scoreboard's data: the runs, their settings and their results. Pure.
 
 docs/contributing/drill.md describes each field.
 
-All of it is written as JSON, and every other form is rendered from it.
+The whole scoreboard is saved as JSON. Every other format is rendered from the same data.
 """
 
 import math

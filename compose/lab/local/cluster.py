@@ -192,7 +192,7 @@ class LocalCluster:
             self._table.restart(name, tuple(words.get(word, word) for word in self._table.get(name).command))
 
     def leader(self, region: str | None = None) -> str | None:
-        """Return the name of the server that leads *region*, asking those that run; None while there is none."""
+        """Return the name of the leader of *region* according to the running servers; None if there is no leader."""
         servers = self.settings.servers_of(region or self.settings.region)
         leader = self.probes.leader(
             tuple(agent for agent in servers if self._table.state(agent.name) is Running.RUNNING)
@@ -250,7 +250,7 @@ class LocalCluster:
                 f"--storage.path={folder}/data/alertmanager",
                 f"--web.listen-address={LOOPBACK}:{settings.alertmanager_port}",
                 f"--web.external-url=http://{LOOPBACK}:{settings.alertmanager_port}/",
-                # Without this it gossips on 0.0.0.0:9094 and waits for peers before it notifies.
+                # Without this flag, Alertmanager gossips on 0.0.0.0:9094 and waits for peers before it notifies.
                 "--cluster.listen-address=",
             ),
         }

@@ -152,7 +152,7 @@ class LocalSettings:
     receivers: tuple[Mapping[str, object], ...] = ()
     """Entries for `receivers` in outrider.yaml, beside the local receiver."""
     more_settings: Mapping[str, object] = field(default_factory=dict)
-    """More keys for outrider.yaml. They replace those that follow from the other fields."""
+    """Extra keys for outrider.yaml. They override the keys generated from the other fields."""
     has_watchers: bool = True
     """Whether Prometheus, Alertmanager and the receiver are processes of the cluster."""
     client_collection_seconds: float = 1.0
@@ -267,7 +267,10 @@ class LocalSettings:
 
     @property
     def serve_file(self) -> Path:
-        """The settings of `outrider serve`. It reaches the servers directly, also where Prometheus has relays."""
+        """The settings file of `outrider serve`.
+
+        It has the servers' direct addresses, even if Prometheus uses relays.
+        """
         return self.directory / ("serve.yaml" if self.scrape_routes else "outrider.yaml")
 
     def url(self, agent: LocalAgent) -> str:

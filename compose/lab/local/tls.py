@@ -50,7 +50,7 @@ def renew_certificate(settings: LocalSettings, name: str, now: float, seconds: f
         else CertificateRequest(role=TlsRole.CLI, region=settings.region)
     )
     authority = Issued(files.authority.read_bytes(), files.authority_key.read_bytes())
-    # Backdate a certificate that expires soon, because the alerts depend on its total lifetime.
+    # Backdate a certificate that expires soon, so that it has a normal total lifetime. The alerts depend on that.
     days = math.ceil(max(seconds, CERTIFICATE_SECONDS) / DAY_SECONDS)
     issued = issue_certificate(now + seconds - days * DAY_SECONDS, days, request, authority)
     _save(issued, files.certificate(name), files.key(name))

@@ -35,7 +35,11 @@ _RULES_FAIL = "OutriderRulesFailing"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Duty:
-    """One of `alerts` must page `within` seconds of each `certain` outage, and may page during `possible` ones."""
+    """A promise to page.
+
+    One of `alerts` must page at most `within` seconds after each `certain` outage begins. During a `possible` outage, a
+    page is allowed but not required.
+    """
 
     alerts: tuple[str, ...]
     certain: Spans
@@ -46,7 +50,7 @@ class Duty:
     covered: Spans = field(default_factory=Spans)
     """Periods in which another page reports the outage."""
     cut_off: Spans = field(default_factory=Spans)
-    """Periods in which the first of `alerts` may page, if it says that the monitoring may be cut off."""
+    """Periods in which `alerts[0]` may page, provided that its text warns that the monitoring may be cut off."""
 
 
 def _duties(record: Record, sight: Sight, pages: Sequence[Incident]) -> list[Duty]:
@@ -76,7 +80,7 @@ def _duties(record: Record, sight: Sight, pages: Sequence[Incident]) -> list[Dut
             within=40.0,
             blind=sight.mute | sight.leaderless | sight.serves_blind.moved(0, RECOVERY),
         ),
-        # The promise about blindness demands this page.
+        # Allow this page, because `judge` requires it when Outrider stays blind.
         Duty(
             alerts=(BLIND,),
             certain=Spans(),
@@ -88,7 +92,10 @@ def _duties(record: Record, sight: Sight, pages: Sequence[Incident]) -> list[Dut
 
 
 def _is_raised_warning(record: Record, sight: Sight, page: Incident) -> bool:
-    """Return whether a job had trouble, and its `meta` made all its alerts critical, such as NomadJobCrashLooping."""
+    """Return whether *page* is a warning, such as NomadJobCrashLooping, that the job's `meta` raised to critical.
+
+    The page is justified only if one of the job's tasks ended or a check failed before it.
+    """
     job = page.first.job
     paged = next((notice.at for notice in page.notices if notice.severity == CRITICAL), page.opened)
     own = [act for act in record.acts if act.target == job]
@@ -160,7 +167,8 @@ class ClusterJudge:
         since = next(first for first, last in joined if first <= start <= last)
         until = duty.blind.after(end, _DELIVERY + self._slower)
         times = (notice.at for page in self._of(duty) if page.closed > start for notice in page.notices)
-        # The first message of a shared incident names the cause, also if the alert about that cause joins it later.
+        # Count the first message of a shared incident too. It names the cause, even if the alert for that cause joins
+        # the incident later.
         keys = {each.key for each in self._shared if each.alert in duty.alerts}
         firsts = (next(each for each in self._shared if each.key == key) for key in keys)
         titled = [each.at for each in firsts if each.severity == CRITICAL]
@@ -175,7 +183,10 @@ class ClusterJudge:
             yield Violation(Promise.NO_LATE_PAGE, start, deadline, f"{what}, and came at {paged:.0f} s")
 
     def _not_one_page(self, duty: Duty, start: float, end: float) -> Iterator[Violation]:
-        """Check that an outage opens one incident, open until it ends. The previous outage's first page may be late."""
+        """Check that an outage opens only one incident, and that the incident stays open until the outage ends.
+
+        A late first page for an earlier outage does not count as a second incident.
+        """
         until = min([end + self._slower, *(first for first, _ in duty.possible if first > end)])
         own = [page for page in self._of(duty) if start <= page.opened <= until]
         late = {self._paged(duty, first, last) for first, last in duty.certain if last < start}

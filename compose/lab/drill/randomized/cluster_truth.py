@@ -79,7 +79,7 @@ class ManyClients:
     def _unreplaced(self, losses: Sequence[_Loss], ready: Sequence[Listing], time: float) -> list[_Loss]:
         """Match each loss with the oldest client that can replace it, and return the unmatched losses."""
         free = sorted(self._joined[each.client] for each in ready)
-        # A new client may have taken the place of one that Nomad has purged since.
+        # Match purged clients first, because a new client may already be the replacement for one of them.
         gone = [] if self._is_certain else self._gone(time)
         missing = []
         for loss in (*gone, *losses):

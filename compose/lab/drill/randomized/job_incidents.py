@@ -21,7 +21,7 @@ def violations(record: Record, truth: GroupTruth, incidents: Sequence[Incident])
         # A page before this time may be a late page for the previous outage.
         first = truth.blind.after(outage.start, _EARLIEST_PAGE)
         ended = max((each.end for each in truth.possible if each.end <= outage.stopped), default=0.0)
-        # An update of a shared incident that began during an earlier outage is not a page about this one.
+        # Ignore shared incidents that began during an earlier outage. Their updates are not pages for this outage.
         older = {each.key for each in record.notices if each.is_shared and each.at < ended}
         pages = (each for each in own if first <= each.opened <= outage.end and each.first.key not in older)
         for before, page in pairwise(pages):

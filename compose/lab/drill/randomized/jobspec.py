@@ -96,7 +96,7 @@ def _group(job: Job, number: int, group: Group, release: Release, ports: Ports) 
             },
             "Lifecycle": lifecycle,
             "KillSignal": "SIGTERM",
-            # Saves one process for each task.
+            # Disabling logs saves one process per task.
             "LogConfig": {"Disabled": True, "MaxFiles": 1, "MaxFileSizeMB": 1},
             "Resources": {"CPU": 10, "MemoryMB": 32},
             **({"Templates": [_TEMPLATE]} if job.reads_variable else {}),

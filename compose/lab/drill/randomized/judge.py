@@ -35,7 +35,7 @@ PAGED_WITHIN = 60.0
 TOGETHER = 10
 """The promises' limits."""
 MUST_PAGE = DUE + 2 * MARGIN
-"""Nomad's clients report a change some seconds late, so a certain outage gets two margins."""
+"""An outage of this length must page. It has a second margin because clients report changes a few seconds late."""
 _DELIVERY = PAGED_WITHIN - DUE
 """Time for a scrape, an evaluation and `group_wait`."""
 _SEEN_DOWN = 2.0
@@ -57,7 +57,7 @@ class Fate(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Judgement:
-    """`seconds_to_page` has a value for each strictly judged outage that got a new page."""
+    """The result of judging a record. `seconds_to_page` covers only strictly judged outages that got a new page."""
 
     violations: tuple[Violation, ...]
     fates: tuple[Fate, ...]
@@ -75,7 +75,7 @@ class Judgement:
 
 
 def judge(record: Record) -> Judgement:
-    """Return the violations in a record, oldest first, and how much it proves."""
+    """Return the violations in *record*, oldest first, with statistics about the judged outages and pages."""
     sight = Sight(record)
     truths = {job.key: [GroupTruth(record, job, group, sight) for group in job.groups] for job in record.jobs}
 
@@ -200,7 +200,7 @@ class _Case:
             )
             if opened > deadline and self.is_shared(outage, deadline):
                 continue
-            # A page may have been open, or due, for an earlier outage.
+            # Skip pages that are too early for this outage: they may belong to an earlier outage.
             if outage.start + DUE - MARGIN < opened <= outage.end + self.slower and self._is_strict(outage, deadline):
                 yield opened - outage.start
 
@@ -222,7 +222,7 @@ class _Case:
 
     def _missed(self) -> Iterator[Violation]:
         for outage, deadline in self._musts():
-            until = min(deadline, outage.end)  # On a slower stack, the deadline can lie after the end.
+            until = min(deadline, outage.end)  # On a slower stack, the outage can end before the deadline.
             pages = (page for page in self.pages if self._is_about(page, outage))
             current = [page.opened for page in pages if page.closed > until or page.opened > outage.start]
             if (not current or current[0] > deadline) and not self.is_shared(outage, deadline):
@@ -231,12 +231,18 @@ class _Case:
                 yield self._violation(Promise.NO_MISSED_PAGE, outage.stopped, deadline, what)
 
     def _began(self, outage: Outage) -> float:
-        """Return the start of the trouble that, from Outrider's view, may have continued into *outage*."""
+        """Return the earliest start of *outage* as Outrider may see it.
+
+        Outrider may have missed a recovery, and so have merged *outage* with earlier outages.
+        """
         joined = Spans((each.stopped, self.truth.blind.after(each.end, MARGIN)) for each in self.truth.possible)
         return next((start for start, end in joined if start <= outage.start <= end), outage.stopped)
 
     def _is_about(self, page: Page, outage: Outage) -> bool:
-        """Return whether *page* covers *outage*. An older list does not, though it stays open minutes after a recovery."""
+        """Return whether *page* covers *outage*.
+
+        A job list from before the outage does not count, although such a list stays open for minutes after a recovery.
+        """
         return not page.is_listed or page.opened >= self._began(outage)
 
     def is_shared(self, outage: Outage, deadline: float) -> bool:
@@ -255,7 +261,8 @@ class _Case:
 
     def _false(self, page: Page) -> Iterator[Violation]:
         """Check that each page had a long enough outage, and resolved after it."""
-        stale = self.ends_later * self._is_update(page)  # An update lists a job until its end reaches Alertmanager.
+        # An incident update still lists a recovered job until the resolved alert reaches Alertmanager.
+        stale = self.ends_later * self._is_update(page)
         if not _true_pages(self.truth, _DELIVERY + self.slower + stale).has(page.opened):
             what = f"a page came without an outage of {DUE - MARGIN:.0f} s"
             yield self._violation(Promise.NO_FALSE_PAGE, page.opened - PAGED_WITHIN, page.opened, what)
@@ -286,7 +293,10 @@ class _Case:
                 yield self._violation(Promise.NO_FALSE_RESOLVED, outage.stopped, page.closed, what)
 
     def _is_superseded(self, page: Page, outage: Outage) -> bool:
-        """Return whether a list may resolve during *outage*: a job that is down again gets a separate notification."""
+        """Return whether *page* is a job list that may resolve during *outage*.
+
+        This is allowed because a job that goes down again gets a separate notification.
+        """
         others = any(each is not page and each.opened < page.closed < each.closed for each in self.pages)
         later = replace(self, threads=[each for each in self.threads if each.first.at > page.opened])
         return page.is_listed and (others or not self._is_about(page, outage) or later.is_shared(outage, page.closed))
@@ -308,7 +318,7 @@ def _lacks(page: Page, truth: GroupTruth, slower: float) -> Iterator[str]:
 
 
 def _only_cause(truth: GroupTruth, time: float, slower: float) -> str:
-    """Return the task or service that broke, if nothing else happened to the group in the outage until *time*."""
+    """Return the task or service that broke, if that is the only possible cause of the outage at *time*; else ""."""
     outage = next((outage for outage in truth.possible if outage.start <= time <= outage.end), None)
     if outage is None or truth.was_away(outage.stopped, time) or truth.blind.within(time - _DELIVERY - slower, time):
         return ""

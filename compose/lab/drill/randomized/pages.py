@@ -11,7 +11,7 @@ from compose.lab.drill.randomized.record import Job, Message
 
 JOB_DOWN = "NomadJobDown"
 UPDATE = 300.0
-"""A shared incident sends one message in this time."""
+"""The interval in seconds between two messages of a shared incident."""
 _TITLE = re.compile(r"(\w+): (\w+)")
 _LINK = re.compile(r"<(https?://[^|>]*)[^>]*>")
 _MATCHER = re.compile(r'(\w+)="((?:[^"\\]|\\.)*)"')
@@ -45,7 +45,7 @@ class Page:
 
 @dataclass(slots=True)
 class Thread:
-    """The messages of a shared incident. *named* has when each job was first named, as down or as affected."""
+    """The messages of a shared incident. *named* maps each job to the time of its first mention as down or affected."""
 
     first: Message
     named: dict[str, float] = field(default_factory=dict)
@@ -63,8 +63,8 @@ def incident_of(message: Message) -> str:
 class Reader:
     """Reads the messages of one receiver in order.
 
-    A list names jobs without their groups. *down* returns the groups of a job that may page at a time, and the list
-    counts for those.
+    A message that lists several jobs does not name their groups. It counts as a page for the groups that `down(job,
+    time)` returns, which are the groups that may page at that time.
     """
 
     def __init__(self, jobs: Sequence[Job], down: Callable[[Job, float], list[str]]) -> None:
@@ -102,7 +102,7 @@ class Reader:
         for job in self._named(over):
             self._set(self._open(job), message, is_firing=False)
         titled = self._named(words(message.title))
-        # A page whose title lacks the job still reaches a person, if its text has the job.
+        # If the title names no job, look for jobs in the text, as a reader would.
         in_words = [job for job in self._jobs if names("\n".join(rest), job.name, job.namespace)]
         for job in titled or in_words:
             self._set(_groups(job, over.split(",")), message, is_firing=False)
@@ -118,7 +118,7 @@ class Reader:
         return [key for key in self._firing if key[1] == job.key]
 
     def _read_list(self, thread: Thread, message: Message, *, is_firing: bool) -> None:
-        """A job that is missing from the line "Down" is back."""
+        """Update *thread* from a message that lists jobs. A job that is missing from the "Down" line has recovered."""
         text = words(message.text)
         down = self._named(
             "".join(line for line in text.splitlines() if line.startswith(("*Down:", "*Confirmed down:")))

@@ -59,7 +59,7 @@ _SECONDS: dict[Kind, tuple[float, float]] = {
     Kind.PRESTART_HANGS: (90, 150),
     Kind.CHECK_FAILS: (60, 110),
 }
-"""How long a step lasts, at least and at most. Other kinds have nothing to undo."""
+"""The minimum and maximum duration of each kind of step. Kinds that are not listed have nothing to undo."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -122,7 +122,10 @@ def _crash(job: Job, kind: Kind, at: float, seconds: float) -> Step:
 
 
 def _changes_while_paged(rng: random.Random, jobs: Sequence[Job], restart: Step) -> Iterator[Step]:
-    """Page two jobs and change their severity before a *restart* without state, which sees only the new `meta`."""
+    """Yield steps that crash two jobs, and change their severity while they page.
+
+    The *restart* that follows loses the saved state, so `serve` then sees only the new `meta`.
+    """
     for job, severity in zip(rng.sample(jobs, 2), (CRITICAL, WARNING), strict=True):
         yield _crash(job, Kind.CRASH, max(restart.at - 65, WARM_UP_SECONDS), 150)
         yield Step(at=restart.at - 10, kind=Kind.SEVERITY, seconds=100, target=job.key, part=severity)
@@ -184,7 +187,7 @@ def _faults(job: Job) -> list[tuple[Kind, Group]]:
 
 def _operations(job: Job) -> list[tuple[Kind, Group]]:
     kinds = [Kind.DEPLOY, Kind.SLOW_DEPLOY, Kind.BAD_DEPLOY, Kind.RESTART, Kind.ALLOC_STOP, Kind.STOP, Kind.PURGE]
-    # An automatic revert would undo these at a time that the drill does not know.
+    # Skip these operations with `auto_revert`: Nomad would undo them at a time that the drill does not know.
     if not job.auto_revert:
         kinds += [Kind.REVERT, Kind.ZERO, Kind.ALERTS_OFF, Kind.SEVERITY]
         kinds += [Kind.REMOVE_GROUP] * 3 * (len(job.groups) > 1)
@@ -211,7 +214,7 @@ def _track(
             target=job.key,
             group=group.name,
             part=rng.choice(parts.get(kind, group.tasks)),
-            # The longest run is too short to end an outage.
+            # Even the longest of these run times is too short to count as a recovery.
             runs=rng.choice((0.2, 0.2, 3.0, 14.0)),
         )
         yield step

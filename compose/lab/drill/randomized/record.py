@@ -40,7 +40,7 @@ class Story(Enum):
 
 
 class Cascade(Enum):
-    """One cause that breaks several jobs. The value is what the first message must say, with the step's target."""
+    """One cause that breaks several jobs. The first message must contain the value, with the step's target for `{}`."""
 
     ZONE = "Zone {} is down"
     CLIENTS = "Clients are lost"
@@ -201,7 +201,10 @@ class Act(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Life(msgspec.Struct, frozen=True, kw_only=True):
-    """One run of a task's process. `crashed` is False if Nomad or a client's death ended it, or if it still ran."""
+    """One run of a task's process.
+
+    `crashed` is False if Nomad stopped the process, if its client died, or if it was still running at the end.
+    """
 
     job: str
     group: str
@@ -298,5 +301,8 @@ class Record(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def ends_later(self) -> float:
-        """The further delay of a "resolved". docs/operate/back-ends.md states that vmalert can hold it back until its next resend."""
+        """The extra delay of a "resolved" notification, in seconds.
+
+        vmalert can hold a resolved alert back until its next resend; see docs/operate/back-ends.md.
+        """
         return 60.0 if self.stack == "victoriametrics-resend" else 0.0

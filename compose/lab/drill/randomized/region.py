@@ -14,7 +14,7 @@ from compose.lab.local.settings import CLIENTS_MAX, LOOPBACK, LocalRole, LocalSe
 from telemetry.shared.clock import Clock
 
 _FIRST_SPARES = 3
-"""One of them dies before the monitoring starts."""
+"""The initial number of spare clients. One spare is killed before the monitoring starts."""
 _WAIT_SECONDS = 400.0
 """After an election, Nomad takes five minutes to list a dead client as down."""
 
@@ -39,7 +39,7 @@ class Region(Stage):
             zones=ZONES,
             labels_zones=True,
             discovers_clients=True,
-            # A port that the second agent leaves free.
+            # An unused port in the second agent's port block.
             second_exporter_port=self._settings.ports + 17,
         )
         if stand_ins := self._settings.stand_ins:

@@ -14,12 +14,12 @@ _AT_ONCE = 2
 _LOSS_PERCENT = 20
 _FIRST_LOSS_SECONDS = 48.0
 _BACK_SECONDS = 25.0
-"""From the restart of the monitoring to the second loss of the quorum."""
+"""The wait between the restart of the monitoring and the second quorum loss."""
 _MONITORING = (Caller.PROMETHEUS, Caller.SERVE)
 
 
 class RegionSteps:
-    """Each step records what it does to single hosts and programs as its parts."""
+    """Performs region-wide steps. Each action on a single host or program is recorded as a sub-step."""
 
     def __init__(self, region: Region, steps: Steps, firewall: Firewall | None, pause: Pause) -> None:
         self._region = region
@@ -88,7 +88,7 @@ class RegionSteps:
 
     @contextmanager
     def _scale_in(self, _: Step) -> Iterator[None]:
-        # The newest leave, so that no other client counts as their replacement.
+        # Remove the newest spares, so that no remaining client counts as their replacement.
         names = self._region.spares[-_AT_ONCE:]
         for name in names:
             self._region.drain(name)
@@ -126,7 +126,10 @@ class RegionSteps:
 
     @contextmanager
     def _lose_quorum_twice(self, _: Step) -> Iterator[None]:
-        """The quorum returns while the monitoring is stopped. The step's own time is that of the second loss."""
+        """Lose the quorum, restore it while the monitoring is stopped, and lose it again.
+
+        The step's duration applies to the second loss only.
+        """
         with ExitStack() as stopped:
             with self._steps.part(Kind.QUORUM_LOST):
                 self._pause(_FIRST_LOSS_SECONDS)

@@ -116,7 +116,7 @@ class RandomDrill:
             disks.close()
 
     def _break_then_watch(self) -> None:
-        """Start the monitoring on a cluster that has a dead client and a broken job. The plan counts from then."""
+        """Kill a client and break a job, then start the monitoring. The plan's times are relative to that start."""
         old = self._plan.old_fault
         self._stage.start_clients()
         self._steps.perform(Step(at=0, kind=Kind.REGISTER, target=old.target))

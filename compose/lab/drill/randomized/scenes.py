@@ -1,7 +1,8 @@
 """Draws the steps on clients, servers, the network and the monitoring.
 
-Scenes follow each other, so that each page about the cluster can come and end. Two scenes that blind Outrider
-alternate with two that do not, which leaves minutes in which jobs are judged strictly. Small steps fall anywhere.
+Scenes do not overlap, so each page about the cluster has time to fire and resolve. Two scenes that blind Outrider
+alternate with two that do not. That leaves several minutes in which jobs are judged strictly. Small steps can happen at
+any time.
 """
 
 import random
@@ -19,7 +20,7 @@ _SCALING_ROUNDS = 3
 """A round adds four clients, and a local cluster has ports for 20."""
 _SCALING = {Kind.SCALE_OUT, Kind.SCALE_IN, Kind.CLIENTS_REPLACED}
 _APART_SECONDS = 15.0
-"""Recovery time for a restarted process before the next step that claims it."""
+"""Time for a restarted process to recover before another step changes it."""
 _TRIES = 500
 
 Scene = tuple[float, list[Step]]
@@ -68,7 +69,10 @@ def _fits(step: Step, others: list[Step]) -> bool:
 
 
 def _whole(step: Step) -> Step:
-    """Return *step* with its full duration. For a double quorum loss, the first loss and the restart double it."""
+    """Return *step* with its full duration.
+
+    QUORUM_LOST_TWICE takes twice its `seconds`, because the first loss and the restart come before the timed loss.
+    """
     return replace(step, seconds=2 * step.seconds) if step.kind is Kind.QUORUM_LOST_TWICE else step
 
 

@@ -67,7 +67,7 @@ class StageSettings:
     """None if the drill has no network namespace."""
     story: Story = Story.MIXED
     stand_ins: StandIns | None = None
-    """Needed for every story but the mixed one."""
+    """The fake Docker and Vault servers. Every story except the mixed story needs them."""
 
     @property
     def witness_ports(self) -> Ports:
@@ -85,7 +85,7 @@ class Stage:
         self._secrets = settings.directory.absolute() / "secrets"
         self._token = str(uuid.uuid4())
         self._accessor = ""
-        # The cluster's own lock refuses a second caller instead of waiting.
+        # Threads queue on this lock, because the lock of `LocalCluster` raises an error instead of waiting.
         self._lock = threading.Lock()
         local = self._local_settings()
         self._cluster = LocalCluster(watched_by(settings.stacks, local), clock, pause)
@@ -117,9 +117,10 @@ class Stage:
             exporter_port=settings.ports + 7,
             exporter_token_file=self._secrets / "token",
             receivers=self._receivers(""),
-            # Each executor reads all processes of the machine once in this interval. Outrider's agent allows 10 s.
+            # Use a long interval, because each executor scans all processes of the machine once per interval.
+            # Outrider's agent allows at most 10 s.
             client_collection_seconds=10.0 if settings.nomad is None else 30.0,
-            # Several drills share a machine, and a leader must not lose its lease to them.
+            # Several drills share a machine. Longer timeouts keep the leader from losing its lease under that load.
             raft_multiplier=3,
             nomad=settings.nomad,
         )

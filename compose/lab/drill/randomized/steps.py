@@ -1,4 +1,4 @@
-"""Makes each kind of step on a live cluster, and notes when it took effect.
+"""Performs each kind of step on a live cluster, and records when the step took effect.
 
 Each kind is a context manager: it makes the change, yields while the change lasts, and undoes it.
 """
@@ -241,7 +241,7 @@ class Steps:
 
     @contextmanager
     def _hang(self, step: Step) -> Iterator[None]:
-        """Let the prestart task hang in the allocation that replaces a stopped or a crashed one."""
+        """Stop or crash an allocation, and make the prestart task of its replacement hang."""
         with self._witness.broken((step.target, step.group, PRESTART)):
             if self._jobs[step.target].restart_mode == "fail":
                 with self._crash(step):

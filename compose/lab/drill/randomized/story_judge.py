@@ -94,7 +94,7 @@ def _cascades(record: Record) -> Result:
 
 
 class _Case:
-    """One cascade, until the next begins."""
+    """The notifications from the start of one cascade to the start of the next."""
 
     def __init__(self, record: Record, act: Act, end: float) -> None:
         self._record, self._act, self._end, self._cascade = record, act, end, Cascade[act.part]

@@ -1,4 +1,7 @@
-"""Draws the two plans that judge incidents: cascades with a known cause, and a working day. Both have old breakage."""
+"""Draws the two plans that test incidents: cascades with a known cause, and a working day.
+
+In both plans, some failures exist before the monitoring starts.
+"""
 
 import random
 from collections.abc import Iterator, Sequence
@@ -63,7 +66,7 @@ def _cascades(rng: random.Random, jobs: Sequence[Job], seconds: float) -> Iterat
         keys = " ".join(job.key for job in victims)
         yield Step(at=at, kind=Kind.CASCADE, seconds=rng.uniform(70, 80), target=target, group=keys, part=cascade.name)
         spared = [job for job in jobs if job not in victims and job is not unrelated]
-        # An unrelated failure would be indistinguishable from a wave without a cause.
+        # Crash no unrelated job during a wave. A wave has no known cause, so that job would look like a part of it.
         unrelated = rng.choice(spared) if spared and cascade is not Cascade.WAVE else None
         if unrelated:
             yield _crash(unrelated, Kind.CRASH, at + rng.uniform(0, 20), 50)
@@ -73,7 +76,10 @@ def _cascades(rng: random.Random, jobs: Sequence[Job], seconds: float) -> Iterat
 def _victims(
     rng: random.Random, cascade: Cascade, jobs: Sequence[Job], just_paged: Job | None
 ) -> tuple[str, list[Job]]:
-    """Return a cascade's target and jobs. A wave skips *just_paged*, which would get a separate page again."""
+    """Return a cascade's target and the jobs that it breaks.
+
+    A wave skips the job *just_paged*, because a job that goes down again gets a separate page.
+    """
     clients = rng.sample(CLIENTS, {Cascade.CLIENTS: 2, Cascade.CUT: len(CLIENTS)}.get(cascade, 1))
     match cascade:
         case Cascade.VARIABLE:
@@ -82,7 +88,7 @@ def _victims(
         case Cascade.WAVE | Cascade.VAULT:
             return "", rng.sample([job for job in jobs if job is not just_paged], rng.randint(3, 8))
         case Cascade.REGISTRY | Cascade.DRIVER:
-            clients = [CLIENTS[0]]  # Only this one has Docker.
+            clients = [CLIENTS[0]]  # Only the first client has Docker.
     target = ZONES[CLIENTS.index(clients[0])] if cascade is Cascade.ZONE else " ".join(clients)
     return target, [job for job in jobs if job.client in clients]
 

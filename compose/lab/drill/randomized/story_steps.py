@@ -44,7 +44,10 @@ def _allocations(directory: Path, client: str) -> Path:
 
 
 class StorySteps:
-    """A cascade's step names its cause in `part`, what it hits in `target`, and its jobs in `group`."""
+    """Performs the steps of a story.
+
+    In a cascade's step, `part` is the cause, `target` is the zone, clients or namespace, and `group` lists the jobs.
+    """
 
     def __init__(self, region: Region, steps: Steps, witness: Witness, stand_ins: StandIns, pause: Pause) -> None:
         self._region = region
@@ -130,7 +133,10 @@ class StorySteps:
 
     @contextmanager
     def _broken_stand_in(self, cascade: Cascade) -> Iterator[None]:
-        """Docker's stand-in never reaches a registry."""
+        """Seal the fake Vault or stop the fake Docker.
+
+        A registry failure needs no change, because pulls always fail.
+        """
         self._stand_ins.vault.is_sealed = cascade is Cascade.VAULT
         if cascade is Cascade.DRIVER:
             self._stand_ins.docker.stop()

@@ -32,10 +32,10 @@ SERVED = 10.0
 STEADY = 30.0
 LOST_BEFORE = 15.0
 RECOVERY = 15.0
-"""The promises' limits.
+"""The promises' limits, in seconds.
 
-A group counts as working after SERVED. An outage ends after STEADY of service. A lost allocation is backdated by
-LOST_BEFORE. Outrider sees the cluster again RECOVERY after a fault.
+A group counts as working once it has served for SERVED. An outage ends once the group has served for STEADY. The loss
+of an allocation is backdated by LOST_BEFORE. After a fault, Outrider needs RECOVERY to see the cluster again.
 """
 RESEND = 65.0
 """Prometheus resends an alert after a minute plus an evaluation, even if Alertmanager did not accept it."""
@@ -104,7 +104,10 @@ class Sight:
         self._both_forget = self.prometheus_away & during(record, Kind.ALERTMANAGER_RESTARTED).moved(0, RESEND)
 
     def end_is_lost_at(self, opened: float, outages: Spans) -> float:
-        """Return when a page's "resolved" may be lost: its outage was over when Prometheus and Alertmanager both stopped."""
+        """Return the time at which a page may lose its "resolved" notification; infinity if there is no such time.
+
+        The notification can be lost if Prometheus and Alertmanager both stop after the outage has ended.
+        """
         return next((start for start, _ in self._both_forget if start > opened and not outages.has(start)), math.inf)
 
 
@@ -124,7 +127,7 @@ class GroupTruth:
         self._any_away = union(self._away.values())
         marked = Spans((mark.start - LOST_BEFORE, mark.end + RECOVERY) for mark in record.marks)
         self.blind = sight.blind | (marked if job.disconnects else Spans())
-        """When no page about this group is due: Outrider is blind, or its allocations may be unknown."""
+        """Periods in which the group need not page: Outrider is blind, or the allocations' status may be `unknown`."""
         self.alerts_off = Spans((act.made, act.undoing) for act in self.acts if act.kind is Kind.ALERTS_OFF)
         self.serving = self._serving(
             {alloc: self._running(alloc) for alloc in self._allocs}, self._failing(lambda act: (act.made, act.undoing))
@@ -158,7 +161,8 @@ class GroupTruth:
         serving = serving.moved(0, _HANDOVER).moved(0, -_HANDOVER)
         # A group that broke before the monitoring started need not page.
         proof = self._surely_serving().within(self._record.watched, math.inf)
-        # Until Nomad marks a client down, it reports its tasks as running, and that can end an outage.
+        # Nomad reports a dead client's tasks as running until it marks the client down. That time can look like a
+        # recovery and end an outage.
         reported = self._serving({alloc: self._maybe(alloc, 0.0) for alloc in self._allocs}, failing)
         serving |= Spans((start, start + STEADY - MARGIN) for start, end in reported if end - start >= STEADY)
         return self._outages(released, proof, SERVED + MARGIN, serving, STEADY - MARGIN, self._certain_grace)
@@ -179,7 +183,10 @@ class GroupTruth:
         steady: float,
         grace: Callable[[float], float],
     ) -> list[Outage]:
-        """Return the gaps in *serving* as outages, starting once *proof* shows *served* seconds of service."""
+        """Return the gaps in *serving* as outages.
+
+        Gaps count only after the group has worked, which takes an unbroken span of *served* seconds in *proof*.
+        """
         found: list[Outage] = []
         for first, last in Spans([(0.0, self._record.seconds)]) - released:
             armed = next((start + served for start, end in proof.within(first, last) if end - start >= served), last)
@@ -252,7 +259,8 @@ class GroupTruth:
         if not is_replaced or not (is_away or self._was_stopped(stopped)):
             return stopped
         limit = self.job.healthy_deadline + MARGIN
-        # A replacement starts no task on a client that is away, or while it asks a dead leader about its predecessor.
+        # A replacement allocation cannot start its tasks while its client is away. It also waits while there is no
+        # leader to ask about the previous allocation.
         is_held = is_away or bool(self._leaderless.within(stopped, stopped + _PLACED))
         end = stopped + _PLACED + limit * is_held
         starts = [start for start in self._starts(stopped - limit) if start < end]

@@ -25,7 +25,7 @@ _BAD_RELEASE_SECONDS = 2.0
 _PRESTART_SECONDS = 0.2
 _CRASH, _SUCCESS = b"3\n", b"0\n"
 _BACKLOG = 128
-"""All tasks start at once."""
+"""The listen backlog. It is large because all tasks connect at once when they start."""
 
 Part = tuple[str, str, str]
 """A job's key, a group, and a task or a service."""
@@ -117,7 +117,7 @@ class Witness:
                     task.exit(code)
 
     def follow(self, connection: socket.socket, greeting: str) -> None:
-        """Record a task from its *greeting* until its connection closes. Raises ValueError for another greeting."""
+        """Record a task's run until its connection closes. Raises ValueError if *greeting* is malformed."""
         number, group, name, is_bad, slow, alloc, index, client = greeting.split()
         now = self._now()
         job = self._jobs[int(number)].key
@@ -179,7 +179,7 @@ class _Server(ThreadingHTTPServer):
 
 class _TaskHandler(socketserver.StreamRequestHandler):
     def handle(self) -> None:
-        # A task that is killed before it greets has not served.
+        # Ignore a task that is killed before it sends its greeting, because it never served.
         with suppress(OSError):
             if greeting := self.rfile.readline().decode():
                 cast("_Server", self.server).witness.follow(self.connection, greeting)

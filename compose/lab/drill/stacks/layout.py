@@ -140,7 +140,10 @@ class Layout:
         }
 
     def _victoria(self, find: Callable[[str], Path]) -> dict[str, Command]:
-        """Flags other than addresses and paths have their defaults, unless the stack names them."""
+        """Return the VictoriaMetrics commands.
+
+        They set addresses, paths and the stack's flags, and keep other defaults.
+        """
         scraper, storage = scraper_of(MONITORING), self.url(STORAGE)
         flags = {
             STORAGE: (

@@ -67,7 +67,7 @@ class RunningStack:
             self._table.start(name, command)
 
     def load_rules(self) -> None:
-        """Load the rules once every target has series, because rules would report an empty storage."""
+        """Load the rules once every target has series. With an empty storage, the rules would fire false alerts."""
         self._wait(self._has_series, "not every target has series")
         (self.layout.folder / LOADED_RULES).symlink_to("rules")
         self._table.signal(self.layout.ruler, signal.SIGHUP)
