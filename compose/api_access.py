@@ -116,9 +116,9 @@ def alertmanagers_for(url: str | None, settings: Settings | None) -> Alertmanage
 
 
 def named(given: ApiSettings, server_name: str) -> ApiSettings:
-    """Return *given* with the name that the certificate of an agent must have, unless it has one already.
+    """Return *given* with *server_name* as its TLS server name, unless *given* has a custom name.
 
-    A name such as server.global.nomad fits only one role in one region, so *server_name* replaces it.
+    A standard name such as server.global.nomad is replaced, because it fits only one role in one region.
     """
     is_replaced = server_name and _NOMADS_NAME.fullmatch(given.tls_server_name)
     return replace(given, tls_server_name=server_name if is_replaced else given.tls_server_name or server_name)

@@ -145,7 +145,10 @@ def fetch_release(release: str, names: Sequence[str], folder: Path) -> None:
 
 
 def _found(folder: Path) -> list[Path]:
-    """Return the four programs, fit to run from where they are; raises ToolError when one is missing or too old."""
+    """Return the four programs, after relocating an unpacked Alertmanager.
+
+    Raises ToolError if any is missing or too old.
+    """
     programs = {tool: find_tool(tool, folder) for tool in Tool}
     relocate(programs[Tool.ALERTMANAGER], folder)
     old = [words for tool, program in programs.items() if (words := _too_old(tool, program))]

@@ -41,7 +41,7 @@ class Firing:
     is_inhibited: bool = False
     job: tuple[str, str] | None = None
     about: str = ""
-    """The job, agent or region that it names."""
+    """The job, agent or region that the alert is about."""
     incident: tuple[str, str] | None = None
     """The number and the title of its shared incident."""
 
@@ -88,7 +88,7 @@ class AlertSources:
 
 
 def _alerts_of(prometheus: Prometheus, now: float) -> Any:
-    """A back end with a separate ruler lists no alerts, but stores their series."""
+    """Return the alerts. A back end with a separate ruler lists none, so fall back to the `ALERTS` series."""
     with suppress(PrometheusFailure):
         if alerts := prometheus.read("alerts")["alerts"]:
             return alerts

@@ -47,7 +47,7 @@ class Plan:
 
 _AGENTS = (AgentRole.SERVER, AgentRole.CLIENT)
 _ONLY_OF_ALERTS = ("alertname", "severity")
-"""Labels that no target has."""
+"""Labels that only alerts have. They are left out of a selector for targets."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -208,7 +208,7 @@ def _still_come(alerts: tuple[str, ...]) -> str:
 
 
 def _reach(rules: RuleSettings) -> Iterator[str]:
-    """Yield a note if the alerts have no label for their cluster, so that a silence covers more."""
+    """Yield a note if the alerts have no cluster label, because the silence then covers other clusters too."""
     if not _label(rules, "cluster"):
         yield (
             "The alerts have no cluster label, so the same alerts of other clusters are silenced too. To avoid that, name "

@@ -75,7 +75,10 @@ def _routes(ours: list[Any], prefix: str, old: list[yaml.Node]) -> list[yaml.Nod
 
 
 def _taken_by_name(route: yaml.Node) -> set[tuple[str, bool]]:
-    """Return the alerts that our *route* matches in every cluster, and whether it requires our label."""
+    """Return the alert names that our *route* matches in every cluster.
+
+    Each name is paired with a flag that is true if the route also requires `OWN_LABEL`.
+    """
     matchers, receiver = list(map(text_at, items_at(route, "matchers"))), text_at(route, "receiver")
     others = [each for each in matchers if not each.startswith(f"{OWN_LABEL}=")]
     if len(others) != 1 or not (receiver.startswith(PREFIX) and receiver.endswith(f"/{NOBODY}")):

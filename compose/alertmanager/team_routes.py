@@ -59,7 +59,10 @@ def _notified(settings: RuleSettings, severity: Severity) -> frozenset[str]:
 def _copies(
     parent: yaml.Node | None, inherited: str, notified: Collection[str], nobody: str, *, is_of_team: bool
 ) -> list[dict[str, Any]]:
-    """Copy the routes below *parent*, up to the last that leads to a team. *notified* receivers get no duplicates."""
+    """Copy the child routes of *parent*, and stop after the last route that leads to a team.
+
+    The receivers in *notified* already get the alert, so the copies replace them with *nobody*.
+    """
     copies: list[dict[str, Any]] = []
     needed = 0
     for route in items_at(parent, "routes"):

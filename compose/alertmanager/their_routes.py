@@ -18,9 +18,9 @@ _WARNING = Severity.WARNING.value
 
 
 def with_quiet_hours(ours: dict[str, Any], root: yaml.Node | None, settings: RuleSettings) -> dict[str, Any]:
-    """Return our route to a receiver, with the times at which the operator's *root* sends warnings to that receiver.
+    """Return our route with the operator's quiet hours applied to warnings. Pages are never held back.
 
-    Pages are never held back.
+    The quiet hours come from the routes below *root* that send warnings to the same receiver.
     """
     wanted = {each.name: each for each in conditions_of(node_of(ours))}
     if "severity" not in wanted or not wanted["severity"].holds(_WARNING):

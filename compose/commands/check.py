@@ -105,7 +105,7 @@ def check_group(
     """
     if ctx.invoked_subcommand is not None:
         if any(ctx.get_parameter_source(name) is ParameterSource.COMMANDLINE for name in ctx.params):
-            # The subcommand does not read these options, so it would ask another agent.
+            # The subcommand ignores options that come before its name, so it would query the wrong agent.
             raise click.UsageError(f"put the options after `{ctx.invoked_subcommand}`")
         return
     if file is None and not addresses and DEFAULT_FILE.exists():
@@ -163,7 +163,7 @@ def _architecture(
 def _discovering(
     settings: Settings | None, addresses: Sequence[str], urls: Sequence[str] = ()
 ) -> tuple[PrometheusFacts, ...]:
-    """Ask Prometheus for the agents, unless all are listed."""
+    """Ask Prometheus for the agents that it discovered, unless the settings or *addresses* list all agents."""
     is_listed = settings is None or settings.description.discovery is Discovery.STATIC
     return () if addresses or is_listed else _asked_prometheus(settings, urls)
 

@@ -304,7 +304,10 @@ def _faults(names: Sequence[str], *, via: str) -> tuple[Fault, ...]:
 
 
 def _on_stacks(faults: Sequence[Fault], options: dict[str, Any], *, churn: float | None) -> tuple[Fault, ...]:
-    """Adapt *faults* to clusters monitored by stacks. These always run an exporter, so more faults share a cluster."""
+    """Return *faults* adapted to `--stack`.
+
+    Stacks always run an exporter, so faults with the plain setup can share a cluster with faults that need an exporter.
+    """
     others = {"--churn": churn is not None, "--fast": options["fast"], "--via compose": options["via"] == COMPOSE}
     for option, is_given in others.items():
         if is_given:

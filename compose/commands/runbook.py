@@ -66,7 +66,8 @@ def runbook_command(
     found = [each for each in found if all(each.get(name, value) == value for name, value in chosen.items())]
     if url and not found:
         notes.append(f"{alert} is not firing{' with these labels' if chosen else ''}.")
-    # Print the summary first, on stdout: a pager or `head` hides the list of options after the runbook.
+    # Print the summary first, on stdout. The options that select the other alerts follow the runbook, where a pager or
+    # `head` hides them.
     if len(found) > 1:
         say(_summary(alert, found), "")
     click.echo(_page(settings, alert, (found[0] if found else {}) | chosen, url or "".join(urls[:1])))

@@ -189,7 +189,10 @@ def _plan(settings: Settings, name: str | None, where: Where, clock: Clock, *, w
 
 
 def _target_matches(settings: Settings, plan: Plan, clock: Clock) -> Iterator[str]:
-    """Yield whether the first silence of *plan* matches a target of Prometheus; nothing if it matches every target."""
+    """Yield a line that says how many Prometheus targets the first silence of *plan* matches.
+
+    Yield nothing if the silence has no matcher on a target label.
+    """
     [(_, matchers), *_] = plan.silences
     url, selector = settings.description.prometheus, selector_of(matchers)
     if selector == selector_of(()):

@@ -66,7 +66,8 @@ def environments(self: Disks, names: Iterable[str]) -> dict[str, Mapping[str, st
     """Return the environment variables for the agents *names*. Compiles the library; raises Unable if that fails."""
     folder = self._folder.absolute()
     source, library = folder / "preloaded.c", folder / "disk.so"
-    if not library.exists() and (compiler := next(filter(shutil.which, _COMPILERS), None)):  # else `prepare` raises
+    # If there is no compiler, `prepare` raises the error.
+    if not library.exists() and (compiler := next(filter(shutil.which, _COMPILERS), None)):
         write_files([File(source, _SOURCE)])
         _run([compiler, "-shared", "-fPIC", "-O1", "-o", str(library), str(source), "-ldl"], "make")
     return {name: {"LD_PRELOAD": str(library), "OUTRIDER_DRILL_DISK": str(self._told(name))} for name in names}

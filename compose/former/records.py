@@ -19,7 +19,7 @@ def make_facts(
     has_unheard_pages: bool = False,
     **fields: Any,
 ) -> None:
-    """Fill *self*. In place of a settings file, use the defaults with the expected regions in each of *clusters*."""
+    """Initialise *self*. Its settings, if any, are the defaults plus the expected regions of each of *clusters*."""
     if has_settings or clusters:
         sizes = {name: each.servers for name, each in fields.get("expected", {}).items()} or {"global": 1}
         regions = (

@@ -53,7 +53,7 @@ def _consul_tokens() -> bool:
 
 
 def _has_clients(api: NomadApi) -> bool:
-    with suppress(ApiError):  # it is done already, or the next call fails too
+    with suppress(ApiError):  # Ignore errors: either ACLs are already bootstrapped, or the next call fails too.
         api.put("/v1/acl/bootstrap", {"BootstrapSecret": _token("nomad")})
     return [each["Status"] for each in api.get("/v1/nodes").value].count("ready") >= CLIENTS
 
@@ -71,7 +71,7 @@ def _wait(what: str, step: Callable[[], bool]) -> None:
 
 
 def main() -> None:
-    """The exporter's token is written last, and marks the cluster as set up."""
+    """Set up the cluster once. The exporter's token file is written last, and marks the setup as complete."""
     if EXPORTER_TOKEN.exists():
         return
     os.environ["NOMAD_TOKEN"] = _token("nomad")

@@ -90,7 +90,8 @@ def _history(service: Service, query: Mapping[str, str], token: str) -> History:
     keeper, own = _region(service, query)
     # Always use the caller's token, even if it is empty, and never the token of `serve`.
     theirs = replace(own, api=replace(own.api, token=token)).reader()
-    # Nomad answers with an empty list for a job that was purged, if the token may read its namespace.
+    # This request tests whether the token may read the namespace. It also works for a purged job, for which Nomad
+    # returns an empty list.
     path = f"/v1/job/{quote(job, safe='')}/allocations"
     theirs.ask(lambda api: api.get(path, {"namespace": namespace}, stale=True, decode=len))
     if (own.api.client_cert or own.api.http_auth) and not chosen.anonymous and not theirs.ask(token_type):

@@ -20,8 +20,11 @@ from telemetry.apis.tokens import token_or_remedy
 from telemetry.shared.address import split_address
 
 GC_OBJECTS = 50_000
-"""New objects between two garbage collections. At Python's 700, each scrape and each read of a large cluster's checks
-causes dozens, and often a full one."""
+"""The number of new objects that triggers a garbage collection.
+
+With Python's default of 700, each scrape or read of a large cluster's checks causes dozens of collections, and often a
+full collection.
+"""
 _PLACES = ("NOMAD_ADDR", "NOMAD_REGION", "NOMAD_NAMESPACE")
 """Ignored: outrider.yaml has the addresses, and these would send every request to one agent."""
 

@@ -7,7 +7,7 @@ from compose.runbooks import as_html, filled_page
 from compose.settings.file import Settings
 
 POLICY = "default-src 'none'; style-src 'unsafe-inline'"
-"""The Content-Security-Policy of the pages. Anybody can put labels into a link."""
+"""The pages' Content-Security-Policy. It is strict because pages show labels from the URL, which anybody can craft."""
 
 
 def page(settings: Settings, alert: str, labels: Mapping[str, str]) -> tuple[str, str] | None:

@@ -37,7 +37,7 @@ class Following:
 
     @property
     def known(self) -> dict[Place, Known]:
-        """The agents that it knows."""
+        """The agents that the discovery has found."""
         return {place: state.known for place, state in self.discovery.states.items()}
 
     def stop(self) -> None:
@@ -108,7 +108,7 @@ class Watched:
         """Save the resolved alerts. The ledger keeps only the latest per subject, and only for a day."""
         board, was_unsaved, self._is_unsaved = self.exporter.board, self._is_unsaved, False
         now = self._clock.wall()
-        # The chronicle has the older submissions that it needs.
+        # Pass only recent job submissions. The chronicle has already stored the older submissions that it needs.
         submitted = board.workload.submitted(now - 2 * BEFORE_SECONDS) if board.workload else {}
         try:
             self.chronicle.take(board.ledger.records(), submitted, now)

@@ -1,6 +1,6 @@
-"""What `outrider serve` keeps across a restart: for each region, the alerts, the verdicts and the agents.
+"""The state that `outrider serve` keeps across a restart: each region's alerts, verdicts and agents.
 
-A file that cannot be read or written never stops the process, because that would cost every page about jobs.
+A read or write error never stops the process, because no alert about a job can page without it.
 """
 
 import logging

@@ -71,7 +71,7 @@ class DeploySettings:
     programs: tuple[Program, ...] = PROGRAMS
     second_client: str = ""
     copies: int = 0
-    """0 lets `outrider deploy` choose."""
+    """The number of copies of the monitoring to run; 0 lets `outrider deploy` choose."""
     addresses: tuple[str, ...] = ()
     """The IP addresses of the two clients, by which the copies find each other; empty for one copy."""
     gossip_port: int = 9094

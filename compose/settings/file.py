@@ -109,7 +109,7 @@ def parse_settings(text: str, file: str = "outrider.yaml") -> Settings:
         backend=with_form(backend, times, regions),
     )
     manifest = manifest_of(top)
-    read_job_defaults(top)  # for the exporter, which reads them by itself
+    read_job_defaults(top)  # Only validate the job defaults here. The exporter loads them separately.
     top.finish()
     _check_rules(top, rules)
     return Settings(
@@ -135,7 +135,7 @@ def _check_rules(top: Section, rules: RuleSettings) -> None:
 
 
 def _addresses(top: Section, name: str, default: str) -> tuple[str, ...]:
-    """Return the address or list of addresses under *name*. Each is host:port, or a URL if that is not enough."""
+    """Return the address or list of addresses under *name*. Each is host:port, or a URL if it needs https or a path."""
     given = top.texts(name, (default,))
     texts = []
     for text in given:
@@ -162,7 +162,7 @@ def _replica_label(top: Section, external_labels: dict[str, str]) -> str:
 
 
 def _with_certificate(serve: ServeSettings | None, deploy: DeploySettings) -> ServeSettings | None:
-    """The pages get the certificate of the monitoring job, unless they have their own certificate or URL."""
+    """Return *serve* with the certificate from *deploy*, unless *serve* already has a certificate or a URL."""
     if serve and deploy.cert_file and not (serve.tls or serve.url):
         return replace(serve, tls=(deploy.cert_file, deploy.key_file))
     return serve

@@ -45,7 +45,7 @@ class Lookups:
     discovery: Discovery
     lookup: Lookup | None
     checks: ConsulSettings | Literal[False] | None = None
-    """The nearest section `consul_checks`: False if it is not enabled, None if there is none."""
+    """The most specific `consul_checks` section; False if it is disabled, None if there is no such section."""
     endpoints: tuple[str, ...] = ()
     """The target list URLs of `outrider serve`. `discovery: http` uses them unless it has a `url`."""
 

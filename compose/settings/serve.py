@@ -26,7 +26,7 @@ class HistorySettings:
     logs: bool = False
     """Whether the end of a failed task's stderr is kept, too."""
     anonymous: bool = False
-    """Whether callers without a token are answered although Nomad asks for a client certificate or a login."""
+    """Whether to answer callers without a token, even if Nomad requires a client certificate or a login."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -52,7 +52,7 @@ class ServeSettings:
 
     @property
     def targets(self) -> tuple[Target, ...]:
-        """The processes as Prometheus scrapes them. Several are numbered."""
+        """One scrape target per `serve` process. If there are several, their names end in a number."""
         is_one = len(self.addresses) == 1
         return tuple(
             Target(name=self.name if is_one else f"{self.name}-{number}", address=address, has_all_regions=True)
@@ -71,7 +71,10 @@ class ServeSettings:
 
     @property
     def listen(self) -> str:
-        """The default of --listen: all interfaces unless the host is loopback, since it may be a DNS name or use NAT."""
+        """The default of --listen: all interfaces, unless the configured host is loopback.
+
+        Binding to any other host could fail, because it may be a DNS name or an address behind NAT.
+        """
         host, _, port = self.addresses[0].rpartition(":")
         if is_loopback(host):
             return self.addresses[0]

@@ -94,7 +94,7 @@ def _masked(text: str, top: yaml.Node | None) -> list[str]:
 
 
 def node_at(mapping: yaml.Node | None, name: str, *deeper: str) -> yaml.Node | None:
-    """Return the value of *name* in a mapping, or what is *deeper* in it; None if there is none."""
+    """Return the value of the key *name*, following the nested keys in *deeper*; None if a key is missing."""
     pairs = pairs_of(mapping) if isinstance(mapping, yaml.MappingNode) else []
     found = next((value for key, value in pairs if key.value == name), None)
     return node_at(found, *deeper) if deeper else found

@@ -19,7 +19,10 @@ DEPTH_MAX = 100
 
 _FAST_LOADER: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 _LENIENT_BYTES_MAX = 32 * 1024
-"""PyYAML's own parser also accepts `{a:[b]}`, which libyaml refuses. It needs up to half a second for this much."""
+"""The size limit for retrying with PyYAML's Python parser, which takes up to half a second at this size.
+
+That parser accepts `{a:[b]}`, which libyaml rejects.
+"""
 _TAG_DIRECTIVES_MAX = 100
 """libyaml compares each `%TAG` with all earlier ones before it reports anything."""
 _NUMBER_LENGTH_MAX = 100
@@ -40,7 +43,10 @@ class YamlError(ValueError):
 
 @dataclass(slots=True)
 class _Open:
-    """A list or mapping that has begun, with the totals at its start."""
+    """A list or mapping that is still being parsed.
+
+    *values* and *characters* are the document's totals at its start.
+    """
 
     anchor: str | None
     is_mapping: bool

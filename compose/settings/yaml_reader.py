@@ -26,7 +26,7 @@ class Section:
     """One mapping of the file, at *path* within it ("" at the top)."""
 
     def __init__(self, file: str, path: str, node: yaml.MappingNode | None, line: int = 1) -> None:
-        """Take the fields of *node*; without one the section is empty, and errors name *line*."""
+        """Read the fields of *node*. If *node* is None, the section is empty and its errors point to *line*."""
         self._file = file
         self._path = path
         self._line = line if node is None else node.start_mark.line + 1

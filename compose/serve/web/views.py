@@ -43,9 +43,10 @@ class RegionView:
 
     @property
     def shows_servers(self) -> bool:
-        """Whether to show the servers. Always true without a leader.
+        """Whether to show the servers to this visitor.
 
-        Tokens may then be unverifiable, and Nomad itself tells anybody that it has no leader.
+        Without a leader, every visitor sees them, because Nomad may be unable to verify tokens. Nomad itself tells any
+        caller that it has no leader.
         """
         return self.status.tolerated is None or self.rights.reads_agents
 
@@ -101,7 +102,7 @@ class RegionView:
         return [("/".join(key), *workload.serving(key)) for key in shown] if workload else []
 
     def link(self, record: Record) -> str:
-        """Return the relative address of the incident of *record*, with its job explained."""
+        """Return the relative URL of the incident page for *record*. That page explains the record's job."""
         more = {"alert": record.alert, "incident": record.incident, "at": f"{record.opened_at:.0f}"}
         return f"incident?{urlencode(self._labels(record) | more)}"
 
@@ -121,7 +122,7 @@ class RegionView:
         return sorted((each for each in events if each[0]), key=lambda each: each[0])
 
     def why(self, incident: Incident | None, query: Mapping[str, str]) -> Answer | None:
-        """Return what `outrider why` says about the job of the link, or else about the incident's first job."""
+        """Return the `outrider why` answer for the job that *query* names, or else for the incident's first job."""
         jobs = (
             [each.job for each in sorted(incident.records, key=lambda each: each.ended_at) if each.job]
             if incident

@@ -18,7 +18,10 @@ _UNVERIFIED = "No Nomad server can verify your rights now, so jobs and clients a
 
 
 class Sessions:
-    """Keeps tokens in memory. A cookie has only a random name, because browsers send it to every port of the host."""
+    """Keeps the visitors' tokens in memory.
+
+    The cookie holds only a random session name, because browsers send cookies to every port of the host.
+    """
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
@@ -68,11 +71,14 @@ class Rights:
 
     @property
     def reads_agents(self) -> bool:
-        """Nomad shows servers and clients to a token with `node:read`."""
+        """Whether the visitor may see servers and clients, which requires `node:read`."""
         return self._allows("/v1/nodes")
 
     def reads_jobs(self, namespace: str) -> bool:
-        """Nomad answers with an empty list for a job that does not exist, if the token has `read-job`."""
+        """Return whether the token has `read-job` in *namespace*.
+
+        The request names a job that does not exist. Nomad returns an empty list if the token has the capability.
+        """
         return self._allows("/v1/job/-/allocations", namespace)
 
     def reads(self, record: Record) -> bool:
