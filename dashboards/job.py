@@ -38,7 +38,7 @@ Grafana's `regex` format puts one backslash before each special character. Only 
 also accepts quotes and line breaks.
 """
 _OF_TASKS = f'{WHERE}, namespace="$namespace", exported_job=~`(${{job:regex}}|${{alias:regex}}){_RUNS}`'
-"""The same for the series of clients, which carry the job's name and not its ID."""
+"""Selects the job and its runs in client metrics, which are labelled with the job's name instead of its ID."""
 _ALLOCATION = "allocation, task"
 _TASK = f"{_ALLOCATION}, instance"
 
@@ -57,7 +57,7 @@ def _by_allocation(expr: str) -> str:
 
 
 def _usage(used: Callable[[Seen], str], reserved: str) -> tuple[Series, ...]:
-    """Return the usage of the allocations that use the most, and what their tasks reserve."""
+    """Return two queries: the usage of the top allocations, and the amount that each task reserves."""
 
     def usage(seen: Seen) -> str:
         return f"max by ({_ALLOCATION}) ({_shortened(used(seen))})"
@@ -81,9 +81,10 @@ _STATES = (
     (1, "running", Color.GOOD, _of_tasks("memory_allocated")),
     (2, "unknown", Color.CAUTION, _within_the_hour("restart")),
 )
-"""Nomad exports no task status, so the first of these series that exists sets it. The value sorts the table.
+"""Task states. Nomad exports no task status, so a task gets the first state whose series exists.
 
-A client exports a counter for a minute after its event, and a task's resources for a minute after the task stops.
+The table is sorted by the state's number. A client exports a counter for a minute after its event, and a task's
+resources for a minute after the task stops.
 """
 _STATUS = " or ".join(f"{value} * group by (alloc_id, task, instance) ({expr})" for value, _, _, expr in _STATES)
 _task_column = partial(column, rows=f"group by ({_TASK}) ({_shortened(_STATUS)})", by=_TASK)

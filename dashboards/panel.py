@@ -88,8 +88,8 @@ def _same(value: float, settings: RuleSettings) -> float:
 class Limit:
     """A threshold line, taken from the operator's setting *number* of the alert *spec*.
 
-    *at* converts the setting to the line's position, for alerts that derive their threshold from it or fire only beyond
-    it. Values above the line get *color*, or values below it if *is_floor* is set. A disabled alert draws no line.
+    *at* converts the setting to the line's position. Use it if the alert does not fire exactly at the setting's value.
+    Values above the line get *color*; with *is_floor*, values below the line do. A disabled alert draws no line.
     """
 
     spec: AlertSpec

@@ -25,7 +25,7 @@ _RECORDED = f"{WHERE}, {PICKED}"
 
 
 def _counted(entries: float, settings: RuleSettings) -> float:
-    """Return *entries*: a difference of indexes is a number of entries."""
+    """Return *entries* unchanged. This skips the panel's unit check: a difference of Raft indexes is a count."""
     del settings
     return entries
 
@@ -115,15 +115,16 @@ _LOG = Row(
 
 
 def _of_event(series: str, matchers: str) -> str:
-    """Return PromQL for the mean of a rare event, shown for the minute for which its *series* exists.
+    """Return PromQL for the mean of the summary *series*, which measures a rare event.
 
-    `mean` finds nothing: the series starts with the event, does not grow, and ends a minute later.
+    The series has no useful rate: it appears with the event, never increases, and expires a minute later. This query
+    shows the value for that whole minute; `mean` shows it only for the first rate interval.
     """
     return f"{series}_sum{{{matchers}}} / {series}_count{{{matchers}}}"
 
 
 def _to_followers(series: str) -> str:
-    """Return PromQL for the mean of *series* by follower: one line each, also when the leader changes."""
+    """Return PromQL for the mean of *series* by follower. Each follower keeps one line across leader changes."""
     return f"max by (peer_id) ({mean(series, SERVERS, LED)})"
 
 

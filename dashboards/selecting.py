@@ -45,7 +45,7 @@ def alerts_note(matchers: str, text: str = "{{severity}}") -> Note:
 
 
 def concerning(rows: tuple[Row, ...]) -> str:
-    """Return the matcher of the alerts that concern *rows*: those with a panel there, their causes, and a lost leader."""
+    """Return a matcher for the alerts that have a panel in *rows*, their inhibitors, and the `OUTAGE` alerts."""
     titles = {panel.title for row in rows for panel in row.panels}
     own = [spec for spec in SPECS if any(panel.title in titles for panel in spec.all_panels)]
     names = {*OUTAGE, *(name for spec in own for name in (spec.alert, *spec.silenced_by))}
@@ -53,7 +53,7 @@ def concerning(rows: tuple[Row, ...]) -> str:
 
 
 NOT_OF_JOBS = 'exported_job=""'
-"""Selects the alerts about the cluster itself. Among many jobs, one always has an alert, which would mark every graph."""
+"""Excludes job alerts. On a large cluster some job alert is always firing, and would annotate every graph."""
 
 ALERTS_NOTE = alerts_note(f"{NOT_OF_JOBS}, {WHERE}")
 LEADERS_NOTE = Note(
@@ -72,9 +72,9 @@ TO_CLIENT = Lead("Open client", views.CLIENTS, ("instance",))
 
 
 def counted(found: str, where: str, by: tuple[str, ...] = ()) -> str:
-    """Return PromQL for the sum of *found*, alerts or events: 0 if the rules are evaluated and find none.
+    """Return PromQL for the sum of the alerts or events in *found*, or 0 if there are none.
 
-    Without the rules there is no value, so that a Prometheus that lacks them does not look like a healthy cluster.
+    The result is empty if Prometheus does not evaluate our rules, because a 0 would look like a healthy cluster.
     """
     grouping = f" by ({', '.join(by)})" if by else ""
     return f"sum{grouping} ({found} or 0 * outrider:servers_expected{{{where}}})"
@@ -90,10 +90,10 @@ UNKNOWN = -1
 
 
 def column(series: Series, *, rows: str, by: str, otherwise: int = UNKNOWN) -> Series:
-    """Return *series* with missing *rows* filled in as *otherwise*. Both have only the labels *by*.
+    """Return *series* as a table column with only the labels *by*. Missing *rows* get the value *otherwise*.
 
-    Grafana joins the queries of a table by the labels that all results have. An empty result has none, so Grafana would
-    compare every row with every other.
+    The column must not be empty. Grafana joins a table's queries by the labels that all results have. An empty result
+    has no labels, so Grafana would compare every row with every other row.
     """
     words = (*series.words, (UNKNOWN, "-", Color.PLAIN)) if otherwise == UNKNOWN else series.words
     return replace(series, expr=f"max by ({by}) ({series.expr} or {otherwise} * {rows})", words=words)

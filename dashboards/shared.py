@@ -21,7 +21,7 @@ def server_state(matchers: str, width: int, height: int) -> Panel:
             Series(
                 f"3 * outrider:leader{{{matchers}}}"
                 f" or on (cluster, region, instance) 2 * outrider:leader_heard{{{matchers}}}"
-                # The factor drops the metric's name, which would make a second series of the same server.
+                # `1 *` drops the metric name. With the name, the same server would get a second series.
                 f" or on (cluster, region, instance) 1 * outrider:server_up{{{matchers}}}",
                 "{{instance}}",
             ),

@@ -210,7 +210,8 @@ def _sections(panels: Sequence[Mapping[str, Any]]) -> Iterator[Section]:
         if each["type"] != "row":
             inside.append(each)
             continue
-        if each.get("id") == OLDER_LINKS_ROW and each.get("collapsed"):  # no link opens a single panel here
+        # This row exists only for links to single panels, which the preview does not support.
+        if each.get("id") == OLDER_LINKS_ROW and each.get("collapsed"):
             continue
         if inside or title:
             yield _section(title, inside, is_collapsed=is_collapsed)
