@@ -39,6 +39,7 @@ take five minutes longer.
 3. **Outrider knows what Nomad reports.** Nomad marks a lost client after 10 to 30 s, later with over 500 clients, and
    after 5 minutes if a leader is elected meanwhile. `serve` then checks up to 500 clients itself within 30 s, or 100 s
    behind a firewall; the pages about their jobs wait for Nomad. Allocations on a disconnected client neither open nor end a page.
+   A follower that accepts connections but cannot open any counts as healthy.
 4. **Nomad keeps no history of checks.** A check that changes during blindness counts from the next read. OutriderJobsSkipped
    warns if checks are read too late, or if a job is past a [limit](../operate/size.md#limits).
 5. **Nomad's own actions can end a page:** garbage collection of lost clients or of a job that `auto_revert` stopped, and
@@ -56,7 +57,8 @@ take five minutes longer.
    incident delays its other alerts by up to five minutes. If a job moves to a new incident, the "resolved" of the old
    incident can arrive after the new page.
 10. **Without `serve`,** jobs and the keyring are not watched. For 6 minutes after an election, clients that Prometheus
-    cannot scrape then count as lost. On other stacks, a quorum loss of less than a minute can then go unreported.
+    cannot scrape then count as lost. NomadQuorumLost also fires if Prometheus can scrape no server of a healthy region.
+    On other stacks, a quorum loss of less than a minute can then go unreported.
 """
 
 

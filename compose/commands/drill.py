@@ -233,7 +233,7 @@ def drill_command(
         _check_compose(sizes)
         # compose.yaml has three servers, and one copy at a time is enough load for a machine.
         sizes, options["lanes"], options["clients"] = sizes[:1], 1, len(CONTAINER_CLIENTS)
-    jobs = jobs_of(faults, sizes, options["repeat"])
+    jobs = jobs_of([each.for_agents(is_nomad=bool(options["version"])) for each in faults], sizes, options["repeat"])
     if not jobs:
         raise click.UsageError(
             f"none of the selected faults can run in a cluster of {sizes[0]} servers; see `outrider drill --list`"
@@ -271,6 +271,9 @@ def listing(faults: Sequence[Fault]) -> list[str]:
         for size in fault.sizes:
             arrivals = "; ".join(_arrival(arrival, rules[size], settings[size]) for arrival in fault.arrives[size])
             lines.append(f"{fault.name:<27}{size}  {arrivals or 'nothing'}")
+            if fault.arrives_on_nomad:
+                real = "; ".join(_arrival(each, rules[size], settings[size]) for each in fault.arrives_on_nomad[size])
+                lines[-1] += f" (on a real Nomad: {real or 'nothing'})"
         lines.append(f"{'':30}{fault.what}")
     return [*lines, *(f"{later.name:<30}not yet: needs {later.needs}" for later in LATER)]
 

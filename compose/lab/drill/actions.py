@@ -152,6 +152,24 @@ class CutGossip(Action):
 
 
 @dataclass(frozen=True, slots=True)
+class Flap(Momentary):
+    """Blocks gossip until servers are marked as failed, and waits until they are back. Each step may take *seconds*."""
+
+    targets: Who
+    seconds: float
+
+    def inject(self, stage: Stage) -> None:
+        """Cause one flap. Autopilot must not remove the servers meanwhile."""
+        here, names = local(stage), chosen(stage, self.targets)
+        members = {f"{name}.{here.cluster.settings.region}" for name in names}
+        here.autopilot.remove_dead(False)
+        here.cut_gossip(*names)
+        here.until(lambda: members <= here.autopilot.failed_members(), self.seconds)
+        here.mend()
+        here.until(lambda: not here.autopilot.failed_members(), self.seconds)
+
+
+@dataclass(frozen=True, slots=True)
 class OneWay(Action):
     """Blocks either the leader's outgoing connections or its incoming connections."""
 

@@ -33,6 +33,11 @@ class Autopilot:
         """
         anywhere(self._servers, lambda api: api.put("/v1/agent/force-leave", None, {"node": member, "prune": "true"}))
 
+    def failed_members(self) -> set[str]:
+        """Return the members that at least one server lists as failed in gossip."""
+        lists = (anywhere([server], lambda api: api.get("/v1/agent/members")).value for server in self._servers)
+        return {member["Name"] for each in lists for member in each["Members"] if member["Status"] == "failed"}
+
     def is_well(self, servers: int) -> bool:
         """Return whether the cluster has *servers* servers, all of them healthy voters."""
         health = anywhere(self._servers, lambda api: api.get(_HEALTH_PATH, accept={_UNHEALTHY})).value

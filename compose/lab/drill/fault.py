@@ -9,7 +9,7 @@ Fault ── action ──▶ inject(stage), heal(stage)        what is done
 
 import random
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from enum import Enum
 from typing import Protocol
 
@@ -164,6 +164,15 @@ class Setup(Enum):
     OLDER = "agents of an older version"
 
 
+@dataclass(frozen=True, slots=True)
+class SideEffect:
+    """An *alert* that is true if the servers of a real Nomad write *logged* at least *times* during the fault."""
+
+    alert: str
+    logged: str
+    times: int = 1
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Fault:
     """One fault of the drill.
@@ -188,6 +197,15 @@ class Fault:
     lacks: str = ""
     """A required feature that Outrider's agent does not have. If set, the fault is skipped on that agent."""
     note: str = ""
+    arrives_on_nomad: Mapping[int, tuple[Arrival, ...]] = field(default_factory=dict)
+    """Replaces *arrives* if the fault has another effect on a real Nomad."""
+    side_effects: tuple[SideEffect, ...] = ()
+
+    def for_agents(self, *, is_nomad: bool) -> "Fault":
+        """Return the fault with the notifications that it causes on a real Nomad, or on Outrider's agent."""
+        if is_nomad:
+            return replace(self, arrives=self.arrives_on_nomad or self.arrives)
+        return replace(self, side_effects=())
 
     @property
     def long_seconds(self) -> float:

@@ -159,6 +159,8 @@ WATCHING_FAULTS = (
         what="Prometheus reaches no server, and every client, which reach the servers.",
         action=CutScrapes(ALL_SERVERS),
         arrives=on(SIZES, MISSING),
+        # A real Nomad's clients do not export whether they reach a server. So without `serve`, this looks like kill-all.
+        arrives_on_nomad=on(SIZES, LOST),
     ),
     Fault(
         name="scrapes-cut-exported",

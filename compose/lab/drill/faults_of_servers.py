@@ -8,6 +8,7 @@ one page. All other alerts are inhibited by their cause.
 from compose.lab.drill.actions import (
     Again,
     CutGossip,
+    Flap,
     For,
     FullDisk,
     Isolate,
@@ -34,11 +35,13 @@ from compose.lab.drill.fault import (
     SIZES,
     Fault,
     Setup,
+    SideEffect,
     on,
     one,
 )
 from compose.lab.drill.judge import Arrival
 from compose.lab.drill.planned import ReplaceServers, RollingUpgrade
+from telemetry.judging import alerts
 
 FAR_REGION = "far"
 AWAY_SECONDS = 8.0
@@ -57,10 +60,14 @@ _PRUNED_SECONDS = _FAILURE_SECONDS + 32.0
 """Time for autopilot to remove an unresponsive server, or several if they are a minority."""
 _LEFT_SECONDS = 160.0
 """Longer than the notification about a down server takes."""
+_NOMAD_FAILURE_SECONDS = 66.0
+"""The longest measured time for the gossip of a real Nomad to mark an unresponsive member as failed."""
 _DEAF_SECONDS = 12.0
 _BACK_SECONDS = 18.0
 """Time for a failed member to be alive again in gossip. It refutes the failure as soon as it learns of it."""
 _FLAPS = 5
+_HEARTBEAT_SECONDS = 30.0
+"""The longest time until Nomad marks a silent client as down."""
 _FROZEN_SECONDS = 70.0
 """Long enough to notify that the quorum is at risk, but too short to notify that a server is down."""
 _THAWED_SECONDS = 60.0
@@ -75,11 +82,22 @@ LOST = one("NomadQuorumLost")
 LOSS = one("NomadQuorumLost", "NomadNoLeader")
 """No leader, but the processes run. Which alert fires depends on how many servers answer a scrape in time."""
 CLIENTS_DOWN = one("NomadManyClientsDown")
+_HEARTBEATS_MISSED = SideEffect("NomadHeartbeatsMissed", "node TTL expired")
+_STRANDED_CLIENTS = (_HEARTBEATS_MISSED, SideEffect("NomadManyClientsDown", "node TTL expired", times=2))
+"""A real Nomad's client can wait 40 s for a follower that hangs, and the leader marks the client as down meanwhile."""
 
 
 def _one_lost(of_five: Arrival) -> dict[int, tuple[Arrival, ...]]:
     """Return the notifications for one lost server: quorum at risk with three servers, and *of_five* with five."""
     return {3: (AT_RISK,), 5: (of_five,)}
+
+
+def _one_unhealthy(needs_seconds: float) -> dict[int, tuple[Arrival, ...]]:
+    """Return the notifications for one running server that becomes unhealthy after *needs_seconds*."""
+    return {
+        3: (one("NomadQuorumAtRisk", needs_seconds=needs_seconds),),
+        5: (one("NomadServerUnhealthy", needs_seconds=needs_seconds),),
+    }
 
 
 KILLED = (
@@ -199,6 +217,7 @@ PAUSED = (
         what="A follower stops in its tracks.",
         action=Pause(FOLLOWER),
         arrives=_one_lost(DOWN),
+        side_effects=_STRANDED_CLIENTS,
         in_containers=True,
     ),
     Fault(
@@ -206,6 +225,7 @@ PAUSED = (
         what="Two followers of five servers stop in their tracks.",
         action=Pause(MINORITY),
         arrives={5: (SHRUNK,)},
+        side_effects=_STRANDED_CLIENTS,
     ),
     Fault(
         name="pause-majority",
@@ -228,12 +248,14 @@ CUT = (
         what="A follower is cut from all other agents.",
         action=Isolate(FOLLOWER),
         arrives=_one_lost(UNHEALTHY),
+        side_effects=_STRANDED_CLIENTS,
     ),
     Fault(
         name="cut-minority",
         what="Two followers of five servers are cut from all other agents.",
         action=Isolate(MINORITY),
         arrives={5: (SHRUNK,)},
+        side_effects=_STRANDED_CLIENTS,
     ),
     Fault(
         name="cut-all",
@@ -243,15 +265,21 @@ CUT = (
     ),
     Fault(
         name="leader-unreachable",
-        what="What others send to the leader is lost; what it sends arrives.",
+        what="A firewall blocks the connections to the leader, but not those that it opens.",
         action=OneWay(leader_sends=False),
         arrives=_one_lost(UNHEALTHY),
+        # Nomad's leader opens all Raft connections, so it stays the leader. No heartbeat of a client reaches it.
+        arrives_on_nomad=on(SIZES, one("NomadManyClientsDown", needs_seconds=_HEARTBEAT_SECONDS)),
+        side_effects=(_HEARTBEATS_MISSED, SideEffect("NomadMemberFailed", "EventMemberFailed")),
     ),
     Fault(
         name="leader-mute",
-        what="What the leader sends is lost; what others send to it arrives.",
+        what="A firewall blocks the connections that the leader opens, but not those to it.",
         action=OneWay(leader_sends=True),
         arrives=_one_lost(UNHEALTHY),
+        # A follower of a real Nomad opens no Raft connection, so the former leader is a healthy voter.
+        arrives_on_nomad=on(SIZES),
+        lasts_seconds=_FROZEN_SECONDS,
     ),
     Fault(
         name="unplug-leader",
@@ -349,14 +377,23 @@ GOSSIP = (
         what="A follower is cut from the gossip of all others; Raft goes on, and autopilot removes nobody.",
         action=CutGossip(FOLLOWER, removes_dead=False),
         arrives=on(SIZES, one("NomadMemberFailed", needs_seconds=_FAILURE_SECONDS)),
+        # Nomad's autopilot counts a failed member as unhealthy, although Raft reaches it. While Raft reaches three
+        # voters, NomadQuorumAtRisk first waits for the member's removal.
+        arrives_on_nomad={
+            3: (one("NomadQuorumAtRisk", needs_seconds=_NOMAD_FAILURE_SECONDS + alerts.AT_RISK.numbers["removal"]),),
+            5: (one("NomadServerUnhealthy", needs_seconds=_NOMAD_FAILURE_SECONDS),),
+        },
         nomad_since="1.4.3",
         quiet_seconds=_MEMORY_SECONDS,
     ),
     Fault(
         name="member-flapping",
-        what="A follower is cut from the gossip of all others for 12 s, five times.",
-        action=Again(For(CutGossip(FOLLOWER), _DEAF_SECONDS), _FLAPS, _BACK_SECONDS),
+        what="A follower is cut from the gossip of all others until it is marked as failed, five times.",
+        action=Again(Flap(FOLLOWER, 2 * _NOMAD_FAILURE_SECONDS), _FLAPS, _BACK_SECONDS),
         arrives=on(SIZES, one("NomadMemberFlapping", needs_seconds=_FLAPS * (_DEAF_SECONDS + _BACK_SECONDS))),
+        arrives_on_nomad=on(
+            SIZES, one("NomadMemberFlapping", needs_seconds=_FLAPS * (_NOMAD_FAILURE_SECONDS + _BACK_SECONDS))
+        ),
         quiet_seconds=_MEMORY_SECONDS,
     ),
 )
@@ -369,10 +406,7 @@ DISKS = (
         name="disk-full",
         what="A follower's disk is full; it promises nothing, and goes on once there is room.",
         action=FullDisk(FOLLOWER),
-        arrives={
-            3: (one("NomadQuorumAtRisk", needs_seconds=_BEHIND_SECONDS),),
-            5: (one("NomadServerUnhealthy", needs_seconds=_BEHIND_SECONDS),),
-        },
+        arrives=_one_unhealthy(_BEHIND_SECONDS),
         setup=Setup.DISKS,
     ),
     Fault(
@@ -384,9 +418,10 @@ DISKS = (
     ),
     Fault(
         name="disk-broken",
-        what="No file of a follower can grow any more; it ends, because it cannot keep its promises.",
+        what="No file of a follower can grow. Outrider's agent exits, and a real Nomad falls behind.",
         action=FullDisk(FOLLOWER, breaks=True),
         arrives=_one_lost(DOWN),
+        arrives_on_nomad=_one_unhealthy(_BEHIND_SECONDS),
     ),
     Fault(
         name="disk-slow",

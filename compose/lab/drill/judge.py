@@ -1,6 +1,6 @@
 """Compares a fault's expected and observed notifications. Pure. Times are seconds since the fault began."""
 
-from collections.abc import Iterable
+from collections.abc import Container, Iterable
 from dataclasses import dataclass
 from enum import Enum
 
@@ -128,8 +128,11 @@ def promised(arrival: Arrival, rules: RuleSet, times: Times, first_region: str) 
     )
 
 
-def judge(expected: Iterable[Expected], observed: Observed) -> Judgement:
-    """Return the verdict. It is ok if each expected notification arrived once and on time, and no others arrived."""
+def judge(expected: Iterable[Expected], observed: Observed, side_effects: Container[str] = ()) -> Judgement:
+    """Return the verdict. It is ok if each expected notification arrived once and on time, and no others arrived.
+
+    *side_effects* are further alerts that were true in this run. Each may arrive once.
+    """
     left = {(trace.alert, trace.region): trace for trace in observed.traces}
     lines = []
     for one in expected:
@@ -142,16 +145,19 @@ def judge(expected: Iterable[Expected], observed: Observed) -> Judgement:
         if trace is not None:
             del left[trace.alert, trace.region]
         lines.append(_line(one, trace))
-    lines += [
-        Line(expected=(), region=trace.region, within_seconds=None, trace=trace, verdict=Grade.UNEXPECTED)
-        for trace in left.values()
-        if trace.received_at
-    ]
+    lines += [_further_line(trace, side_effects) for trace in left.values() if trace.received_at]
     silent = tuple(trace for trace in left.values() if trace.firing_at is not None and not trace.received_at)
     whole = [line.verdict for line in lines]
     if observed.quiet_at is None:
         whole.append(Grade.UNRESOLVED)
     return Judgement(verdict=worst(whole), lines=tuple(lines), silent=silent)
+
+
+def _further_line(trace: Trace, side_effects: Container[str]) -> Line:
+    verdict = Grade.UNEXPECTED
+    if trace.alert in side_effects and len(trace.received_at) == 1:
+        verdict = Grade.UNRESOLVED if trace.resolved_at is None else Grade.OK
+    return Line(expected=(), region=trace.region, within_seconds=None, trace=trace, verdict=verdict)
 
 
 def _line(one: Expected, trace: Trace | None) -> Line:

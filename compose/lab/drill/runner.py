@@ -10,7 +10,7 @@ from typing import Protocol
 from alert_rules.choices.settings import RuleSettings, Times
 from alert_rules.model import budget
 from alert_rules.rule_set import rule_set
-from compose.lab.drill.fault import Fault, Setup, Stage, Unable
+from compose.lab.drill.fault import Fault, Setup, SideEffect, Stage, Unable
 from compose.lab.drill.judge import Expected, Grade, Judgement, Observed, judge, promised
 from compose.lab.drill.observe import Observer
 from compose.lab.drill.scoreboard import Run
@@ -149,6 +149,7 @@ class FaultRunner:
         for view in self._views:
             view.observer.begin(began, keeps_received=is_first)
         stage.wait(phase)
+        logged = {each: self._times_logged(each) for each in fault.side_effects}
         try:
             fault.action.inject(stage)
             self._wait_arrived(expected, began)
@@ -165,6 +166,7 @@ class FaultRunner:
             healed, note, is_well = self._clock.wall(), str(error), False
         else:
             note, is_well = self._end(fault)
+        side_effects = {each.alert for each in logged if self._times_logged(each) - logged[each] >= each.times}
         runs = []
         for view in self._views:
             quiet = self._clock.wall() - view.observer.quiet_seconds()
@@ -173,8 +175,13 @@ class FaultRunner:
                 healed_at=round(healed - began, 3),
                 quiet_at=round(max(quiet, healed) - began, 3) if is_well and view.is_quiet() else None,
             )
-            runs.append(self._run(view, fault, number, began, observed, judge(expected[view], observed), note))
+            judgement = judge(expected[view], observed, side_effects)
+            runs.append(self._run(view, fault, number, began, observed, judgement, note))
         return runs
+
+    def _times_logged(self, effect: SideEffect) -> int:
+        logs = self._stage.directory.glob("logs/server-*.log")
+        return sum(log.read_text("utf-8", "replace").count(effect.logged) for log in logs)
 
     def prepare(self) -> None:
         """Get a healthy cluster whose Prometheus and Alertmanager have no data from earlier faults.

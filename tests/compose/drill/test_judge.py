@@ -119,3 +119,18 @@ def test_the_worst_verdict_is_what_did_not_arrive():
 
     assert order == [worst(order[: number + 1]) for number in range(len(order))]
     assert Grade.OK is worst([])
+
+
+@pytest.mark.parametrize(
+    ("seen", "verdict"),
+    [
+        (observed(), Grade.OK),
+        (observed(trace("B", 30.0)), Grade.OK),
+        (observed(trace("B", 30.0, 90.0)), Grade.UNEXPECTED),
+        (observed(trace("B", 30.0, resolved=None)), Grade.UNRESOLVED),
+        (observed(trace("C", 30.0)), Grade.UNEXPECTED),
+    ],
+)
+def test_a_side_effect_may_arrive_once_and_must_resolve(seen, verdict):
+    """It excuses no other alert."""
+    assert verdict is judge([], seen, side_effects={"B"}).verdict

@@ -1,14 +1,14 @@
 """Running a fault in virtual time, on a stage whose alerts are written down beforehand."""
 
 import random
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
 
 from alert_rules.choices.settings import ExpectedRegion, RuleSettings
-from compose.lab.drill.fault import Fault, Setup, Unable, one
+from compose.lab.drill.fault import Fault, Setup, SideEffect, Unable, one
 from compose.lab.drill.judge import Grade
 from compose.lab.drill.observe import ActiveAlert, Traces
 from compose.lab.drill.runner import FaultRunner, Unquiet
@@ -178,6 +178,21 @@ def test_a_consequence_that_is_pending_gets_to_fire():
 
     assert Grade.UNEXPECTED is ran.verdict
     assert ran.healed_at >= 75.0
+
+
+@pytest.mark.parametrize(
+    ("is_nomad", "times", "verdict"), [(True, 2, Grade.OK), (True, 1, Grade.UNEXPECTED), (False, 2, Grade.UNEXPECTED)]
+)
+def test_a_side_effect_needs_new_lines_in_the_log_of_a_real_nomad(tmp_path, monkeypatch, is_nomad, times, verdict):
+    """The lines of an earlier fault do not count."""
+    log = tmp_path / "logs/server-1.log"
+    log.parent.mkdir()
+    log.write_text("expired\n" * 5)
+    monkeypatch.setattr(PlayedStage, "directory", tmp_path)
+    made = replace(fault(lasts=20.0), side_effects=(SideEffect(LOST, "expired", times=2),))
+    made.action.inject = lambda _: log.write_text("expired\n" * (5 + times))
+
+    assert verdict is run(made.for_agents(is_nomad=is_nomad), PAGE)[0].verdict
 
 
 def test_what_comes_with_the_end_of_a_silent_fault_is_unexpected():
