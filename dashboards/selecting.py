@@ -34,7 +34,7 @@ def took_the_lead(within: str) -> str:
 
 
 def marked(alerts: str) -> str:
-    """Return PromQL that marks *alerts* at each step, including those that fired and resolved since the last one."""
+    """Return an annotation query for *alerts*. It includes alerts that fired and resolved between two steps."""
     return f"{alerts} or last_over_time({alerts}[$__interval])"
 
 

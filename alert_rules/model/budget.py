@@ -150,9 +150,9 @@ def bridge_seconds(times: Times) -> float:
 
 
 def overlap_seconds(times: Times) -> float:
-    """Return how long the rules wait before an evaluation by `serve` may resolve an alert.
+    """Return how old a result from `serve` must be before it can resolve an alert.
 
-    By then every `serve` process has been scraped, and the rules have seen the alert's record once.
+    The delay lets Prometheus scrape every `serve` process, and evaluate the rules once on `outrider_alert`.
     """
     return (BRIDGE_SCRAPES - 1) * times.scrape_interval_seconds + times.evaluation_interval_seconds
 

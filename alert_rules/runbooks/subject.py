@@ -86,8 +86,9 @@ def with_subject(page: str, alert: str, subject: Subject) -> str:
 def shell_word(text: str) -> str:
     """Return *text* as one word of a shell command.
 
-    A backtick would end the code span, and a terminal obeys control characters before the shell reads them. Such a
-    value is written in hexadecimal. A shell without `$'...'`, such as dash, passes a wrong name and runs nothing else.
+    Text with backticks or control characters is hex-escaped inside `$'...'`. A backtick would end the runbook's Markdown
+    code span, and a terminal would act on control characters. A shell without `$'...'`, such as dash, passes the escapes
+    literally: the argument is wrong, but no other command runs.
     """
     if text.isprintable() and "`" not in text:
         return shlex.quote(text)

@@ -55,9 +55,10 @@ def findings(text: str, ours: Iterable[OurAlert], places: Collection[str]) -> It
 
 
 def _lacked(alert: OurAlert, equal: list[str], conditions: tuple[Condition, ...]) -> str | None:
-    """Return the missing label that lets the rule inhibit *alert*.
+    """Return the first label in *equal* that *alert* may be missing, or "" if *equal* is empty.
 
-    Returns "" if the rule has no `equal`, and None if the rule does not apply.
+    Alertmanager treats a label that both alerts are missing as equal, so an unrelated alert could inhibit ours. Return
+    None if no label is missing, or if a matcher requires a missing label.
     """
     lacked = [name for name in equal if name not in alert.surely]
     if equal and not lacked:

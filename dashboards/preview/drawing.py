@@ -123,7 +123,7 @@ def _trace(series: Series, color: str, step: float) -> Any:
         group = str(stacking.get("group", "A"))
         common |= {"stackgroup": group, "groupnorm": "percent" if stacking.get("mode") == "percent" else ""}
     elif opacity > 0 and style == "line" and None not in values:
-        # Plotly fills across gaps, as if there were values.
+        # Fill only series without gaps: Plotly would fill a gap as if it had values.
         common["fill"] = "tozeroy"
     dash = (custom.get("lineStyle") or {}).get("fill", "solid")
     return go.Scatter(

@@ -140,7 +140,7 @@ class _Write:
         self._draft = draft
 
     def publish(self) -> None:
-        """Put the draft in the file's place. Where that is impossible, only the old inode is written."""
+        """Move the draft to the file's path. If it cannot replace the file, `overwrite` later writes in place."""
         if self._inode is not None:
             # Check for write access, because a rename would replace even a write-protected file.
             self._inode.open("r+b").close()

@@ -75,7 +75,7 @@ def _facts(reader: Reader, leader: str, at: float) -> Facts:
         try:
             raft, peers = reader.get("/v1/operator/raft/configuration", RaftConfiguration), None
         except ApiFailure:
-            # Only a management token may read the configuration. Anybody may read its addresses.
+            # The Raft configuration needs a management token. Fall back to the peer addresses, which need no token.
             raft, peers = None, reader.optional("voters", "", "/v1/status/peers", list[str])
     (gossip, nodes, health), (pending, blocked) = agents.result(), asked
     notes = sorted({f"{each.what}: {each.error}" for each in reader.unread})

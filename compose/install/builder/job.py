@@ -1,6 +1,6 @@
-"""The two Nomad jobs: all programs, or `serve` alone; pure.
+"""Builds two Nomad jobs: one for the whole monitoring stack, and one for `serve` alone. Pure.
 
-They must keep paging without a leader, so only the start of an allocation may need the servers. That rules out:
+Both must keep paging without a leader, so a running allocation must not depend on the servers. That rules out:
 
 - A template that reads a variable or a service. It kills its task once its retries are used up, and so fails the
   allocation. This includes a prestart task that has finished: Nomad keeps watching its templates.

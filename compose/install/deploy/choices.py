@@ -1,4 +1,4 @@
-"""Writes the options into outrider.yaml, and chooses the client, volume and identity if unset; pure."""
+"""Applies the options of `outrider deploy` to outrider.yaml in memory, and chooses the settings that are unset."""
 
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -56,8 +56,8 @@ class Probes:
     def leader(self, among: tuple[LocalAgent, ...] | None = None) -> LocalAgent | None:
         """Return the leader according to the agents in *among*; None if no agent reports one.
 
-        A server that was paused or cut off may still report a former leader. With *stale*, each server answers from its
-        own state, and the most common answer wins.
+        Each server answers from its own state. A server that was paused or cut off may report a former leader, so the
+        most common answer wins.
         """
         by_name = {agent.name: agent for agent in self.settings.agents if agent.role is LocalRole.SERVER}
         by_port = {server.rpc: server for server in by_name.values()}

@@ -135,7 +135,7 @@ class Reader:
             self.nameless.append(message)
 
     def _set(self, keys: Iterable[Key], message: Message, *, is_firing: bool) -> None:
-        """Open or close the pages for *keys*. A "resolved" that says it is about an earlier incident closes no page."""
+        """Open or close the pages for *keys*. Keep a page open if *message* resolves only an earlier incident."""
         shared = _INCIDENT.findall(message.text)[:1]
         for key in keys:
             if is_firing:
