@@ -124,7 +124,8 @@ services:
       - --web.external-url=http://127.0.0.1:9090/
     ports: ["127.0.0.1:9090:9090"]
     volumes: ["./generated:/etc/outrider:ro", "prometheus:/prometheus"]
-    depends_on: [alertmanager]
+    # The exporter starts late, because it waits for the jobs. An earlier Prometheus would report it as down.
+    depends_on: [alertmanager, exporter]
     healthcheck:
       test: [CMD, wget, -q, -O, /dev/null, "http://127.0.0.1:9090/-/ready"]
       interval: 5s

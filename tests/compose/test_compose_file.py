@@ -164,3 +164,8 @@ def test_grafana_reads_the_generated_dashboards():
     assert "http://prometheus:9090" == source["url"]
     interval = source["jsonData"]["timeInterval"]
     assert f"{SETTINGS.description.scrape_interval_seconds:g}s" == interval
+
+
+def test_prometheus_starts_after_the_exporter():
+    """The exporter waits for a healthy server and the jobs, which can take longer than OutriderExporterDown allows."""
+    assert "exporter" in SERVICES["prometheus"]["depends_on"]
