@@ -1,6 +1,6 @@
 """Breaks jobs, then a client and the quorum of a real Nomad with ACLs: `python -m tests.dashboards.scene NOMAD`.
 
-It takes six minutes, and writes the recording of `test_grafana.py` and the pictures in `docs/pictures`.
+It takes seven minutes, and writes the recording of `test_grafana.py` and the pictures in `docs/pictures`.
 """
 
 import asyncio
@@ -121,7 +121,7 @@ def _play(cluster):
         _break_jobs(api)
         phase("jobs broken")
     cluster.kill("client-2")
-    time.sleep(PHASE_SECONDS / 2)
+    time.sleep(PHASE_SECONDS)  # NomadClientDown must fire before the quorum is lost.
     for agent in settings.server_agents[1:]:
         cluster.kill(agent.name)
     phase("quorum lost")

@@ -270,7 +270,12 @@ CUT = (
         arrives=_one_lost(UNHEALTHY),
         # Nomad's leader opens all Raft connections, so it stays the leader. No heartbeat of a client reaches it.
         arrives_on_nomad=on(SIZES, one("NomadManyClientsDown", needs_seconds=_HEARTBEAT_SECONDS)),
-        side_effects=(_HEARTBEATS_MISSED, SideEffect("NomadMemberFailed", "EventMemberFailed")),
+        side_effects=(
+            _HEARTBEATS_MISSED,
+            SideEffect("NomadMemberFailed", "EventMemberFailed"),
+            SideEffect("NomadMemberFlapping", "EventMemberFailed", times=6),
+        ),
+        quiet_seconds=_MEMORY_SECONDS,
     ),
     Fault(
         name="leader-mute",
