@@ -74,7 +74,8 @@ class _Outgoing:
     connection: Connection | None = None
     has_hello: bool = False
     is_open: bool = False
-    complaint: str = ""  # the last trouble that was logged: each is logged once, not at each attempt
+    complaints: tuple[str, ...] = ()
+    """The last two logged reasons, which are not logged again. Attempts to reach a dead host alternate between two."""
 
     @property
     def deadline(self) -> float:
@@ -220,7 +221,7 @@ class TcpTransport:
             case Refused():
                 self._drop(link, f"it refused: {answer.reason}")
             case Accepted() if link.has_hello and not link.is_open:
-                link.is_open, link.complaint = True, ""
+                link.is_open, link.complaints = True, ()
                 self._log.info("raft: connected node=%s name=%s", link.node, self._identities[link.node].name)
                 self._listener.on_connected(link.node)
             case Accepted():
@@ -240,8 +241,8 @@ class TcpTransport:
             link.connection.close()
         was_open, link.connection, link.has_hello, link.is_open = link.is_open, None, False, False
         link.dial_at = self._now() + self._rng.uniform(*self._settings.retry_seconds)
-        if why and why != link.complaint:
-            link.complaint = why
+        if why and why not in link.complaints:
+            link.complaints = (*link.complaints[-1:], why)
             self._log.warning("raft: no connection node=%s reason=%r", link.node, why)
         if was_open:
             self.counters["connections_dropped"] += 1

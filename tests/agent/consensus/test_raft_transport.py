@@ -189,3 +189,14 @@ def test_peers_give_way_to_nobody(linked, monkeypatch):
 
     assert here._incoming
     assert there.connected(f"127.0.0.1:{ports[0]}")
+
+
+def test_a_dead_host_is_not_logged_at_every_attempt(linked, caplog):
+    """On a local network, an attempt either times out or gets the kernel's EHOSTUNREACH."""
+    links, _ = linked("one", free_port(), [free_port()])
+    [link] = links._outgoing.values()
+
+    for reason in ("no answer", "EHOSTUNREACH") * 3:
+        links._drop(link, reason)
+
+    assert 2 == caplog.text.count("raft: no connection")
