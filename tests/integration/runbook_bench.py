@@ -290,13 +290,20 @@ class Bench:
         over = threading.Event()
         names = [f"rival-{number}" for number in range(at_once)]
 
+        path = "operator/scheduler/configuration"
+        settings = self.call("GET", path)["SchedulerConfig"]
+
         def compete():
             with ThreadPoolExecutor(at_once) as pool:
                 while not over.is_set():
                     for act in (lambda name: self.put_job(name, 1, cpu=cpu), self.drop_job):
+                        # Queue the evaluations, so that all schedulers start on them at the same moment.
+                        self.call("PUT", path, **settings | {"PauseEvalBroker": True})
                         for done in [pool.submit(act, name) for name in names]:
                             with suppress(requests.RequestException):
                                 done.result()
+                        self.call("PUT", path, **settings)
+                        over.wait(1.0)
 
         thread = threading.Thread(target=compete)
         thread.start()
