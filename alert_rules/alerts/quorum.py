@@ -4,6 +4,8 @@
 from the settings, because any measured number shrinks with each loss.
 """
 
+from dataclasses import replace
+
 from alert_rules.choices.settings import Severity
 from alert_rules.model import budget
 from alert_rules.model.budget import Onset
@@ -253,7 +255,7 @@ AT_RISK = decided(
         """,
         why="One or two servers never tolerate a failure, so they are never at risk. In a rolling restart, each server's "
         "restart resets `for`.",
-        onset=lambda context: budget.JUDGED.plus(seconds=_removal_seconds(context)),
+        onset=lambda context: replace(budget.JUDGED, rare_seconds=_removal_seconds(context)),
         steps=(
             Recorded(
                 recorded.NO_FAILURE_TOLERATED,

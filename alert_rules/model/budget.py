@@ -60,6 +60,8 @@ class Onset:
     seconds: float = 0.0
     evaluations: float = 0.0
     gaps: float = 0.0
+    rare_seconds: float = 0.0
+    """A further delay in only some faults. The promise includes it, but inhibited alerts do not wait for it."""
 
     def plus(self, *, seconds: float = 0.0, evaluations: float = 0.0) -> "Onset":
         """Return this onset with an added delay."""
@@ -141,7 +143,9 @@ def firing_seconds(onset: Onset, hold_seconds: float, times: Times) -> float:
 
 def promised_seconds(onset: Onset, hold_seconds: float, times: Times) -> float:
     """Return the maximum seconds from the fault to the notification."""
-    return firing_seconds(onset, hold_seconds, times) + times.delay_seconds + times.group_wait_seconds
+    return (
+        firing_seconds(onset, hold_seconds, times) + onset.rare_seconds + times.delay_seconds + times.group_wait_seconds
+    )
 
 
 def bridge_seconds(times: Times) -> float:
