@@ -118,6 +118,7 @@ WORK_FAULTS = (
         action=DrainForGood(),
         # The alert allows a drain this much time.
         arrives=on(_SMALL, one("NomadDrainStuck", needs_seconds=_HOUR_SECONDS)),
+        setup=Setup.EXPORTER,
         lasts_seconds=_PATIENCE_SECONDS,
     ),
     Fault(

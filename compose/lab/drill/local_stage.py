@@ -59,7 +59,7 @@ _FLEET = 1_000
 _WORK = 3
 """The number of tasks in the baseline job, which always runs."""
 _WITH_TOKEN = frozenset({Setup.SERVED, Setup.TEST_JOB_ACLS})
-_WITH_EXPORTER = _WITH_TOKEN | {Setup.EXPORTER, Setup.LIMITS, Setup.TEST_JOB, Setup.STAND_INS}
+WITH_EXPORTER = _WITH_TOKEN | {Setup.EXPORTER, Setup.LIMITS, Setup.TEST_JOB, Setup.STAND_INS}
 NO_MEMORY_LIMIT = "GOMEMLIMIT=off"
 """An argument in a server's command that a fault can replace."""
 
@@ -529,7 +529,7 @@ def _plain_settings(settings: StageSettings) -> LocalSettings:
         alertmanager_port=settings.ports + 5,
         receiver_port=settings.ports + 6,
         exporter_token_file=settings.directory / "token" if settings.setup in _WITH_TOKEN else None,
-        exporter_port=settings.ports + 7 if settings.stacks or settings.setup in _WITH_EXPORTER else None,
+        exporter_port=settings.ports + 7 if settings.stacks or settings.setup in WITH_EXPORTER else None,
         has_test_job=settings.setup in {Setup.TEST_JOB, Setup.TEST_JOB_ACLS},
         chroot_files=chroot_files() if settings.setup in {Setup.EXEC, Setup.LIMITS} else {},
         scrape_interval_seconds=times.scrape_interval_seconds,

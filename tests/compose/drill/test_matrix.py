@@ -12,12 +12,14 @@ from compose.lab.drill.fault import (
     MAJORITY,
     MAJORITY_WITH_LEADER,
     MINORITY,
+    NEVER,
     SIZES,
     Clients,
     Later,
     Share,
     Who,
 )
+from compose.lab.drill.local_stage import WITH_EXPORTER
 from compose.lab.drill.matrix import FAULTS, find
 
 
@@ -50,6 +52,18 @@ def test_a_fault_waits_for_a_hold_that_the_promise_leaves_out():
         for arrival in (each for arrivals in fault.arrives.values() for each in arrivals):
             spec = BY_NAME[arrival.alerts[0]]
             assert not spec.special.hold_is_stated or arrival.needs_seconds >= spec.hold_seconds, fault.name
+
+
+def test_a_fault_expects_only_alerts_that_can_fire_on_a_real_nomad():
+    """Some alerts need the exporter there, and not on our agent."""
+    assert [] == [
+        fault.name
+        for fault in FAULTS
+        if fault.nomad_since != NEVER
+        for arrivals in fault.for_agents(is_nomad=True).arrives.values()
+        for each in arrivals
+        if not BY_NAME[each.alerts[0]].can_fire("1.11.3", has_exporter=fault.setup in WITH_EXPORTER)
+    ]
 
 
 def test_the_table_of_what_arrives_is_kept():
