@@ -306,7 +306,7 @@ def _exited_while_stopping(at: _At, life: TaskLife, event: Event) -> Step:
     if life.failing and not life.killed:
         return _after_end(at, _with(life, info=info, handle=None, failing=False), Outcome.FAILURE)
     if not life.killed:
-        return _restart(at, _with(life, info=info, handle=None), RESTART_REASON, 0.0)
+        return _restart(at, _with(life, info=info, handle=None), "", 0.0)
     info = _note(info, at.now, "Killed", display="Task successfully killed")
     return _die(at, _with(life, info=info, handle=None), failed=False)
 
@@ -340,7 +340,7 @@ def _rerun_running(at: _At, life: TaskLife, _event: Event) -> Step:
 
 
 def _rerun_ended(at: _At, life: TaskLife, _event: Event) -> Step:
-    life, _ = _restart(at, life, RESTART_REASON, 0.0)
+    life, _ = _restart(at, life, "", 0.0)
     info = msgspec.structs.replace(life.info, finished_at=None)
     return _with(life, phase=Phase.NEW, info=info, reruns=True, wake_at=0.0), (Count(Tally.RESTART),)
 
@@ -424,6 +424,7 @@ def _after_end(at: _At, life: TaskLife, outcome: Outcome) -> Step:
 
 
 def _restart(at: _At, life: TaskLife, reason: str, delay_seconds: float) -> Step:
+    """*reason* is empty for a requested restart, as on Nomad. The exporter counts any other restart as a failure."""
     delay = round(delay_seconds * NS)
     info = _note(
         life.info,

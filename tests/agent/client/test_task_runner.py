@@ -2,6 +2,7 @@
 
 import random
 
+import msgspec
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -15,6 +16,7 @@ from agent.client.task_runner import (
     Exited,
     Kill,
     Phase,
+    Rerun,
     Restart,
     SetupFailed,
     Signal,
@@ -30,6 +32,8 @@ from agent.client.task_runner import (
 )
 from agent.model.alloc import TASK_EVENTS_MAX
 from agent.model.job import SECOND_NS, RestartPolicy
+from telemetry.nomad import job_bodies
+from telemetry.nomad.diagnosis import diagnose
 from telemetry.shared.clock import ManualClock
 
 HANDLE = TaskHandle(driver="raw_exec", task_id="a/main/0", pid=7, started_ticks=1)
@@ -264,3 +268,16 @@ def test_a_restart_that_was_asked_for():
     assert (Phase.WAITING, 1, TaskLife().restarts) == (stage.life.phase, stage.life.info.restarts, stage.life.restarts)
     assert ["Restart Signaled", "Killing", "Terminated", "Restarting"] == stage.types[-4:]
     assert (StartTask(),) == stage.post(DelayOver()).effects
+
+
+@pytest.mark.parametrize(("asked", "failures"), [(Restart(), 0), (Rerun(), 0), (Restart(failure=True), 1)])
+def test_the_exporter_counts_a_restart_as_a_failure_only_if_it_is_one(asked, failures):
+    """As on Nomad, a requested restart has no `RestartReason`."""
+    stage = Stage().post(Begin(), Started(HANDLE), asked, Exited(ExitResult(exit_code=130)))
+    state = msgspec.json.decode(msgspec.json.encode(stage.life.info), type=job_bodies.TaskState)
+    allocation = job_bodies.Allocation(
+        "a", "default", "web", "g", "web.g[0]", "running", "run", TaskStates={"t": state}
+    )
+
+    assert "Restarting" == state.Events[-1].Type
+    assert failures == sum(bool(fault.counted_at) for fault in diagnose(allocation))
