@@ -253,7 +253,9 @@ FAULTS = (
     Fault("what a follower sends to the leader lost", one_way(LOSS_SECONDS, from_leader=False), _RISK),
     Fault("what the leader sends lost", one_way(LOSS_SECONDS, from_leader=True, to_all=True), _OUSTED, elects=True),
     Fault("two of five killed", killed(LOSS_SECONDS, followers=2), _RISK_OF_FIVE, size=5),
-    Fault("two of five cut off, the leader too", isolated(LOSS_SECONDS, leader=True, followers=1), _OUSTED_OF_FIVE, size=5),
+    Fault(
+        "two of five cut off, the leader too", isolated(LOSS_SECONDS, leader=True, followers=1), _OUSTED_OF_FIVE, size=5
+    ),
     Fault("one of five killed", killed(240.0, followers=1), _DOWN, size=5),
     Fault("one of five cut off", isolated(320.0, followers=1), _UNHEALTHY, size=5),
     Fault("the leader of five cut off", isolated(320.0, leader=True), _UNHEALTHY, size=5),
