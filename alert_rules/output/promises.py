@@ -57,8 +57,8 @@ take five minutes longer.
    incident delays its other alerts by up to five minutes. If a job moves to a new incident, the "resolved" of the old
    incident can arrive after the new page.
 10. **Without `serve`,** jobs and the keyring are not watched. For 6 minutes after an election, clients that Prometheus
-    cannot scrape then count as lost. NomadQuorumLost also fires if Prometheus can scrape no server of a healthy region.
-    On other stacks, a quorum loss of less than a minute can then go unreported.
+    cannot scrape then count as lost. On other stacks, a quorum loss of less than a minute can go unreported.
+    If Prometheus cannot scrape any server, NomadQuorumLost fires even if the region is healthy.
 """
 
 

@@ -123,7 +123,7 @@ def _trace(series: Series, color: str, step: float) -> Any:
         group = str(stacking.get("group", "A"))
         common |= {"stackgroup": group, "groupnorm": "percent" if stacking.get("mode") == "percent" else ""}
     elif opacity > 0 and style == "line" and None not in values:
-        # Fill only series without gaps: Plotly would fill a gap as if it had values.
+        # Fill only series without gaps: Plotly draws the fill across a gap.
         common["fill"] = "tozeroy"
     dash = (custom.get("lineStyle") or {}).get("fill", "solid")
     return go.Scatter(

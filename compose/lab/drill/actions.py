@@ -164,9 +164,10 @@ class Flap(Momentary):
         members = {f"{name}.{here.cluster.settings.region}" for name in names}
         here.autopilot.remove_dead(False)
         here.cut_gossip(*names)
-        here.until(lambda: members <= here.autopilot.failed_members(), self.seconds)
+        has_failed = here.until(lambda: members <= here.autopilot.failed_members(), self.seconds)
         here.mend()
-        here.until(lambda: not here.autopilot.failed_members(), self.seconds)
+        if not (has_failed and here.until(lambda: not here.autopilot.failed_members(), self.seconds)):
+            raise LocalError(f"{', '.join(names)} did not fail and return in gossip: see {here.directory}/logs")
 
 
 @dataclass(frozen=True, slots=True)

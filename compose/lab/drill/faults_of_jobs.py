@@ -3,7 +3,8 @@
 from alert_rules.alerts.jobs import SERVICE_FAILING
 from compose.lab.drill.actions import Kill
 from compose.lab.drill.fault import Clients, Fault, Setup, on, one
-from compose.lab.drill.faults_of_others import CLIENT_DOWN, HEARTBEAT_SECONDS
+from compose.lab.drill.faults_of_others import CLIENT_DOWN
+from compose.lab.drill.faults_of_servers import HEARTBEAT_SECONDS
 from compose.lab.drill.job_actions import RUN_SECONDS, BreakWork, Deploy, HangBatch, PauseClientOf, Register
 from compose.lab.drill.jobs import (
     FAIL,

@@ -1,6 +1,5 @@
 """Faults of clients, workloads and the monitoring: scrapes, Prometheus, Alertmanager and their configuration."""
 
-from agent.leader.heartbeats import HeartbeatSettings
 from alert_rules.alerts.blindness import BLIND
 from compose.lab.drill.actions import (
     ALERTMANAGER,
@@ -27,7 +26,7 @@ from compose.lab.drill.actions import (
 )
 from compose.lab.drill.exporter_actions import BlockHistory, MisdirectExporter, RemoveExporterTarget
 from compose.lab.drill.fault import ALL_SERVERS, FOLLOWER, LEADER, MAJORITY, SIZES, Clients, Fault, Setup, on, one
-from compose.lab.drill.faults_of_servers import AT_RISK, AWAY_SECONDS, CLIENTS_DOWN, LOST
+from compose.lab.drill.faults_of_servers import AT_RISK, AWAY_SECONDS, CLIENTS_DOWN, HEARTBEAT_SECONDS, LOST
 
 _SILENCE_SECONDS = 20.0
 _MINUTE_SECONDS = 60.0
@@ -44,10 +43,6 @@ _ALERTMANAGER_SECONDS = 50.0
 _LONG_GAP_SECONDS = 100.0
 _TEN_MINUTES_SECONDS = 600.0
 _HOUR_SECONDS = 3_600.0
-
-_HEARTBEATS = HeartbeatSettings()
-HEARTBEAT_SECONDS = 2 * _HEARTBEATS.min_heartbeat_ttl_seconds + _HEARTBEATS.heartbeat_grace_seconds
-"""Time until the servers mark a silent client as down: the longest heartbeat TTL plus the grace period."""
 
 _SMALL = (3,)
 """Faults that do not depend on the number of servers run on only one size."""

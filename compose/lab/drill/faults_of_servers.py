@@ -5,6 +5,7 @@ three servers puts the quorum at risk; losing one of five reports a server down.
 one page. All other alerts are inhibited by their cause.
 """
 
+from agent.leader.heartbeats import HeartbeatSettings
 from compose.lab.drill.actions import (
     Again,
     CutGossip,
@@ -66,8 +67,9 @@ _DEAF_SECONDS = 12.0
 _BACK_SECONDS = 18.0
 """Time for a failed member to be alive again in gossip. It refutes the failure as soon as it learns of it."""
 _FLAPS = 5
-_HEARTBEAT_SECONDS = 30.0
-"""The longest time until Nomad marks a silent client as down."""
+_HEARTBEATS = HeartbeatSettings()
+HEARTBEAT_SECONDS = 2 * _HEARTBEATS.min_heartbeat_ttl_seconds + _HEARTBEATS.heartbeat_grace_seconds
+"""Time until the servers mark a silent client as down: the longest heartbeat TTL plus the grace period."""
 _FROZEN_SECONDS = 70.0
 """Long enough to notify that the quorum is at risk, but too short to notify that a server is down."""
 _THAWED_SECONDS = 60.0
@@ -269,7 +271,7 @@ CUT = (
         action=OneWay(leader_sends=False),
         arrives=_one_lost(UNHEALTHY),
         # Nomad's leader opens all Raft connections, so it stays the leader. No heartbeat of a client reaches it.
-        arrives_on_nomad=on(SIZES, one("NomadManyClientsDown", needs_seconds=_HEARTBEAT_SECONDS)),
+        arrives_on_nomad=on(SIZES, one("NomadManyClientsDown", needs_seconds=HEARTBEAT_SECONDS)),
         side_effects=(
             _HEARTBEATS_MISSED,
             SideEffect("NomadMemberFailed", "EventMemberFailed"),
