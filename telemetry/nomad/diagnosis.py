@@ -22,6 +22,8 @@ from telemetry.nomad.job_bodies import (
 )
 
 _RESTARTS = frozenset({"Restarting", "Not Restarting"})
+_REQUESTED = frozenset({None, "", "User requested task to restart"})
+"""The `RestartReason` of a requested restart. Nomad gives none; the text is from clients of Outrider 0.2.0."""
 _PULL = re.compile(r"\bpull|failed to create image|manifest (for .* )?(unknown|not found)", re.IGNORECASE)
 _MISSING = re.compile(r"Missing: ([\w.]+)\((.*?)\)(.*)", re.DOTALL)
 _SOURCES = {"nomad.var": "the Nomad variable", "vault": "the Vault secret", "kv": "the Consul key"}
@@ -197,9 +199,10 @@ def _of_task(allocation: Allocation, task: str, state: TaskState) -> list[Fault]
 def _is_counted(event: TaskEvent) -> bool:
     """Return whether Nomad counts *event* as a failure.
 
-    A restart requested by an operator or a template has no `RestartReason`, and does not count.
+    A restart requested by an operator or a template does not count.
     """
-    if event.Type in _RESTARTS and (event.RestartReason or (event.Details or {}).get("restart_reason")):
+    reason = event.RestartReason or (event.Details or {}).get("restart_reason")
+    if event.Type in _RESTARTS and reason not in _REQUESTED:
         return True
     return event.FailsTask or (event.Type == "Killing" and is_about_vault(event.DisplayMessage))
 

@@ -281,3 +281,12 @@ def test_the_exporter_counts_a_restart_as_a_failure_only_if_it_is_one(asked, fai
 
     assert "Restarting" == state.Events[-1].Type
     assert failures == sum(bool(fault.counted_at) for fault in diagnose(allocation))
+
+
+def test_the_exporter_does_not_count_a_requested_restart_on_a_client_that_is_not_upgraded():
+    event = job_bodies.TaskEvent("Restarting", SECOND_NS, RestartReason="User requested task to restart")
+    states = {"t": job_bodies.TaskState("pending", Events=[event])}
+
+    assert [] == diagnose(
+        job_bodies.Allocation("a", "default", "web", "g", "web.g[0]", "running", "run", TaskStates=states)
+    )
