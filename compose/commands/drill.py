@@ -6,7 +6,6 @@ import signal
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager, nullcontext
-from dataclasses import replace
 from itertools import count
 from pathlib import Path
 from types import FrameType
@@ -315,7 +314,7 @@ def _on_stacks(faults: Sequence[Fault], options: dict[str, Any], *, churn: float
     for option, is_given in others.items():
         if is_given:
             raise click.UsageError(f"{option} cannot be combined with --stack: leave one of them out")
-    return tuple(replace(fault, setup=Setup.EXPORTER) if fault.setup is Setup.PLAIN else fault for fault in faults)
+    return tuple(fault.with_exporter() for fault in faults)
 
 
 def _version(nomad: Path | None, *, via: str) -> str:

@@ -199,7 +199,16 @@ class Fault:
     note: str = ""
     arrives_on_nomad: Mapping[int, tuple[Arrival, ...]] = field(default_factory=dict)
     """Replaces *arrives* if the fault has another effect on a real Nomad."""
+    differs_with_exporter: bool = True
+    """Whether *arrives_on_nomad* still applies after `with_exporter`."""
     side_effects: tuple[SideEffect, ...] = ()
+
+    def with_exporter(self) -> "Fault":
+        """Return the fault for a cluster that has an exporter, even if the fault needs none."""
+        if self.setup is not Setup.PLAIN:
+            return self
+        on_nomad = self.arrives_on_nomad if self.differs_with_exporter else {}
+        return replace(self, setup=Setup.EXPORTER, arrives_on_nomad=on_nomad)
 
     def for_agents(self, *, is_nomad: bool) -> "Fault":
         """Return the fault with the notifications that it causes on a real Nomad, or on Outrider's agent."""

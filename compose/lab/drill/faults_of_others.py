@@ -157,6 +157,7 @@ WATCHING_FAULTS = (
         arrives=on(SIZES, MISSING),
         # A real Nomad's clients do not export whether they reach a server. So without `serve`, this looks like kill-all.
         arrives_on_nomad=on(SIZES, LOST),
+        differs_with_exporter=False,
     ),
     Fault(
         name="scrapes-cut-exported",

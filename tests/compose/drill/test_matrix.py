@@ -66,6 +66,15 @@ def test_a_fault_expects_only_alerts_that_can_fire_on_a_real_nomad():
     ]
 
 
+def test_lost_scrapes_may_page_only_without_an_exporter():
+    def expected(fault):
+        return [each.alerts[0] for each in fault.for_agents(is_nomad=True).arrives[3]]
+
+    assert ["NomadQuorumLost"] == expected(find("scrapes-cut"))
+    assert expected(find("scrapes-cut-exported")) == expected(find("scrapes-cut").with_exporter())
+    assert expected(find("member-failed")) == expected(find("member-failed").with_exporter())
+
+
 def test_the_table_of_what_arrives_is_kept():
     """
     The lines of the design: back soon is nothing, one of three a risk, one of five a server down, a majority one page.
