@@ -84,20 +84,22 @@ def ask(
     and values in promtool's notation, *step* seconds apart; rules are evaluated *every* so many seconds, by default as
     often. What promtool reads stays in *folder* when one is given. Raises RulesFailed when a rule cannot be evaluated at some time before the last question.
     """
+    distinct = list(dict.fromkeys(questions))
     with tempfile.TemporaryDirectory(prefix="promtool-") as scratch:
         # Prometheus 3 does not see what another group recorded exactly five minutes ago.
         every = every or (step / 2 if step == _LOOKBACK_SECONDS else step)
-        test = _write(folder or Path(scratch), files, series, step, questions, every)
+        test = _write(folder or Path(scratch), files, series, step, distinct, every)
         said = promtool.run("test", "rules", str(test))
     text = said.stdout + said.stderr
     failed = {name: f"at {time}: {error}" for name, time, error in reversed(_FAILED.findall(text))}
     if failed:
         raise RulesFailed(failed)
     answers = [(json.loads(expr), got) for expr, _, got in _ANSWER.findall(text)]
-    for question, answer in zip_longest(questions, answers):
+    for question, answer in zip_longest(distinct, answers):
         assert question is not None, f"promtool answered what nobody asked: {answer}"
         assert question.expr == (answer or ("",))[0], f"promtool did not answer {question}:\n{_errors(text)}"
-    return [_samples(got) for _, got in answers]
+    found = {question: _samples(got) for question, (_, got) in zip(distinct, answers, strict=True)}
+    return [found[question] for question in questions]
 
 
 def _write(

@@ -10,6 +10,7 @@ window.
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from functools import cache
 
 from alert_rules.alerts import monitoring
 from alert_rules.queries.parsing import parse
@@ -64,6 +65,8 @@ class Fires:
     at: float
     labels: dict[str, str] = field(default_factory=dict)
     value: float | None = None
+    carries: str = ""
+    """The text that the expression passes to the annotations in `__name__`. It is checked together with *value*."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,9 +79,9 @@ class Recorded:
     labels: dict[str, str] = field(default_factory=dict)
 
 
-def fires(at: float, value: float | None = None, **labels: str) -> Fires:
+def fires(at: float, value: float | None = None, carries: str = "", **labels: str) -> Fires:
     """Return a Fires, its labels by name."""
-    return Fires(at, labels, value)
+    return Fires(at, labels, value, carries)
 
 
 def recorded(name: str, at: float, value: float | None, **labels: str) -> Recorded:
@@ -107,6 +110,10 @@ class Case:
     """Seconds between samples, and between evaluations."""
     expected_servers: int = 3
     alone: bool = False
+    gap_seconds: float = 0.0
+    """How long remote write may stall; 0 for a Prometheus that scrapes."""
+    table: str = ""
+    """The table of `case_table.py` in which the case is a row."""
 
     def __post_init__(self) -> None:
         if self.alert and not (self.fires or self.silent):
@@ -168,6 +175,7 @@ class Case:
         return self.alone or bool(labels & {"cluster", "region"})
 
 
+@cache
 def _selector(text: str) -> Selector:
     node = parse(text)
     if not isinstance(node, Selector) or any(matcher.operator != "=" for matcher in node.matchers):

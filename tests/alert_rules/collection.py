@@ -16,7 +16,7 @@ from alert_rules.queries.series import KNOWN
 from tests.alert_rules.asking import ask, rules_in
 from tests.alert_rules.case import Case, Place
 from tests.alert_rules.mutation_graph import name_of
-from tests.alert_rules.trial import CASES, CaseTrial, Part, case_settings, files_of, rule_graph
+from tests.alert_rules.trial import CASES, ROWS_MAX, CaseTrial, Part, case_settings, files_of, rule_graph
 from tests.tools import Program
 
 FOREIGN = "elsewhere"
@@ -40,7 +40,8 @@ def case_trials() -> tuple[CaseTrial, ...]:
 
     A firing case of each alert is repeated in a cluster that the settings do not name.
     """
-    trials: list[CaseTrial] = []
+    tables = _grouped([case for case in cases() if case.table], lambda case: case.table)
+    trials = [CaseTrial(name, tuple(_cross(rows))) for name, rows in tables.items()]
     for (alert, _), alike in _grouped(_sociable(), lambda case: (case.alert, _kind(case))).items():
         name = f"{alert or 'recorded'}: {alike[0].name} and {len(alike) - 1} more"
         firing = (case for case in alike if case.is_firing and not case.is_of_watchers)
@@ -71,7 +72,7 @@ def _only(needed, content):
 
 
 def _sociable() -> list[Case]:
-    return [case for case in cases() if not case.stands_alone]
+    return [case for case in cases() if not case.stands_alone and not case.table]
 
 
 def _alone() -> Iterator[CaseTrial]:
@@ -92,6 +93,14 @@ def _grouped(some: Sequence[Case], key: Callable[[Case], _Key]) -> dict[_Key, li
     for case in some:
         groups.setdefault(key(case), []).append(case)
     return groups
+
+
+def _cross(rows: Sequence[Case]) -> Iterator[Part]:
+    """Place each row twice: once all rows share the name of their region, and once they share their cluster."""
+    assert len(rows) <= ROWS_MAX, f"{rows[0].table} has more than {ROWS_MAX} rows: split it"
+    for number, case in enumerate(rows, 1):
+        yield Part(case, Place(f"c{number}", "r-0"))
+        yield Part(case, Place("c0", f"r-{number}"))
 
 
 def _grid(alike: Sequence[Case]) -> list[Part]:

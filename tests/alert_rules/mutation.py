@@ -173,7 +173,7 @@ Place = tuple[int, ...]
 
 def _expression_changes(root: Node) -> Iterator[tuple[str, Change]]:
     """Yield every change of an expression, with a key that names place and kind."""
-    for place, node, change in _visited(root, (), None, read=True):
+    for place, node, change in _visited(root, (), (), read=True):
         for kind, text, new in _changes(node, change.parent):
             where = ".".join(map(str, place))
             yield (
@@ -182,11 +182,11 @@ def _expression_changes(root: Node) -> Iterator[tuple[str, Change]]:
             )
 
 
-def _visited(node: Node, place: Place, parent: Node | None, *, read: bool) -> Iterator[tuple[Place, Node, Change]]:
-    yield place, node, Change(node=node, parent=parent, read=read)
+def _visited(node: Node, place: Place, above: tuple[Node, ...], *, read: bool) -> Iterator[tuple[Place, Node, Change]]:
+    yield place, node, Change(node=node, above=above, read=read)
     for index, child in enumerate(operands(node)):
         inner = _is_read(node, index, read=read)
-        yield from _visited(child, (*place, index), node, read=inner)
+        yield from _visited(child, (*place, index), (node, *above), read=inner)
 
 
 def _is_read(node: Node, index: int, *, read: bool) -> bool:

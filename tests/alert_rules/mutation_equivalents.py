@@ -6,7 +6,8 @@ the catalogue says of them.
 
 import math
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from itertools import pairwise, product
 
 from alert_rules.queries.parsing import parse
 from alert_rules.queries.promql import QueryError, resolve
@@ -22,6 +23,7 @@ from alert_rules.queries.tree import (
     Number,
     Selector,
     Subquery,
+    Text,
     walk,
 )
 from telemetry.catalogue.metric import Presence, Role, Unit
@@ -30,6 +32,7 @@ from tests.alert_rules.mutation_graph import RuleGraph, name_of
 
 _FALLING = frozenset({"delta", "idelta", "deriv", "predict_linear", "time"})
 _OVER_TIME = frozenset({"max_over_time", "min_over_time", "avg_over_time", "last_over_time"})
+_SAME_LABELS = _OVER_TIME | {"present_over_time", "idelta"}
 _ALWAYS_ONE = frozenset({"ALERTS"})
 
 
@@ -41,12 +44,17 @@ class Change:
     """
 
     node: Node
-    parent: Node | None
+    above: tuple[Node, ...]
+    """The nodes that contain it, from its parent to the root."""
     read: bool
     kind: str = ""
     new: Node = field(default_factory=lambda: Number(math.nan))
     text: str = ""
     root: Node = field(default_factory=lambda: Number(math.nan))
+
+    @property
+    def parent(self) -> Node | None:
+        return next(iter(self.above), None)
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,7 +115,8 @@ def _value_unread(change: Change, facts: Facts) -> bool:
             return change.kind.startswith("aggregation") and change.node.operator not in {"topk", "bottomk"}
         case Call():
             return change.kind == "without function" or (
-                change.kind.startswith("function") and change.node.function in {*_OVER_TIME, "sum_over_time"}
+                change.kind.startswith("function")
+                and change.node.function in {*_OVER_TIME, "sum_over_time", "count_over_time"}
             )
         case Binary():
             # A plain `or` gives the same label sets in either order.
@@ -236,6 +245,87 @@ def _born_above_zero(change: Change, facts: Facts) -> bool:
     return entry.is_cumulative and entry.metric.present is Presence.AFTER_FIRST_EVENT
 
 
+def _name_is_dropped(change: Change, facts: Facts) -> bool:
+    """`without` ignores the metric name, whether or not it is listed."""
+    node = change.node
+    return isinstance(node, Aggregation) and node.grouping == "without" and change.kind == "without label __name__"
+
+
+def _other_side_has_the_matcher(change: Change, facts: Facts) -> bool:
+    """A plain `and` matches on all labels, so a matcher on one side also limits the other side."""
+    node = change.node
+    if not isinstance(node, Selector) or not change.kind.endswith("dropped"):
+        return False
+    matcher = node.matchers[int(change.kind.split()[1])]
+    for child, parent in pairwise((node, *change.above)):
+        if _source(child, _SAME_LABELS) is not node:
+            return False
+        if isinstance(parent, Binary) and parent.operator == "and" and not parent.matching:
+            other = _source(parent.right if child is parent.left else parent.left, _SAME_LABELS)
+            if other is not None and matcher in other.matchers:
+                return True
+    return False
+
+
+def _both_are_the_last_sample(change: Change, facts: Facts) -> bool:
+    """If both sides of a plain `or` filter the last samples of one selector, their order does not matter."""
+    node = change.node
+    if not isinstance(node, Binary) or (node.operator, change.kind) != ("or", "swapped") or node.matching:
+        return False
+    left, right = (_source(side, frozenset({"last_over_time"})) for side in (node.left, node.right))
+    return left is not None and right is not None and replace(left, range=None) == replace(right, range=None)
+
+
+def _label_only_separates(change: Change, facts: Facts) -> bool:
+    """A label that only keeps series apart until `by` drops it can have any name, constant value or separator."""
+    call = change.parent
+    if (
+        change.kind != "text"
+        or not isinstance(call, Call)
+        or all(change.node is not each for each in call.arguments[1:3])
+    ):
+        return False
+    if call.function == "label_replace" and call.arguments[3] != Text(""):
+        return False
+    label = call.arguments[1]
+    assert isinstance(label, Text)
+    for node in change.above[1:]:
+        if label in getattr(node, "arguments", ()) or label.value in getattr(node, "labels", ()):
+            return False
+        if isinstance(node, Aggregation) and node.grouping == "by":
+            return True
+    return False
+
+
+def _nothing_to_count(change: Change, facts: Facts) -> bool:
+    """If `by` lists every label of its operand, each group has one series, and `count` gives 1 as `group` does."""
+    node = change.node
+    if not isinstance(node, Aggregation) or (node.operator, node.grouping) != ("group", "by"):
+        return False
+    labels = _labels(node.expr) if change.kind == "aggregation count" else None
+    return labels is not None and labels <= set(node.labels)
+
+
+def _label_is_renamed(change: Change, facts: Facts) -> bool:
+    """To rename a label, a rule groups by it, copies it, and groups by the copy. Each outer group has one series."""
+    match change.node:
+        case Aggregation(operator="max", grouping="by", expr=Call("label_replace", arguments)) as outer:
+            inner, new, value, old, pattern = arguments
+            is_copy = (value, pattern) == (Text("$1"), Text("(.+)")) and getattr(inner, "grouping", "") == "by"
+            is_renamed = is_copy and set(outer.labels) == set(inner.labels) - {old.value} | {new.value}
+            return is_renamed and change.kind.startswith("aggregation")
+    return False
+
+
+def _sides_are_disjoint(change: Change, facts: Facts) -> bool:
+    """If the sides of a plain `or` have no label set in common, their order does not matter."""
+    node = change.node
+    if not isinstance(node, Binary) or (node.operator, change.kind) != ("or", "swapped") or node.matching:
+        return False
+    pairs = product(_operands_of_or(node.left), _operands_of_or(node.right))
+    return all(_is_marked(left, right) or _is_marked(right, left) for left, right in pairs)
+
+
 REASONS: dict[str, Callable[[Change, Facts], bool]] = {
     "nobody reads the value there": _value_unread,
     "the last time is the largest": _time_of_the_scrape,
@@ -249,8 +339,50 @@ REASONS: dict[str, Callable[[Change, Facts], bool]] = {
     "the alert's own label is written over it": _rule_writes_it,
     "0 times anything is 0": _zero_times,
     "born above 0": _born_above_zero,
+    "`without` always drops the name": _name_is_dropped,
+    "the other side has the matcher": _other_side_has_the_matcher,
+    "both sides are the last sample": _both_are_the_last_sample,
+    "the label only keeps series apart": _label_only_separates,
+    "there is one series to count": _nothing_to_count,
+    "a label is only renamed": _label_is_renamed,
+    "the sides share no series": _sides_are_disjoint,
 }
 """Each reason with the function that says when it holds; its docstring says why."""
+
+
+def _operands_of_or(node: Node) -> list[Node]:
+    if isinstance(node, Binary) and node.operator == "or":
+        return [*_operands_of_or(node.left), *_operands_of_or(node.right)]
+    return [node]
+
+
+def _is_marked(node: Node, other: Node) -> bool:
+    """Return whether *node* sets a label to a constant that *other* cannot have."""
+    match node:
+        case Call("label_replace", (_, Text(label), Text(value), Text(""), Text(""))) if value:
+            if isinstance(other, Call) and other.arguments[1:2] + other.arguments[3:] == (
+                Text(label),
+                Text(""),
+                Text(""),
+            ):
+                return other.arguments[2] != Text(value)
+            labels = _labels(other)
+            return labels is not None and label not in labels
+    return False
+
+
+def _source(node: Node, functions: frozenset[str]) -> Selector | None:
+    """Return the selector whose series *node* only filters, or passes through *functions*."""
+    match node:
+        case Selector():
+            return node
+        case Call() if node.function in functions:
+            return _source(node.arguments[0], functions)
+        case Binary() if node.operator in {"and", "unless"}:
+            return _source(node.left, functions)
+        case Binary() if node.operator in COMPARISONS and not node.returns_bool and not node.included:
+            return _source(node.left, functions) if not node.matching or node.group == "group_left" else None
+    return None
 
 
 def _is_what_fires_of_an_alert(node: Aggregation) -> bool:

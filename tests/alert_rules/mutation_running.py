@@ -114,7 +114,9 @@ class Check:
         while left:
             asked = [questions_of(copy) for copy in left]
             questions = list(chain.from_iterable(asked))
-            documents = _documents(trial.graph, left) + [more_of(copy) for copy in left if more_of is not None]
+            # A trial asks about all its subjects. If one had no rule, the trial would fail on every mutant.
+            documents = _documents(trial.graph, left, frozenset() if more_of else trial.subjects)
+            documents += [more_of(copy) for copy in left if more_of is not None]
             files = [{"groups": [{"name": "copies", "rules": documents}]}]
             try:
                 answers = iter(ask(self.promtool, files, trial.series, trial.step, questions))
@@ -160,9 +162,9 @@ def _in_runs(copies: Iterator[_Copy]) -> Iterator[list[_Copy]]:
         yield run
 
 
-def _documents(graph: RuleGraph, copies: Sequence[_Copy]) -> list[Document]:
-    """Return the right rules that the copies rest on and the copies, each where its original stands."""
-    read = graph.ancestors(frozenset().union(*(copy.names.keys() | graph.read_by(copy.wrong) for copy in copies)))
+def _documents(graph: RuleGraph, copies: Sequence[_Copy], asked: frozenset[str]) -> list[Document]:
+    """Return the right rules that *asked* and the copies rest on, and the copies, each where its original stands."""
+    read = graph.ancestors(asked.union(*(copy.names.keys() | graph.read_by(copy.wrong) for copy in copies)))
     documents: list[Document] = []
     for document, ordinal in graph.numbered():
         if name_of(document) in read:

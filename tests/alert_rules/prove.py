@@ -1,7 +1,7 @@
 """Every case on every promtool, and every mutant on the cases: `python -m tests.alert_rules.prove [RULE...]`.
 
 Prints the cases, the mutants, the share that is noticed and the survivors, and writes `survivors.txt`. Ends with 1 when
-a case fails or fewer than 95 % of the mutants are noticed. A whole run takes 45 minutes. With names of rules, only
+a case fails or fewer than 95 % of the mutants are noticed. A whole run takes hours. With names of rules, only
 their mutants are tried, and the other rules keep their survivors.
 """
 
@@ -45,7 +45,8 @@ def main(only: Sequence[str]) -> int:
     left = known_survivors() - set(map(str, check.mutants)) | set(map(str, check.survivors))
     survivors = [mutant for mutant in mutants if str(mutant) in left]
     SURVIVORS.write_text(survivors_text(survivors), encoding="utf-8")
-    noticed = 100 * (1 - len(survivors) / len(mutants))
+    noticed = 100 * (1 - len(check.survivors) / len(check.mutants))
+    allowed = int((1 - NOTICED_PERCENT_MIN / 100) * len(mutants))
     print("\nleft out, for they make no difference:")
     for reason, count in skipped.most_common():
         print(f"  {count:5} {reason}")
@@ -53,10 +54,10 @@ def main(only: Sequence[str]) -> int:
     for mutant in check.survivors:
         print(f"  {mutant}")
     print(
-        f"\nmutants {len(mutants)}, noticed {noticed:.1f} % (at least {NOTICED_PERCENT_MIN:g} %), "
-        f"survivors {len(survivors)}, in {time.monotonic() - began:.0f} s"
+        f"\ntried {len(check.mutants)} of {len(mutants)} mutants in {time.monotonic() - began:.0f} s, and noticed"
+        f" {noticed:.1f} % of them; {len(survivors)} survivors are listed, and {allowed} allowed"
     )
-    return int(failed or noticed < NOTICED_PERCENT_MIN)
+    return int(failed or len(survivors) > allowed)
 
 
 def all_trials(promtool: Program) -> list[Trial]:

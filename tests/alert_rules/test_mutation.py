@@ -142,6 +142,33 @@ def test_holds_and_labels_are_made_wrong():
             "last_over_time(outrider_job_paged_seconds[1h])",
         ),
         ("up and nomad_serf_member_left > 0", "born above 0", "up and scrape_samples_scraped > 0"),
+        (
+            'max by (a) (label_replace(max by (job) (up), "a", "$1", "job", "(.+)"))',
+            "a label is only renamed",
+            'max by (a) (label_replace(max by (job, role) (up), "a", "$1", "job", "(.+)"))',
+        ),
+        (
+            'label_replace(up, "of", "a", "", "") or 2 * up',
+            "the sides share no series",
+            'label_replace(up, "job", "a", "", "") or 2 * up',
+        ),
+        ("max without (__name__) (up)", "`without` always drops the name", "max by (__name__) (up)"),
+        (
+            'up{job="a"} and idelta(up{job="a"}[1m]) > 0',
+            "the other side has the matcher",
+            'up{job="a"} and on (instance) idelta(up{job="a"}[1m]) > 0',
+        ),
+        ("last_over_time(up[1m]) > 0 or up", "both sides are the last sample", "max_over_time(up[1m]) > 0 or up"),
+        (
+            'max by (job) (label_replace(up, "of", "a", "", "") or up)',
+            "the label only keeps series apart",
+            'max by (of) (label_replace(up, "of", "a", "", "") or up)',
+        ),
+        (
+            "group by (cluster, region) (outrider:servers_up)",
+            "there is one series to count",
+            "group by (cluster, region) (up)",
+        ),
     ],
 )
 def test_a_change_without_consequence_is_left_out_for_its_reason(expr, reason, other):

@@ -92,6 +92,18 @@ def test_a_wrong_rule_is_noticed_by_what_rests_on_it():
     assert not any(text.startswith("Cold") for text in noticed)
 
 
+def test_a_trial_about_two_rules_does_not_notice_a_harmless_change_of_one():
+    """The other rule must be evaluated too, although no mutant reaches it."""
+    rules = ({"alert": "Hot", "expr": "x > 5"}, {"alert": "Other", "expr": "x"})
+    both = frozenset({"Hot", "Other"})
+    harmless = [mutant for mutant in mutants_of(RuleGraph(rules))[0] if str(mutant) == "Hot: x > 5: → >="]
+    check = Check(PROMTOOLS[0], harmless)
+
+    check.run([Fixed({10.0: 2}, {'x{cluster="demo"}': "7x10"}, rules, subjects=both, values=both)])
+
+    assert 1 == len(check.survivors)
+
+
 def test_only_rules_that_write_something_else_are_copied_further():
     """A change that makes no difference to what its rule writes over the whole of a case is not judged."""
     trial = Fixed({10.0: 0}, {'x{cluster="demo"}': "3x10"})

@@ -13,6 +13,7 @@ from importlib import import_module
 from pathlib import Path
 from typing import Protocol
 
+from alert_rules.choices.backend import Backend
 from alert_rules.choices.settings import Choice, ExpectedRegion, RuleSettings
 from alert_rules.queries.dialect import Dialect
 from alert_rules.rule_set import RuleSet, rule_files, rule_set
@@ -22,6 +23,7 @@ from tests.alert_rules.mutation_graph import Document, RuleGraph, name_of
 from tests.alert_rules.timeline import settings as shipped_settings
 
 CASES = Path(__file__).parent / "cases"
+ROWS_MAX = 60
 _TOLERANCE = 1e-6
 
 
@@ -127,6 +129,17 @@ class CaseTrial:
     @cached_property
     def settings(self) -> RuleSettings:
         """Those of all cases, with a region for each place; what watches is in none."""
+        first, usual = self.parts[0].case, case_settings()
+        if first.table:
+            # Tables give `servers_expected`. So they share their settings, and the rules are built only once.
+            clusters = (
+                ExpectedRegion(name="r-0", expected_servers=3, cluster=f"c{row}") for row in range(ROWS_MAX + 1)
+            )
+            times, backend = (
+                replace(usual.times, gap_seconds=first.gap_seconds),
+                Backend(remote_write=first.gap_seconds > 0),
+            )
+            return replace(usual, regions=tuple(clusters), times=times, backend=backend)
         regions = tuple(
             ExpectedRegion(
                 name=part.place.region, expected_servers=part.case.expected_servers, cluster=part.place.cluster
@@ -134,7 +147,7 @@ class CaseTrial:
             for part in self.parts
             if not part.case.is_of_watchers
         )
-        return replace(case_settings(), regions=regions) if regions else case_settings()
+        return replace(usual, regions=regions) if regions else usual
 
     @property
     def graph(self) -> RuleGraph:
@@ -211,6 +224,8 @@ class CaseTrial:
 def _of(part: Part, said: Fires | Recorded, samples: Sequence[Sample]) -> Iterator[tuple[Case, str]]:
     """Yield what is wrong with the value of an alert or of a recorded series."""
     labels = part.place.moved(said.labels)
+    if isinstance(said, Fires) and said.carries:
+        labels["__name__"] = said.carries
     here = [sample for sample in samples if part.has(sample)]
     found = [sample for sample in here if labels.items() <= sample.labels.items()]
     what = f"{said.name} {said.labels}" if isinstance(said, Recorded) else f"the value of {said.labels}"

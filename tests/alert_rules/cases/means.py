@@ -1,7 +1,8 @@
 """Cases of what is recorded: the leader's own numbers, what two tell of one server, means over a minute."""
 
 from tests.alert_rules.case import Case, recorded
-from tests.alert_rules.case_series import flat, mean_at_150, up
+from tests.alert_rules.case_series import climbing, flat, growing, mean_at_150, up
+from tests.alert_rules.case_table import of, row, table
 
 MEAN = 800 / 34
 """What `mean_at_150` comes to."""
@@ -220,4 +221,32 @@ WINDOWS = (
     ),
 )
 
-CASES = (*OF_THE_LEADER, *OUR_OWN, *WINDOWS)
+
+def _in_alert(alert, summary, scale):
+    """Return cases with a mean of 2 * *scale* at a changing rate, so that sum and count need the same window."""
+    total, count = of(f"{summary}_sum"), of(f"{summary}_count")
+    counts = climbing((41, 2.0), (2, 1.0), (4, 0.25), (6, 1.5))
+    sums = " ".join(str(2 * scale * float(each)) for each in counts.split())
+    other = {each.replace("s1", "s2"): growing(more, 265, 1_000) for each, more in ((total, scale), (count, 1))}
+    return table(
+        alert,
+        {total: sums, count: counts},
+        row(f"{summary} is high", 2 * scale, other if alert in {"NomadCommitSlow", "NomadFollowersSlow"} else {}),
+        row(f"{summary} has no new samples", False, {count: 7}),
+        seconds=265,
+    )
+
+
+IN_ALERTS = (
+    *_in_alert("NomadCommitSlow", "nomad_raft_commitTime", 100),
+    *_in_alert("NomadFollowersSlow", "nomad_raft_leader_lastContact", 250),
+    *_in_alert("NomadRaftSaturated", "nomad_raft_thread_main_saturation", 0.45),
+    *_in_alert("NomadRaftSaturated", "nomad_raft_thread_fsm_saturation", 0.45),
+    *(
+        case
+        for kind in _SCHEDULERS
+        for case in _in_alert("NomadSchedulingSlow", f"nomad_nomad_worker_invoke_scheduler_{kind}", 2_000)
+    ),
+)
+
+CASES = (*IN_ALERTS, *OF_THE_LEADER, *OUR_OWN, *WINDOWS)

@@ -1,12 +1,17 @@
 """Cases of the one rule over the records of `outrider serve`, for each alert, and of the hand-overs to the fall-back."""
 
+from dataclasses import replace
+
 from alert_rules.alerts import BY_NAME
-from alert_rules.queries.series import BY_METRICS, subject_of
+from alert_rules.choices.settings import SHIPPED
+from alert_rules.queries.series import BY_METRICS, DISPROVED, FALLBACK, labels_of, subject_of
+from alert_rules.rule_set import rule_set
 from telemetry.judging import alerts
 from tests.alert_rules.case import Case, fires
 from tests.alert_rules.case_series import NOT_NEW, led, up
 
 END = 300
+_RULES = rule_set(SHIPPED)
 
 
 def _times(since, until, *, behind=0):
@@ -54,6 +59,86 @@ def _of_records(alert):
         yield _case(alert, "the same process learns that in a restart without state", first | chosen, (60,))
 
 
+def _with(series, values):
+    return dict.fromkeys(series, values)
+
+
+def edges(alert):
+    """Yield a name, series, a time, and whether the record of *alert* is open at that time."""
+    other, its, judged = replace(alert, name="Other"), record(alert, 0), judges(alert)
+    dead, ahead = judges(alert, 0, 20) | record(alert, 5, 20), judges(alert, 0, 10, "f", behind=-600)
+    yield "another alert is open", judged | record(other, 20), 50, False
+    yield "only another alert is still evaluated", dead | judges(other), 120, True
+    yield "the record is in the newest evaluation that counts", judged | record(alert, 20, 50), 60, True
+    yield "a newer evaluation omits the record", judged | record(alert, 20, 50), 65, False
+    yield "one of two processes died earlier", judges(alert, 0, 10, "f") | judged | record(alert, 20, 50), 65, False
+    yield "both processes died", dead | judges(alert, 0, 20, "f"), 120, True
+    yield "a process hangs, and still exports its record", judges(alert, process="f") | _with(its, "3x60"), 50, False
+    yield "serve died before its first complete evaluation", _with(its, "0 stale"), 120, True
+    yield "the record is confirmed after two missed scrapes", ahead | _with(its, "_x7 38 _ _ 39"), 50, True
+    yield "the record is confirmed after five missed scrapes", ahead | _with(its, "_x4 23 _x5 53"), 50, False
+    yield "the record is gone after it was confirmed", ahead | record(alert, 20, 50), 50, False
+    stepped = "603 8+5x3 stale"
+    yield "the clock is set back, and serve dies", _with(judged, stepped) | record(alert, 10, 25), 120, True
+    yield "the clock is set back, and the fault ends", _with(judged, "603 8+5x60") | _with(its, stepped), 50, False
+
+
+def _of_edges(alert):
+    kept = _RULES.alert(alert.name).keep_firing_seconds
+    for name, series, at, is_open in edges(alert):
+        yield _case(alert, name, series, (at,)) if is_open else _case(alert, name, series, quiet=(at + kept,))
+    if kept:
+        yield _case(alert, "it keeps firing", judges(alert) | record(alert, 20, 50), (60 + kept,))
+
+
+def _of_days(alert):
+    """Yield cases with a sample every two hours."""
+    its, judged, day, next_day = record(alert, 0), judges(alert), (79_200,), (108_000,)
+    ahead = _with(judges(alert, process="f"), "999999 stale")
+    for case in (
+        _case(alert, "it outlasts serve by a day", _with(its | judged, "3 stale"), day, next_day),
+        _case(alert, "an ended alert stays ended", _with(its, "3 stale") | _with(judged, "3 7203 stale"), quiet=day),
+        _case(alert, "a wrong clock is forgotten after a day", ahead | _with(its | judged, "_x14 100803"), next_day),
+    ):
+        yield replace(case, interval=7_200.0)
+
+
+def _of_labels(alert):
+    newest = record(alert, 20, argument="t")
+    older = record(alert, 20, process="f", behind=1) | record(alert, 20, END, "g", 2, argument="t", cause="Seen by e.")
+    said = {"value": 33, "carries": "t / Seen by e."}
+    yield _case(alert, "the newest record gives the cause", judges(alert) | newest | older, (30,), **said)
+    ahead = judges(alert, 0, 10, "f", behind=-600)
+    yield _case(alert, "a confirmed record keeps its time", ahead | newest | older, (30,), **said)
+    if alert.can_share:
+        shared = {"together": "yes", "about": "node"}
+        yield _case(alert, "it is part of a shared incident", record(alert, 20, **shared), (30,), **shared)
+    if "job" in alert.subject:
+        chosen = {"team": "shop", "severity": "info", "runbook": "http://wiki"}
+        yield _case(alert, "the owner chose its labels", record(alert, 20, **chosen), (30,), **chosen)
+    if "datacenter" in labels_of(alert):
+        both = record(alert, 20, zone="x", server="", datacenter="a")
+        both |= record(alert, 20, END, "f", 1, zone="x", server="", datacenter="b", cause="Seen by e.")
+        yield _case(alert, "two processes run in other datacenters", both, (30,), value=33, datacenter="x")
+
+
+def _of_subjects(alert):
+    """Yield cases in which a record must not hide the fall-back's alert about something else."""
+    state = FALLBACK.get(alert, BY_METRICS[alert]).name
+    for label in subject_of(alert)[2:]:
+        labels = dict.fromkeys(subject_of(alert)[2:], "x") | {label: "y"}
+        text = ",".join(f'{name}="{value}"' for name, value in labels.items())
+        series = {f"{state}{{{text}}}": "1x60"} | record(alert, 5, 10)
+        case = _case(alert, f"the fall-back reports another {label}", series, (150,))
+        yield replace(case, fires=(*case.fires, fires(150, **labels)))
+
+
+def _without_fallback(alert, case):
+    """Leave out the fall-back's rules, which take most of the time."""
+    unused = {each[alert].name: "_x1" for each in (BY_METRICS, FALLBACK, DISPROVED) if alert in each}
+    return replace(case, series=unused | case.series)
+
+
 def _shown(alert, values="1x60"):
     """Return that Nomad's metrics show the fault of *alert*."""
     labels = ",".join(f'{name}="x"' for name in subject_of(alert)[2:])
@@ -78,7 +163,17 @@ _UNSCRAPED = NOT_NEW | dict.fromkeys(up(END), "0x60")
 
 CASES = (
     *(case for alert in alerts.BY_NAME.values() for case in _of_records(alert)),
-    *(case for alert in BY_METRICS if alert is not alerts.DRAIN_STUCK for case in _of_handovers(alert)),
+    *(
+        _without_fallback(alert, case)
+        for alert in alerts.BY_NAME.values()
+        for case in (*_of_edges(alert), *_of_days(alert), *_of_labels(alert))
+    ),
+    *(
+        case
+        for alert in BY_METRICS
+        if alert is not alerts.DRAIN_STUCK
+        for case in (*_of_handovers(alert), *_of_subjects(alert))
+    ),
     *(
         _case(alert, f"a dead serve left {other.name} open", _shown(alert) | _dead(other), quiet=(100, 250))
         for pair in _SIBLINGS
@@ -95,15 +190,6 @@ CASES = (
     *(
         _case(alert, "the servers refuse our certificate", _UNSCRAPED | judges(alerts.QUORUM_LOST), quiet=(100, 250))
         for alert in _SIBLINGS[0]
-    ),
-    Case(
-        alert=alerts.JOB_DOWN.name,
-        name="the page outlasts serve by a day",
-        severity="critical",
-        interval=240.0,
-        series=_dead(alerts.JOB_DOWN),
-        fires=(fires(84_000.0),),
-        silent=(88_800.0,),
     ),
 )
 

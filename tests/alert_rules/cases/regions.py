@@ -1,6 +1,6 @@
 """Cases of the alerts about zones, regions and Consul."""
 
-from tests.alert_rules.case import Case, fires
+from tests.alert_rules.case import Case, fires, recorded
 from tests.alert_rules.case_series import born, flat, growing, then, unexplained
 
 _DOWN, _UP = then((1, 12), (0, 49)), flat(1, 300)
@@ -37,6 +37,7 @@ def _replicating(age: str, far_lost: str = "_x1") -> dict[str, str]:
     }
 
 
+_CUT_OFF = "outrider:region_cut_off"
 _LOST = then((6, 20), (3, 221))
 _ZONE_A = dict.fromkeys(("sa", "ca1", "ca2"), _DOWN)
 _FAILURES = 'nomad_client_consul_sync_failure{{instance="{}"}}'
@@ -77,10 +78,18 @@ CASES = (
         series=_federated(then((6, 20), (3, 180), (6, 41))),
         fires=(fires(270.0, value=3, cluster="demo"), fires(950.0, value=3, cluster="demo")),
         silent=(90.0, 250.0, 1050.0),
+        recorded=(recorded(_CUT_OFF, 105.0, 3), recorded(_CUT_OFF, 950.0, 3)),
         alone=True,
     ),
     *(
-        Case(alert="NomadRegionCutOff", name=name, series=series, silent=(290.0, 500.0), alone=True)
+        Case(
+            alert="NomadRegionCutOff",
+            name=name,
+            series=series,
+            silent=(290.0, 500.0),
+            recorded=(recorded(_CUT_OFF, 290.0, None),),
+            alone=True,
+        )
         for name, series in {
             "the other region is dead": _federated(_LOST, far_leads=then((3, 15), (0, 226))),
             "the other region left properly": _federated(_LOST, failed=False),

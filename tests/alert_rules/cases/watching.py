@@ -1,0 +1,188 @@
+"""Each branch of the alerts that combine Nomad's metrics with what `serve` sees."""
+
+from tests.alert_rules.case_table import GAP, fresh, given, of, row, since, table, until
+from tests.alert_rules.cases.server_conditions import C1, S1, S2, S3
+
+DAY = 86_400
+_SERVE, _JOBS = of("up", "e", role="exporter"), of("outrider_jobs_left_out", "e")
+_DENIED = of("outrider_exporter_source_denied", "e", source="workload")
+_VOTERS = of("outrider_raft_voters_healthy", "e", role="exporter")
+_DEAD, _LISTED = of("outrider:client_target_down", "c1"), of("outrider_verdict_client_down", "e", client="c1")
+_CLIENTS, _DOWN = of("outrider_verdict_clients", "e"), of("outrider_verdict_clients_down", "e")
+_LEADERLESS = ("NomadQuorumLost", "NomadNoLeader")
+
+
+def _blind(reason, process="e"):
+    return of("outrider_jobs_blind", process, reason=reason)
+
+
+def _judged(alert, process="e"):
+    return of("outrider_alert_judged_seconds", process, alert=alert)
+
+
+def _open(alert):
+    return of("outrider_alert", "e", alert=alert)
+
+
+def _skipped(process, cause):
+    return of("outrider_jobs_skipped", process, namespace="n", reason="r", cause=cause)
+
+
+def _second(series):
+    return {selector.replace('"e"', '"f"'): value for selector, value in series.items()}
+
+
+def _certificates(alert, limit, share, **options):
+    agent, authority = (of(f"nomad_agent_tls_{kind}_expiration_seconds") for kind in ("cert", "ca"))
+    seen, seen_authority = (of(f"outrider_tls_{kind}_expiration_seconds", "e", server="s1") for kind in ("cert", "ca"))
+    sources, lifetime = (agent, authority, seen, seen_authority), of("outrider:certificate_lifetime_seconds")
+    other_server = {each.replace("s1", "s2"): 900 * DAY for each in sources}
+    late, short = 20 * DAY * share, {lifetime: 20 * DAY}
+
+    def twice(source, value):
+        return _second({source: value * 0.9}) | {source: value}
+
+    return table(
+        alert,
+        dict.fromkeys(sources, 800 * DAY) | other_server,
+        *(row(f"{each} is near its end", late, short, twice(each, late)) for each in sources),
+        *(row(f"{each} is short-lived", False, short, twice(each, late + 1)) for each in (agent, seen)),
+        *(row(f"{each} is never excused", limit - 1, short, twice(each, limit - 1)) for each in sources[1::2]),
+        *(
+            row(f"{each} is at the limit", False, short, {agent: late + 1}, twice(each, limit))
+            for each in sources[1::2]
+        ),
+        row("a lifetime of 35 days is not short", limit - 1, {agent: limit - 1, lifetime: 35 * DAY}),
+        row("at the limit", False, {agent: limit}),
+        labels={"instance": "s1"},
+        **options,
+    )
+
+
+_UNREACHABLE = {_blind("unreachable"): 1, S1: 0, S2: 1}
+_CUT_OFF = _UNREACHABLE | {_judged("NomadQuorumLost"): 1}
+_UNSCRAPED_CLIENT = given({_DEAD: 0, _CLIENTS: 4, _DOWN: 1, _LISTED: 0}, clients_down=1)
+_UNSCRAPED_SERVERS = given({_judged("NomadQuorumLost"): 1}, servers_up=0)
+_STARTING = of("nomad_client_allocations_running", "c1", node_status="initializing")
+
+_LEFT = of("nomad_agent_tls_cert_expiration_seconds", "c1")
+_OF_SERVER, _OWN = (of("outrider_tls_cert_lifetime_seconds", "e", server=name) for name in ("s1", "c1"))
+_RENEWED = {_LEFT: until(600, 10, then=70)}
+
+CASES = (
+    *table(
+        "outrider:certificate_lifetime_seconds",
+        {_LEFT: 50, of("up", "c1"): 1, _OF_SERVER: 50, S1: 1} | _second({_OF_SERVER: 40}),
+        row("a client's certificate lasts as long as a server's", 50),
+        row("unless more is left of it", 51 + 35 * DAY, {_LEFT: 51}),
+        row("a renewal shows the lifetime", 70, _RENEWED),
+        row("a second renewal shows a shorter one", 60, {_LEFT: lambda ago: {900: 70, 450: 60}.get(ago, 10)}),
+        row("the client is no target any more", 70 + 35 * DAY, _RENEWED, {of("up", "c1"): until(150)}),
+        row("serve has read the certificate", 90, {_LEFT: since(0, 70, 10), _OWN: 90}, _second({_OWN: 80})),
+        seconds=1_200,
+        interval=150,
+        labels={"instance": "c1"},
+    ),
+    *_certificates("NomadCertificateAlmostExpired", DAY, 0.02, severity="critical", seconds=20, interval=20),
+    *_certificates("NomadCertificateExpiring", 14 * DAY, 0.04, seconds=240, interval=120),
+    *table(
+        "OutriderJobsUnwatched",
+        {_SERVE: 1, _judged("NomadJobDown", "f"): 1, C1: until(30, then=0)},
+        row("it is denied", (1, "denied"), {_DENIED: 1}),
+        row("it is denied other data", False, {_DENIED: 0, _DENIED.replace("workload", "nodes"): 1}),
+        row("it has no leader", False, {_blind("no leader"): 1}),
+        row(
+            "it failed, and then had no leader",
+            (1, "no leader"),
+            {_blind("no leader"): since(25), _blind("x"): until(30)},
+        ),
+        row("that was long ago", False, {_blind("no leader"): since(40), _blind("x"): until(45)}),
+        *fresh(_JOBS, ((0, "older release"), False), {_judged("Other"): 1}, value=3),
+        row("it evaluates jobs", False, {_JOBS: 0, _judged("NomadJobDown"): 1}),
+        row("it cannot evaluate jobs without a leader", False, {_JOBS: 0, _blind("no leader"): 1}),
+        row("an older release is denied", (1, "denied"), {_JOBS: 0, _DENIED: 1}),
+        row("it restarts", 0, {_SERVE: until(45, then=0), _DENIED: until(45)}),
+        row("it is dead", False, {_SERVE: until(70, then=0), _DENIED: until(70)}),
+        row("half of the servers are down", False, _UNREACHABLE, {_judged("Other"): 1}),
+        row("a third of the servers is down", 1, _UNREACHABLE, {S3: 1, of("outrider_verdict_quorum_lost", "e"): 0}),
+        row("it reports a lost quorum", False, {_DENIED: 1, of("outrider_verdict_quorum_lost", "e"): 1}),
+        row("the region has its quorum", 1, _CUT_OFF, {_judged("NomadQuorumLost"): until(15), _open("Other"): 1}),
+        row("it no longer evaluates the quorum", False, _CUT_OFF, {_judged("NomadQuorumLost"): until(30)}),
+        *(row(f"{each} is open", False, _CUT_OFF, {_open(each): 1}) for each in _LEADERLESS),
+        seconds=80,
+        labels={"instance": "e"},
+    ),
+    *table(
+        "OutriderJobsSkipped",
+        {_skipped("e", "many"): 3, _skipped("f", "many"): 1, _skipped("g", "few"): 2},
+        row("the process that skips most jobs gives the cause", (3, "many")),
+        labels={"namespace": "n", "reason": "r"},
+    ),
+    *table(
+        "NomadMetricsMissing",
+        given({S1: 1, C1: 1}, servers_up=3, servers_blind=0, servers_quorum=2, leader_signals=0, clients_connected=0)
+        | given(clients_targeted=3, clients_down=0, servers_gone=0, elections=0),
+        row("all is well", False, {_VOTERS: 3}, _second({_VOTERS: 3}), voters_healthy=3, clients_connected=1),
+        row("the servers are no targets", 3, {S1: until(60)}),
+        row("that has not lasted", False, {S1: until(55)}),
+        row("only clients reach the servers", 0, servers_up=0, clients_connected=1),
+        row("nobody reaches them", False, {_judged("Other"): 1}, servers_up=0),
+        row("a server exports nothing", 2, servers_blind=1),
+        row("serve counts more voters", 2, {_VOTERS: until(15, 3, GAP)}, _second({_VOTERS: 2}), servers_up=2),
+        row("its count is old", False, {_VOTERS: until(45, 3, GAP)}, servers_up=2),
+        row("a server died lately", False, {_VOTERS: 3}, servers_up=until(90, 3, then=2)),
+        row("it is unscraped for long", 2, {_VOTERS: 3}, servers_up=until(115, 3, then=2)),
+        row("serve sees a quorum", 0, _UNSCRAPED_SERVERS, {_judged("NomadQuorumLost"): until(15), _open("Other"): 1}),
+        row("serve is gone", False, _UNSCRAPED_SERVERS, {_judged("NomadQuorumLost"): until(45)}),
+        row("serve and Prometheus see a quorum", False, _UNSCRAPED_SERVERS, servers_up=3),
+        *(row(f"{each} is open", False, _UNSCRAPED_SERVERS, {_open(each): 1}) for each in _LEADERLESS),
+        row("a ready client is unscraped", 3, _UNSCRAPED_CLIENT, {_LISTED.replace("c1", "c2"): 1}, servers_gone=1),
+        row("the same after an election", 3, _UNSCRAPED_CLIENT, elections=1),
+        row("the same after the leader died", False, _UNSCRAPED_CLIENT, elections=1, servers_gone=1),
+        row("one process counts it as down", False, _UNSCRAPED_CLIENT, _second({_CLIENTS: 4, _DOWN: 2})),
+        row("one process names it as down", False, _UNSCRAPED_CLIENT, _second({_LISTED: 1})),
+        row("both name it as down", False, _UNSCRAPED_CLIENT, {_LISTED: 1}, _second({_LISTED: 1})),
+        row("it failed lately", False, _UNSCRAPED_CLIENT, {_DEAD: since(90, 0)}),
+        row("it is back", False, _UNSCRAPED_CLIENT, {_DEAD: until(40, 0)}),
+        row("it was drained", False, _UNSCRAPED_CLIENT, clients_down=0, clients_targeted=2),
+        row("the leader counts more voters", 2, servers_up=2, voters_healthy=until(15, 3, GAP)),
+        row("the leader's count is old", False, servers_up=2, voters_healthy=until(45, 3, GAP)),
+        row("the leader is unscraped", 1, servers_up=1, leader_signals=1),
+        row("the leader is scraped", False, servers_up=1, leader_signals=1, failure_tolerance=0),
+        row("a quorum is scraped", False, servers_up=2, leader_signals=1),
+        seconds=120,
+    ),
+    *table(
+        "NomadHeartbeatsMissed",
+        given({_STARTING.replace("initializing", "ready"): 1}, heartbeats_missed=1, clients_gone=0, clients_unheard=0),
+        row("a heartbeat is missed", 1, {_open("Other"): 1, of("outrider_keyring_broken"): 0}),
+        row("none is missed", False, heartbeats_missed=0),
+        row("a client went lately", False, clients_gone=until(200, then=0)),
+        row("a client went long ago", 1, clients_gone=until(400, then=0)),
+        row("another is unheard", 1, clients_gone=1, clients_unheard=since(40, before=0)),
+        row("that has not lasted", False, clients_gone=1, clients_unheard=since(0, before=0)),
+        row("the unheard client is starting", False, {_STARTING: 1}, clients_gone=1, clients_unheard=1),
+        row("the keyring was broken lately", False, {of("outrider_keyring_broken"): until(200, then=0)}),
+        row("the keyring was broken long ago", 1, {of("outrider_keyring_broken"): until(400, then=0)}),
+        *(
+            row(f"{each} was open", False, {_open(f"Nomad{each}"): until(400)})
+            for each in ("ClientDown", "ManyClientsDown", "ZoneDown")
+        ),
+        row("ClientDown was open long ago", 1, {_open("NomadClientDown"): until(640)}),
+        row(
+            "serve may still report it",
+            False,
+            {_judged("NomadClientDown"): until(60)},
+            heartbeats_missed=since(40, before=0),
+        ),
+        row("serve did not report it", 1, {_judged("NomadClientDown"): 1}, heartbeats_missed=since(60, before=0)),
+        row(
+            "serve is gone",
+            1,
+            {_judged("NomadClientDown"): until(100), _judged("Other"): 1},
+            heartbeats_missed=since(0),
+        ),
+        seconds=660,
+        interval=20,
+    ),
+)
