@@ -100,9 +100,8 @@ def build_command(
 ) -> None:
     """Write the configuration of Prometheus, Alertmanager and Grafana, and the runbooks."""
     if (applies or undoes) and (check or not (prometheus or existing)):
-        raise click.UsageError(
-            f"--{'undo' if undoes else 'apply'} needs --merge-prometheus or --merge-alertmanager, and cannot be combined with --check"
-        )
+        problem = "cannot be combined with --check" if check else "needs --merge-prometheus or --merge-alertmanager"
+        raise click.UsageError(f"--{'undo' if undoes else 'apply'} {problem}")
     if (dry_run or no_verify) and not (applies or undoes):
         raise click.UsageError("--dry-run and --no-verify need --apply or --undo")
     with errors_as_sentences(SettingsError):

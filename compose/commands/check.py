@@ -225,6 +225,7 @@ def gathered(
         rules=rule_names(rules),
         settings=settings.rules if settings is not None else None,
         regions_with_exporter=() if settings is None else regions_with_exporter(settings.description),
+        is_test_job_off=settings is not None and not (settings.serve and settings.serve.test_job),
         has_http_discovery=settings is not None and settings.description.discovery is Discovery.HTTP,
         alertmanagers=_asked_alertmanagers(settings),
         pages=pages_of(rules) if settings is not None else (),

@@ -113,7 +113,7 @@ def _understood(name: str, value: str) -> dict[str, Any]:
                 raise ValueError("write the URL of a page")
             return {"runbook": _NOT_IN_URL.sub(lambda found: quote(found[0]), value)}
         case _:
-            raise ValueError(f"there is no such setting; there are {', '.join(SETTINGS)}")
+            raise ValueError(f"this key is unknown, so use one of {', '.join(PREFIX + each for each in SETTINGS)}")
 
 
 SETTINGS = tuple(field.name.removesuffix("_seconds") for field in fields(Owner))

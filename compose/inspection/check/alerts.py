@@ -17,6 +17,7 @@ from compose.inspection.check.silent import has_exporter, silent_alerts
 from compose.inspection.check.targets import answering, selector_of, takes
 from telemetry.catalogue import CATALOGUE, Metric, Presence, Role
 from telemetry.catalogue.comparison import is_made_by, is_required
+from telemetry.catalogue.conditions import TEST_JOB_DENIED, TEST_JOB_FAILED_STEP
 
 _RULED_OUT = "this alert can never fire with your settings in outrider.yaml"
 _NOT_RECEIVED, _NOT_EXPORTED = "the rules do not receive ", "nothing exports "
@@ -118,6 +119,8 @@ class _Lacks:
         entry = CATALOGUE.find(name)
         if entry is None or not entry.metric.exporter & (Role.AGENT | Role.EXPORTER):
             return ""
+        if self._facts.is_test_job_off and entry.metric in (TEST_JOB_FAILED_STEP, TEST_JOB_DENIED):
+            return "`serve.test_job` is not set in outrider.yaml"
         if name in self._lost:
             return f"{_NOT_RECEIVED}{name}"
         if unseen := self._unseen(entry.metric, name, in_part=False):

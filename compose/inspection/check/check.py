@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from compose.inspection.check.facts import Facts
-from compose.inspection.check.remedies import in_a_job
+from compose.inspection.check.remedies import in_a_job, self_managed
 from telemetry.shared.finding import Finding, Weight
 
 
@@ -56,7 +56,7 @@ class Check:
                     place=seen.place,
                     seen=seen.seen,
                     why=seen.why or self.why,
-                    remedy=in_a_job(remedy) if facts.job else remedy,
+                    remedy=in_a_job(remedy) if facts.job else self_managed(remedy),
                     metric=seen.metric,
                 )
 

@@ -1,4 +1,4 @@
-"""Adapts remedies to `outrider deploy`, where the operator does not build, load or start anything by hand; pure."""
+"""Adapts remedies to the way in which Outrider was installed; pure."""
 
 import re
 
@@ -11,6 +11,13 @@ _IN_A_JOB = {
     r"`outrider build[^`]*`.*": "`outrider deploy`.",
     r"send the exporter SIGHUP": "run `outrider deploy`",
 }
+
+
+def self_managed(remedy: str) -> str:
+    """Add a hint if *remedy* has a plain `outrider build`, which does not update a merged configuration."""
+    if "`outrider build`" not in remedy:
+        return remedy
+    return f"{remedy} If you installed with `build --apply`, repeat that whole command."
 
 
 def in_a_job(remedy: str) -> str:

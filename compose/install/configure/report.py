@@ -121,7 +121,8 @@ def next_steps(found: Found, file: Path, *, is_deployed: bool = False) -> Iterat
     if found.prometheus and found.prometheus.backend.get("kind") == Kind.VICTORIAMETRICS.value:
         yield f"note: {RESEND_ADVICE}"
     yield "next:"
-    yield f"  outrider serve -f {named}     # keep this running next to Prometheus"
+    # NOMAD_TOKEN holds the management token that created the read-only one, and would override it.
+    yield f"  {'env -u NOMAD_TOKEN ' if found.token_file else ''}outrider serve -f {named}     # keep this running next to Prometheus"
     yield f"  outrider build -f {named}{merges}{' --apply' if merges else ''}"
     if by_hand:
         yield "  # load generated/rules/nomad.yml into your ruler"

@@ -64,6 +64,14 @@ def test_an_exporter_that_sees_everything():
     assert {"works"} == {text for alert, text in said(facts).items() if alert.startswith("NomadJob")}
 
 
+def test_the_alerts_about_the_test_job_cannot_fire_while_it_is_off():
+    on, off = (said(replace(world(SEEN), is_test_job_off=is_off)) for is_off in (False, True))
+
+    expected = "cannot fire: `serve.test_job` is not set in outrider.yaml"
+    changed = dict(off.items() - on.items())
+    assert {"NomadTestJobFailing": expected, "OutriderTestJobDenied": expected} == changed
+
+
 def test_state_that_is_not_saved_is_a_warning():
     """Every alert still works until the exporter restarts."""
     facts = world(SEEN, series(TASK_FAILURES_TOTAL, 3, task="state"))

@@ -2,6 +2,7 @@
 
 import re
 from contextlib import ExitStack
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
 import pytest
@@ -9,7 +10,7 @@ import pytest
 from compose.alertmanager.api import Alertmanagers
 from compose.alertmanager.notified import Routing
 from compose.inspection.check import report
-from compose.inspection.check.check import looked_at
+from compose.inspection.check.check import Seen, looked_at
 from compose.inspection.check.checks import CHECKS
 from compose.inspection.check.facts import AgentFacts, AlertmanagerFacts, Facts, JobFacts, PrometheusFacts, ScrapeTarget
 from compose.inspection.check.gather import ask_prometheus, last_requests
@@ -40,6 +41,15 @@ def test_a_drained_job_comes_first_and_every_remedy_fits_a_job():
     assert lines[0].endswith("on client c1, which is drained")
     assert ("ERROR    p: dead", True) == (lines[3], "outrider deploy" in lines[5])
     assert [] == [each.name for each in CHECKS if re.search("outrider build|SIGHUP|generated/", in_a_job(each.remedy))]
+
+
+def test_a_remedy_with_a_build_also_fits_a_merged_installation():
+    """A plain `outrider build` leaves the merged rules outdated."""
+    failing = {"subjects": lambda _facts: ["x"], "look": lambda *_: [Seen(Weight.ERROR, "x", "wrong")]}
+
+    findings = [each for check in CHECKS for each in replace(check, **failing).findings(Facts(agents=()))]
+
+    assert {True} == {"`build --apply`" in each.remedy for each in findings if "`outrider build`" in each.remedy}
 
 
 def test_what_would_cost_pages_unnoticed_is_reported():
