@@ -40,7 +40,7 @@ take five minutes longer.
    after 5 minutes if a leader is elected meanwhile. `serve` then checks up to 500 clients itself within 30 s, or 100 s
    behind a firewall; the pages about their jobs wait for Nomad. Allocations on a disconnected client neither open nor end a page.
    A follower that accepts connections but cannot open any counts as healthy.
-4. **Nomad keeps no history of checks.** A check that changes during blindness counts from the next read. OutriderJobsSkipped
+4. **Nomad keeps no history of checks.** If a check changes while `serve` cannot read it, the change counts from the next read. OutriderJobsSkipped
    warns if checks are read too late, or if a job is past a [limit](../operate/size.md#limits).
 5. **Nomad's own actions can end a page:** garbage collection of lost clients or of a job that `auto_revert` stopped, and
    a revert that removes the group, scales it to zero or turns its alerts off. A loss of Nomad's data ends the page about
