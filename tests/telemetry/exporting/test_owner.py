@@ -30,7 +30,7 @@ def test_the_job_goes_before_defaults_and_later_defaults_before_earlier():
         ("team", " ", "the name of a team"),
         ("team", "a\nb", "the name of a team"),
         ("runbook", "https://wiki/a\nb", "the URL of a page"),
-        ("owner", "me", "there are team, severity, runbook, down_after, alerts"),
+        ("owner", "me", "use one of outrider_team, outrider_severity, outrider_runbook, outrider_down_after"),
     ],
 )
 def test_a_value_that_cannot_be_understood_changes_nothing_and_is_named(name, value, wanted):
