@@ -48,17 +48,16 @@ other groups, and their promised times include that delay.
 
 Most of the cost is `outrider-usage`, which reads every allocation. That group runs once a minute and delays no other group.
 The table gives the seconds of one evaluation on Prometheus 3.5 with two shared cores. Prometheus 2.42 needs about twice
-as long. The figures are from a file with 123 rules, so expect a higher cost for the other groups.
+as long.
 To measure your cost, run `OUTRIDER_PROMETHEUS_DIR=FOLDER make bench ONLY=rules` with the folder of your Prometheus.
 
 | clients | allocations | all other groups | `outrider-usage` | mean for each 5 s |
 |---|---|---|---|---|
-| 1,000 | 20,000 | 0.21 | 0.95 | 0.28 |
+| 1,000 | 20,000 | 0.74 | 1.8 | 0.89 |
 
-With 2,500 jobs down for an hour, the expression of NomadJobDown takes 0.3 s of CPU on Prometheus 3.5, and 0.5 s on 2.42.
+With 2,500 jobs down for an hour, the expression of NomadJobDown takes 0.2 s of CPU on Prometheus 3.5, and 0.3 s on 2.42.
 The cost grows with the length of the outage, up to a day. Including the annotations of all 2,500 alerts, an evaluation
-takes 2.9 s on Prometheus 3.5 and 4.9 s on 2.42. `make bench ONLY=job-down` measures both; these figures are from two
-overloaded cores.
+takes 1.7 s on Prometheus 3.5 and 2.2 s on 2.42. `make bench ONLY=job-down` measures both.
 
 The second column of [Recorded series](#recorded-series) shows how many series each rule adds.
 

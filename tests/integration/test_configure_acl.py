@@ -67,6 +67,7 @@ def test_the_created_token_is_private_global_and_made_once(api, local_token, tmp
 
     assert "needs a management token" in denied.output
     assert (1, local_token) == (taken.exit_code, theirs.read_text())
+    assert "env -u NOMAD_TOKEN outrider serve" in created.output
     assert "kept the token" in again.output, created.output + again.output
     [token] = [each for each in api.get("/v1/acl/tokens").value if each["Name"] == "outrider"]
     assert (True, ["outrider"], 0o600) == (token["Global"], token["Policies"], stat.S_IMODE(file.stat().st_mode))
