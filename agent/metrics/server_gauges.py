@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from agent.consensus.engine_parts import POLL_SECONDS_MAX, Timing
 from agent.consensus.replicator import RaftState, ReplicatorStatus, Standing
 from agent.leader.duties import LeaderDuties
+from agent.leader.eval_broker import BrokerStats
 from agent.leader.plan_queue import DEPTH_MAX
 from agent.metrics.job_gauges import SAID_AGAIN_SECONDS, JobGauges
 from agent.model.node import Eligibility, NodeStatus
@@ -166,7 +167,10 @@ class ServerObserver:
 
     def _queues(self) -> None:
         duties, put = self._observed.duties, self._recorder.set
-        stats = duties.broker.stats()
+        stats, waiting = duties.broker.stats(), duties.broker.waiting_seconds(self._clock.monotonic())
+        if self._observed.state().scheduler_config.pause_eval_broker:
+            # Nomad empties a paused broker. Ready evaluations would make the alerts blame the workers.
+            stats, waiting = BrokerStats(0, 0, 0, 0, 0, dict.fromkeys(stats.by_scheduler, (0, 0))), {}
         put(broker.TOTAL_READY, float(stats.ready))
         put(broker.TOTAL_UNACKED, float(stats.unacked))
         put(broker.TOTAL_PENDING, float(stats.pending))
@@ -176,7 +180,7 @@ class ServerObserver:
             if scheduler in broker.SCHEDULER_READY.expansions:
                 put(broker.SCHEDULER_READY, float(ready), (), scheduler)
                 put(broker.SCHEDULER_UNACKED, float(unacked), (), scheduler)
-        for (namespace, job_id), seconds in duties.broker.waiting_seconds(self._clock.monotonic()).items():
+        for (namespace, job_id), seconds in waiting.items():
             put(broker.EVAL_WAITING, seconds, (job_id, namespace))
         blocked = duties.blocked.stats()
         put(broker.BLOCKED_TOTAL_BLOCKED, float(blocked.blocked))

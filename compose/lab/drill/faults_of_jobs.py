@@ -297,7 +297,7 @@ JOB_FAULTS = (
         ),
         setup=Setup.EXPORTER,
         nomad_since="1.8.0",
-        lacks="the `disconnect` block",
+        lacks="`disconnect` block",
     ),
     Fault(
         name="kill-client-exported",

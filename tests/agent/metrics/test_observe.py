@@ -21,6 +21,7 @@ from agent.model.command import RegisterJob, RegisterNode, UpdateNodeStatus
 from agent.model.evaluation import Evaluation
 from agent.model.job import Job, TaskGroup
 from agent.model.node import Eligibility, Node, NodeStatus
+from agent.model.records import SchedulerConfig
 from agent.state.fsm import apply
 from agent.state.store import State
 from telemetry.catalogue import outrider
@@ -301,3 +302,19 @@ async def test_gauges_that_are_0_at_rest_show_a_backlog(monkeypatch):
         "nomad_nomad_blocked_evals_total_escaped": 6,
     }
     assert wanted == {name: scrape.value(name) for name in wanted}
+
+
+@pytest.mark.parametrize(("is_paused", "ready"), [(True, 0), (False, 1)])
+async def test_a_paused_broker_has_no_ready_evaluations(monkeypatch, is_paused, ready):
+    """As on Nomad. Otherwise NomadNoSchedulerWorkers fires beside NomadEvalBrokerPaused."""
+    monkeypatch.setattr(State, "scheduler_config", SchedulerConfig(pause_eval_broker=is_paused))
+    registry = Registry(ManualClock(NOW))
+    observer, duties = observer_of(status(), State, registry)
+    duties.established = True
+    duties.broker.enable()
+    duties.broker.enqueue(Evaluation(id="a", job_id="a", triggered_by="test", type="batch"), NOW)
+
+    await observer.collect()
+
+    scrape = read_exposition(registry.exposition().decode())
+    assert [ready, ready] == [scrape.value(f"nomad_nomad_broker_{each}_ready") for each in ("total", "batch")]
