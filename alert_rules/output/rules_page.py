@@ -53,7 +53,7 @@ To measure your cost, run `OUTRIDER_PROMETHEUS_DIR=FOLDER make bench ONLY=rules`
 
 | clients | allocations | all other groups | `outrider-usage` | mean for each 5 s |
 |---|---|---|---|---|
-| 1,000 | 20,000 | 0.74 | 1.8 | 0.89 |
+| 1,000 | 20,000 | 0.74 to 0.93 | 1.8 to 1.9 | 0.89 to 1.1 |
 
 With 2,500 jobs down for an hour, the expression of NomadJobDown takes 0.2 s of CPU on Prometheus 3.5, and 0.3 s on 2.42.
 The cost grows with the length of the outage, up to a day. Including the annotations of all 2,500 alerts, an evaluation
