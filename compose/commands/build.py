@@ -111,13 +111,13 @@ def build_command(
             return
         if reason := refusal(settings):
             raise SettingsError(f"{file}: {reason}")
-        files = generate.artefacts(settings)
         # Update Alertmanager first, so that it has our routes before the first alert arrives.
         merges = (
             [faithful(existing, lambda: generate.alertmanager_merge(settings, existing, to_teams=not no_team_routes))]
             if existing
             else []
         )
+        files = generate.artefacts(settings)
         merges += [faithful(prometheus, lambda: merged_prometheus(settings, prometheus, files))] if prometheus else []
     if check:
         sys.exit(_check_current(settings, out))
