@@ -21,11 +21,17 @@ MISSING = AlertSpec(
     group=Group.VOTERS,
     why="The alerts about the quorum are blind in five cases: too few scrapes; clients reach servers that Prometheus"
     " does not; Raft series are missing; the leader counts more voters than answer; a leader exists although too"
-    " few servers answer. `serve` also knows of healthy agents that Prometheus cannot scrape.",
+    " few servers answer. `serve` also knows of healthy agents that Prometheus cannot scrape."
+    " If the scrapers die with their hosts, NomadQuorumLost explains the missing scrapes for an hour.",
     expr=f"""
     (outrider:servers_up - outrider:servers_blind)
     and (
-        (outrider:servers_expected unless on (cluster, region) {SCRAPED})
+        (
+          outrider:servers_expected unless on (cluster, region) {SCRAPED}
+          unless on (cluster, region) (
+            outrider_alert{{alert="NomadQuorumLost"}} and on (cluster, region) present_over_time(up{{role="server"}}[1h])
+          )
+        )
       or
         (outrider:clients_connected > 0 and outrider:servers_up == 0)
       or

@@ -23,11 +23,19 @@ _LISTED = Onset(scrapes=1, seconds=_MARKED_SECONDS + 2.0 - 20.0)
 _OR_ZERO = "or 0 * outrider:servers_expected"
 _MANY = "outrider:clients_many"
 
-_DRAINED = """
+_EXCUSED = """
 count by (cluster, region) (
   group by (cluster, region, instance) (
     last_over_time(nomad_client_allocations_running{node_scheduling_eligibility="ineligible"}[$drains])
     or (max_over_time(up{role="server"}[$drains]) == 1 and outrider:client_target_down)
+    or (
+      outrider:client_target_down unless outrider:client_target_down offset $drains
+      and on (cluster, region, instance)
+        label_replace(
+          group by (cluster, region, agent) (present_over_time(outrider_verdict_client_replaced[$drains])),
+          "instance", "$1", "agent", "(.+)"
+        )
+    )
   )
   unless on (cluster, region, instance) last_over_time(up{role="client"}[$window]) == 1
 )
@@ -64,8 +72,9 @@ _LOSS = (
     Recorded(
         recorded.CLIENTS_EXCUSED,
         Group.CLIENTS,
-        f"{greater(_DRAINED, events('nomad_nomad_client_update_drain_count', '$drains'))} {_OR_ZERO}",
-        "An idle client can be gone before a scrape has seen its drain, so the leader's count of drains is read too.",
+        f"{greater(_EXCUSED, events('nomad_nomad_client_update_drain_count', '$drains'))} {_OR_ZERO}",
+        "An idle client can be gone before a scrape has seen its drain, so the leader's count of drains is read too."
+        " Only `serve` can tell that a client was replaced, so its last verdict counts.",
     ),
     Recorded(
         recorded.CLIENTS_LOST,

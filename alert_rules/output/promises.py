@@ -56,8 +56,8 @@ take five minutes longer.
    cluster whose start `serve` did not see. A silence on the first alerts of a shared
    incident delays its other alerts by up to five minutes. If a job moves to a new incident, the "resolved" of the old
    incident can arrive after the new page.
-10. **Without `serve`,** jobs and the keyring are not watched. For 6 minutes after an election, clients that Prometheus
-    cannot scrape then count as lost. On other stacks, a quorum loss of less than a minute can go unreported.
+10. **Without `serve`,** jobs and the keyring are not watched. A client that is replaced without a drain counts as lost.
+    For 6 minutes after an election, so does a client that Prometheus cannot scrape. On other stacks, a quorum loss of less than a minute can go unreported.
     If Prometheus cannot scrape any server, NomadQuorumLost fires even if the region is healthy.
 """
 

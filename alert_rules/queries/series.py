@@ -387,7 +387,7 @@ CLIENTS_BEFORE = _recorded(
 )
 CLIENTS_EXCUSED = _recorded(
     "outrider:clients_excused",
-    "Stopped clients that do not count as lost, because they were recently drained or are also servers.",
+    "Stopped clients that do not count as lost, because they were recently drained or replaced, or are also servers.",
 )
 CLIENTS_LOST = _recorded(
     "outrider:clients_lost",

@@ -65,6 +65,11 @@ CLIENTS_DOWN = exporter_gauge(
     "How many of the clients in `outrider_verdict_clients` are down or disconnected.",
     Unit.COUNT,
 )
+CLIENT_REPLACED = _verdict(
+    "outrider_verdict_client_replaced",
+    "1 for each client that is down and that a new client has replaced; otherwise absent. `agent` is the name of its target.",
+    labels=("agent",),
+)
 
 # The records of alerts.
 

@@ -81,6 +81,8 @@ class Clients:
         self._nodes: NodeCounts | None = None
         self._ready: dict[str, list[str]] = {}
         self.missing: list[ListedClient] = []
+        self.replaced: set[Subject] = set()
+        """The target names of the lost clients that have a replacement."""
 
     def suspects(self) -> dict[str, list[str]]:
         """Return the ready clients of each zone with no responding server.
@@ -142,6 +144,7 @@ class Clients:
         lost = sorted((each for each in nodes.clients if each.node_id in down), key=self._lost_at, reverse=True)
         self._find_replacements(lost, nodes.clients)
         self.missing = [each for each in lost if not self.known[each.node_id].replaced_by]
+        self.replaced = {self._subject(each) for each in lost[:CLIENTS_MAX] if self.known[each.node_id].replaced_by}
         self.signs.ready = nodes.ready
         self.signs.names = {each.node_id: each.name for each in nodes.clients}
         self.signs.drivers = {each[1:3] for each in nodes.unhealthy_drivers}

@@ -710,8 +710,9 @@ groups:
       )
       or 0 * (outrider:zone_down_fallback{cluster="demo"} == 1)
 
-  # Stopped clients that do not count as lost, because they were recently drained or are also servers. An idle client
-  # can be gone before a scrape has seen its drain, so the leader's count of drains is read too.
+  # Stopped clients that do not count as lost, because they were recently drained or replaced, or are also servers. An
+  # idle client can be gone before a scrape has seen its drain, so the leader's count of drains is read too. Only
+  # `serve` can tell that a client was replaced, so its last verdict counts.
   - record: outrider:clients_excused
     expr: |-
       max by (cluster, region) (
@@ -722,6 +723,16 @@ groups:
               or (
                 max_over_time(up{cluster="demo", role="server"}[6m]) == 1
                 and outrider:client_target_down{cluster="demo"}
+              )
+              or (
+                outrider:client_target_down{cluster="demo"}
+                unless outrider:client_target_down{cluster="demo"} offset 6m
+                and on (cluster, region, instance) label_replace(
+                  group by (cluster, region, agent) (
+                    present_over_time(outrider_verdict_client_replaced{cluster="demo"}[6m])
+                  ),
+                  "instance", "$1", "agent", "(.+)"
+                )
               )
             )
             unless on (cluster, region, instance) last_over_time(up{cluster="demo", role="client"}[22s]) == 1
@@ -1747,7 +1758,8 @@ groups:
 
   # The alerts about the quorum are blind in five cases: too few scrapes; clients reach servers that Prometheus does
   # not; Raft series are missing; the leader counts more voters than answer; a leader exists although too few servers
-  # answer. `serve` also knows of healthy agents that Prometheus cannot scrape.
+  # answer. `serve` also knows of healthy agents that Prometheus cannot scrape. If the scrapers die with their hosts,
+  # NomadQuorumLost explains the missing scrapes for an hour.
   - alert: NomadMetricsMissing
     expr: |-
       outrider:servers_up{cluster="demo"} - outrider:servers_blind{cluster="demo"}
@@ -1755,6 +1767,10 @@ groups:
         (
           outrider:servers_expected{cluster="demo"}
           unless on (cluster, region) count_over_time(up{cluster="demo", role="server"}[22s]) > 2
+          unless on (cluster, region) (
+            outrider_alert{cluster="demo", alert="NomadQuorumLost"}
+            and on (cluster, region) present_over_time(up{cluster="demo", role="server"}[1h])
+          )
         )
         or (
           outrider:clients_connected{cluster="demo"} > 0

@@ -118,7 +118,7 @@ class Board:
         self._server_judge = Servers(self.ledger, memory.servers)
         self._client_judge = Clients(self.ledger, self._server_judge, memory.clients)
         self.signs = self._client_judge.signs
-        self._verdicts = VerdictSeries(self.ledger, self._server_judge)
+        self._verdicts = VerdictSeries(self.ledger, self._server_judge, self._client_judge)
         self._clients_answer = Answer.UNCLEAR, now
         self._nodes: tuple[NodeCounts, float] | None = None
         self.client_addresses = memory.client_addresses

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 
 from telemetry.catalogue import verdicts as series
 from telemetry.judging import alerts
-from telemetry.judging.clients import CLIENTS_MAX
+from telemetry.judging.clients import CLIENTS_MAX, Clients
 from telemetry.judging.ledger import Ledger
 from telemetry.judging.records import Subject, listed
 from telemetry.judging.servers import Servers
@@ -29,10 +29,11 @@ _OF_RECORDS = {
 class VerdictSeries:
     """Holds the verdict series of the last evaluation in *samples*."""
 
-    def __init__(self, ledger: Ledger, servers: Servers) -> None:
+    def __init__(self, ledger: Ledger, servers: Servers, clients: Clients) -> None:
         self.samples: list[Sampled] = []
         self._ledger = ledger
         self._servers = servers
+        self._client_judge = clients
         self._unknown_since = math.inf
         self._down_at: dict[tuple[str, str], float] = {}
 
@@ -66,3 +67,5 @@ class VerdictSeries:
         yield Sampled(series.CLIENTS_DOWN, float(len(nodes.down)))
         for client in list(self._down_at)[:CLIENTS_MAX]:
             yield Sampled(series.CLIENT_DOWN, float(client in nodes.down), client)
+        for target in self._client_judge.replaced:
+            yield Sampled(series.CLIENT_REPLACED, 1.0, target)

@@ -7,6 +7,7 @@ _C2 = C1.replace("c1", "c2")
 _DEAD, _DEAD2, _DEAD_SERVER = (each.replace("up", "outrider:client_target_down") for each in (C1, _C2, S1))
 _DRAINED = 'nomad_client_allocations_running{instance="c1",node_scheduling_eligibility="ineligible"}'
 _ELIGIBLE = _DRAINED.replace("ineligible", "eligible")
+_REPLACED = of("outrider_verdict_client_replaced", "e", agent="c1")
 _DRAINS = of("nomad_nomad_client_update_drain_count")
 _ACTIVE, _ELECTED, _PAGE = (
     "outrider:heartbeats_active",
@@ -82,6 +83,12 @@ CASES = (
         row("two were drained", 2, {_DRAINED: 0, _DRAINED.replace("c1", "c3"): 5}),
         *window("the drained client answered", C1, 22, (0, 1), {_DRAINED: 1}),
         *window("a client that is a server answered", S1, 360, (1, 0), {_DEAD_SERVER: 0}, then=0),
+        *window("serve saw it replaced", _REPLACED, 360, (1, 0), {_DEAD: since(355, 0), _DEAD2: since(50, 0)}),
+        row(
+            "both processes see it replaced", 1, {_REPLACED: 1, _REPLACED.replace('"e"', '"f"'): 1, _DEAD: since(50, 0)}
+        ),
+        row("it was replaced long ago", 0, {_REPLACED: 1, _DEAD: since(360, 0)}),
+        row("the replaced client is no target", 0, {_REPLACED: 1, _DEAD: None}),
         *window("two drains", _DRAINS, 360, (2, 0), value=5, then=7),
         row("drains on two servers", 5, {_DRAINS: since(50, 2), _DRAINS.replace("s1", "s2"): since(50, 3)}),
         row("the counter starts again", 1, {_DRAINS: lambda ago: {0: 2, 5: 1}.get(ago, 5)}),

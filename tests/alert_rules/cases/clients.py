@@ -37,7 +37,33 @@ _TWO_LOST = then((4, 26), (2, 114), (4, 21))
 """Two clients stop at 100 s. The leader misses them at 125 s, and has four again at 700 s."""
 _MANY = {"alert": "NomadManyClientsDown", "severity": "critical"}
 
+
+def _replaced(**later: str) -> dict[str, str]:
+    """Return four clients, of which two are replaced at 100 s. `serve` dies at 160 s, and the *later* clients at 250 s."""
+    new = {f'up{{role="client",instance="{name}"}}': "_x20 1x140" for name in ("c5", "c6")}
+    said = {f'outrider_verdict_client_replaced{{agent="{name}"}}': "_x25 1x6 stale" for name in ("c1", "c2")}
+    said['outrider_alert_judged_seconds{alert="NomadManyClientsDown"}'] = "1+5x31 stale"
+    active = then((4, 20), (6, 6), (4, 30), (4 - len(later), 105))
+    # The drain hides the first loss from the fall-back until `serve` is dead.
+    drain = born('nomad_nomad_client_update_drain_count{instance="s1"}', 800, (2, 1))
+    return _four(active, (25, 2), (55, len(later)), c1=_GONE, c2=_GONE, **later) | new | said | drain
+
+
+_LATER = "1x49 0x110"
+
 CASES = (
+    Case(
+        **_MANY,
+        name="two are replaced, then serve and one more die",
+        series=_replaced(c3=_LATER),
+        silent=(280.0, 310.0, 400.0, 440.0, 500.0),
+    ),
+    Case(
+        **_MANY,
+        name="two are replaced, then serve and two more die",
+        series=_replaced(c3=_LATER, c4=_LATER),
+        fires=(fires(290.0),),
+    ),
     *(
         Case(**_MANY, name=name, series=series, fires=(fires(first), fires(690.0)), silent=(115.0, 740.0))
         for name, series, first in (

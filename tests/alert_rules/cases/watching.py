@@ -120,11 +120,22 @@ CASES = (
     ),
     *table(
         "NomadMetricsMissing",
+        given({_open("NomadQuorumLost"): 1}, servers_up=0, servers_blind=0),
+        row("the scrapers have been dead for 50 minutes", False, {S1: until(3_000)}),
+        row("the scrapers have been dead for 65 minutes", 0, {S1: until(3_900)}),
+        seconds=4_200,
+        interval=300,
+    ),
+    *table(
+        "NomadMetricsMissing",
         given({S1: 1, C1: 1}, servers_up=3, servers_blind=0, servers_quorum=2, leader_signals=0, clients_connected=0)
         | given(clients_targeted=3, clients_down=0, servers_gone=0, elections=0),
         row("all is well", False, {_VOTERS: 3}, _second({_VOTERS: 3}), voters_healthy=3, clients_connected=1),
         row("the servers are no targets", 3, {S1: until(60)}),
         row("that has not lasted", False, {S1: until(55)}),
+        row("the scrapers died with the servers", False, {S1: until(60), _open("NomadQuorumLost"): 1}),
+        row("another alert does not explain that", 3, {S1: until(60), _open("Other"): 1}),
+        row("the lost servers were never targets", 3, {S1: None, _open("NomadQuorumLost"): 1}),
         row("only clients reach the servers", 0, servers_up=0, clients_connected=1),
         row("nobody reaches them", False, {_judged("Other"): 1}, servers_up=0),
         row("a server exports nothing", 2, servers_blind=1),

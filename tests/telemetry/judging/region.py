@@ -24,7 +24,7 @@ class Region:
         self.ledger = Ledger(memory.records)
         self.servers = Servers(self.ledger, memory.servers)
         self.clients = Clients(self.ledger, self.servers, memory.clients)
-        self.series = VerdictSeries(self.ledger, self.servers)
+        self.series = VerdictSeries(self.ledger, self.servers, self.clients)
 
     def restart(self):
         self._start(decoded(encoded(Memory(self.ledger.records(), [], self.servers.known, self.clients.known))))

@@ -76,6 +76,14 @@ def test_a_new_client_replaces_one_lost_client_for_good(region):
     assert ([], False, []) == alerts_of(region.listed("e f g", None).wait(60))
 
 
+def test_a_replaced_client_is_exported_until_it_is_back(region):
+    """The fall-back reads this series when `serve` dies."""
+    region.listed("a", "down").listed("e").wait(20).listed("b", "down").restart().wait()
+
+    assert {("a",): 1} == region.of(verdicts.CLIENT_REPLACED)
+    assert {} == region.listed("a b").wait().of(verdicts.CLIENT_REPLACED)
+
+
 def test_a_reinstalled_machine_is_not_down(region):
     """It has a new ID and the same name."""
     assert ([], False, []) == alerts_of(region.listed("a", "down").listed("x", Name="a", NodePool="gpu").wait(60))
