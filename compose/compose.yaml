@@ -115,7 +115,7 @@ services:
 
   prometheus:
     <<: *hardened
-    image: prom/prometheus:v3.5.3
+    image: prom/prometheus:v3.13.2
     command:
       - --config.file=/etc/outrider/prometheus.yml
       - --storage.tsdb.path=/prometheus

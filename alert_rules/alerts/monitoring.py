@@ -87,6 +87,7 @@ NOTIFICATIONS_FAILING = AlertSpec(
     why=(
         "Errors do not count while an Alertmanager is down or has just started, because the other one delivers. If none "
         "does, Prometheus drops alerts. Drops do not count after a restart of Prometheus, which has to find Alertmanager."
+        " Prometheus 3.10 and newer counts drops for each Alertmanager, so all counters must grow at the same time."
     ),
     expr="""
     sum by (instance) (increase(alertmanager_notification_requests_failed_total{role="alertmanager"}[$recent])) >= $failures
@@ -101,7 +102,8 @@ NOTIFICATIONS_FAILING = AlertSpec(
     )
     or
     (
-      sum by (instance) (increase(prometheus_notifications_dropped_total{role="prometheus"}[$recent])) >= $failures
+      min by (instance) (increase(prometheus_notifications_dropped_total{role="prometheus"}[$recent])) >= $failures
+      and max_over_time(min by (instance) (irate(prometheus_notifications_dropped_total[$recent]))[$recent:$scrape]) > 0
       and on (instance)
       process_start_time_seconds{role="prometheus"} == process_start_time_seconds{role="prometheus"} offset $recent
     )

@@ -34,8 +34,9 @@ take five minutes longer.
 1. **A page waits while Prometheus or Alertmanager is down,** and up to 65 s longer. A page about a job also waits while
    `serve`, its token or a leader is missing, and 15 s longer. Only the dead man's switch reports a dead Prometheus or Alertmanager.
 2. **Alertmanager keeps alerts only in memory.** It can resolve a page after 3 minutes without Prometheus, and for a minute after a restart
-   without `{START_DELAY}`. If Prometheus starts during or after that delay, it can take a minute to repeat its
-   alerts. A shared incident can meanwhile omit jobs that are down, or be resolved and then page again. A "resolved" is lost if it is under way when both programs stop.
+   without `{START_DELAY}`. If Prometheus starts during or after that delay, its alerts can be missing when the
+   delay ends. Prometheus before 3.12 sends them a minute after its start. A newer one sends nearly all within 5 s.
+   A shared incident can meanwhile omit jobs that are down, or be resolved and then page again. A "resolved" is lost if it is under way when both programs stop.
 3. **Outrider knows what Nomad reports.** Nomad marks a lost client after 10 to 30 s, later with over 500 clients, and
    after 5 minutes if a leader is elected meanwhile. `serve` then checks up to 500 clients itself within 30 s, or 100 s
    behind a firewall; the pages about their jobs wait for Nomad. Allocations on a disconnected client neither open nor end a page.

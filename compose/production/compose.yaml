@@ -33,7 +33,7 @@ x-consul: &consul
 
 x-prometheus: &prometheus
   <<: *hardened
-  image: prom/prometheus:v3.5.3
+  image: prom/prometheus:v3.13.2
   command: [--config.file=/etc/outrider/prometheus.yml, --storage.tsdb.path=/prometheus, --storage.tsdb.retention.time=30d]
   depends_on: [exporter]
 

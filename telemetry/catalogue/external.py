@@ -86,7 +86,8 @@ PROMETHEUS_NOTIFICATIONS_ALERTMANAGERS_DISCOVERED = _prometheus_gauge(
     "prometheus_notifications_alertmanagers_discovered", "Alertmanagers that alerts are sent to.", Unit.COUNT
 )
 PROMETHEUS_NOTIFICATIONS_DROPPED_TOTAL = _prometheus_total(
-    "prometheus_notifications_dropped_total", "Alerts that never reached an Alertmanager."
+    "prometheus_notifications_dropped_total",
+    "Alerts that never reached an Alertmanager. Prometheus 3.10 adds `alertmanager`.",
 )
 PROMETHEUS_NOTIFICATIONS_ERRORS_TOTAL = _prometheus_total(
     "prometheus_notifications_errors_total",
@@ -94,7 +95,9 @@ PROMETHEUS_NOTIFICATIONS_ERRORS_TOTAL = _prometheus_total(
     labels=("alertmanager",),
 )
 PROMETHEUS_NOTIFICATIONS_QUEUE_LENGTH = _prometheus_gauge(
-    "prometheus_notifications_queue_length", "Alerts that wait to be sent.", Unit.COUNT
+    "prometheus_notifications_queue_length",
+    "Alerts that wait to be sent. Prometheus 3.10 adds `alertmanager`.",
+    Unit.COUNT,
 )
 PROMETHEUS_NOTIFICATIONS_QUEUE_CAPACITY = _prometheus_gauge(
     "prometheus_notifications_queue_capacity",

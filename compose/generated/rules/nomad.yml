@@ -5082,6 +5082,7 @@ groups:
 
   # Errors do not count while an Alertmanager is down or has just started, because the other one delivers. If none does,
   # Prometheus drops alerts. Drops do not count after a restart of Prometheus, which has to find Alertmanager.
+  # Prometheus 3.10 and newer counts drops for each Alertmanager, so all counters must grow at the same time.
   - alert: OutriderNotificationsFailing
     expr: |-
       sum by (instance) (increase(alertmanager_notification_requests_failed_total{job="alertmanager"}[5m])) >= 3
@@ -5097,7 +5098,8 @@ groups:
         )
       )
       or (
-        sum by (instance) (increase(prometheus_notifications_dropped_total{job="prometheus"}[5m])) >= 3
+        min by (instance) (increase(prometheus_notifications_dropped_total{job="prometheus"}[5m])) >= 3
+        and max_over_time(min by (instance) (irate(prometheus_notifications_dropped_total[5m]))[5m:5s]) > 0
         and on (instance) process_start_time_seconds{job="prometheus"}
           == process_start_time_seconds{job="prometheus"} offset 5m
       )

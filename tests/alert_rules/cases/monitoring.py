@@ -28,7 +28,25 @@ _FAILURES = (
     _DROPPED,
 )
 
+
+def _drops(*counts: str) -> dict[str, str]:
+    """Return one counter of drops for each Alertmanager, as Prometheus 3.10 exports them."""
+    series = {_DROPPED.replace("}", f',alertmanager="a{number}"}}'): each for number, each in enumerate(counts)}
+    return series | {_STARTED: flat(1_000, 900)}
+
+
 CASES = (
+    *(
+        Case(
+            alert="OutriderNotificationsFailing", name=name, series=_drops("0x79 6x100", other), alone=True, **expected
+        )
+        for name, other, expected in (
+            ("one of two Alertmanagers restarts", "0x180", {"silent": (410.0, 600.0)}),
+            ("two Alertmanagers restart in turn", "0x83 6x96", {"silent": (410.0, 430.0, 600.0)}),
+            ("only two alerts reach neither Alertmanager", "0x79 2x100", {"silent": (410.0, 600.0)}),
+            ("both Alertmanagers are down", "0x79 6x100", {"fires": (fires(410.0), fires(680.0)), "silent": (720.0,)}),
+        )
+    ),
     *(
         Case(
             alert="OutriderNotificationsFailing",
