@@ -49,7 +49,7 @@ http.server.HTTPServer((os.environ["GF_SERVER_HTTP_ADDR"], int(os.environ["GF_SE
 
 def host_programs(folder):
     """Return the `chroot_env` of a client on which the programs are installed; Grafana is a stand-in."""
-    newest = {name: max(tools.find(name), key=lambda each: each.version) for name in ("prometheus", "alertmanager")}
+    newest = {name: tools.find(name)[-1] for name in ("prometheus", "alertmanager")}
     if is_older(newest["alertmanager"].version, "0.28"):
         sys.exit(f"exec needs Alertmanager 0.28 or newer; name its folder in ${tools.FOLDERS_VARIABLE}")
     programs, grafana = folder / "programs", folder / "grafana/bin/grafana"

@@ -105,7 +105,7 @@ def agent_paths(role, text=None, body=None):
             body["config"]["NodeName"] = "s1"
     return {
         "/v1/agent/self": Answer(json.dumps(body)),
-        "/v1/metrics": Answer(text if text is not None else exposition(role)),
+        "/v1/metrics": Answer(text if text is not None else exposition(role), headers={"Content-Type": "text/plain"}),
         "/v1/agent/members": Answer(json.dumps(golden("agent-members.json"))),
         "/v1/operator/autopilot/health": Answer(json.dumps(golden("operator-autopilot-health.json"))),
         "/v1/operator/raft/configuration": Answer(json.dumps(golden("operator-raft-configuration.json"))),
