@@ -17,9 +17,11 @@ from compose.inspection.check.options import asks_agents
 from compose.inspection.top.facts import Facts
 from compose.inspection.top.gather import TIMEOUT_SECONDS, NobodyAnswered, look
 from compose.inspection.top.view import as_json, screen
+from compose.settings.file import Settings
 from telemetry.apis.nomad_api import ApiSettings, with_overrides
 from telemetry.apis.prometheus_api import Prometheus
 from telemetry.scrape.duration import parse_duration
+from telemetry.shared.address import watcher
 from telemetry.shared.clock import SystemClock
 from telemetry.shared.terminal import printable, say
 
@@ -44,7 +46,12 @@ def _seconds(_context: click.Context, option: click.Parameter, text: str | None)
 
 
 @click.command("top")
-@click.option("--prometheus", metavar="URL", default="", help="Also show firing alerts and the leader's uptime.")
+@click.option(
+    "--prometheus",
+    metavar="URL",
+    default="",
+    help="Also show firing alerts and the leader's uptime. [default: the first Prometheus in the settings]",
+)
 @click.option("--cluster", default="", help="If Prometheus monitors several clusters, show only this cluster's alerts.")
 @click.option("--region", default="", metavar="NAME", help="The region to show. [env: NOMAD_REGION]")
 @click.option(
@@ -93,6 +100,8 @@ def top_command(
         client = Prometheus(prometheus, timeout_seconds=TIMEOUT_SECONDS, credentials=login) if prometheus else None
     except ValueError as error:
         raise click.BadParameter(str(error), param_hint="'--prometheus'") from None
+    if client is None and settings is not None and rules is not None:
+        client = _prometheus_of(settings)
     looked = partial(look, api, asked, client, cluster, SystemClock(), rules)
     console = Console(highlight=False)
     if every_seconds is not None:
@@ -105,6 +114,18 @@ def top_command(
         sys.exit(COULD_NOT_LOOK)
     _print(console, facts, is_json=as_json)
     sys.exit(LED if facts.leader else LEADERLESS)
+
+
+def _prometheus_of(settings: Settings) -> Prometheus | None:
+    # Skip the default address: on the caller's machine, that port may belong to any program.
+    if "prometheus" not in settings.named_watchers or not settings.description.prometheus_servers:
+        return None
+    try:
+        url = watcher(settings.description.prometheus_servers[0]).url
+        return Prometheus(url, timeout_seconds=TIMEOUT_SECONDS, credentials=credentials_for(url, settings))
+    except ValueError as error:
+        note(f"cannot read the alerts: {error}")
+        return None
 
 
 def _print(console: Console, facts: Facts, *, is_json: bool) -> None:

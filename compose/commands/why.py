@@ -115,7 +115,7 @@ def why_command(*, job: str | None, file: Path | None, cluster: str, as_json: bo
     reader = Gatherer(nomad, history, SystemClock().wall)
     try:
         if job is None:
-            answer = _of_cluster(reader, settings, cluster, options["alertmanager"], options["prometheus"])
+            answer = _of_cluster(reader, settings, cluster, options, _source_flags(file, cluster, options))
         else:
             answer = explain(reader.evidence(api.namespace or "default", job), reader.stderr, api.region)
     except CannotExplain as error:
@@ -173,8 +173,16 @@ def _history(url: str, settings: "Settings | None", *, is_named: bool) -> Histor
     )
 
 
+def _source_flags(file: Path | None, cluster: str, options: dict[str, Any]) -> list[str]:
+    """Return the given flags that say where to read. People share the answer, so leave out all credentials."""
+    address = "" if "@" in (options["address"] or "") else options["address"]
+    given = {"-f": file, "--address": address, "--history": options["history"], "--cluster": cluster}
+    flags = [word for flag, value in given.items() if value for word in (flag, str(value))]
+    return [*flags, "--history-over-http"] if options["history_over_http"] else flags
+
+
 def _of_cluster(
-    reader: Gatherer, settings: "Settings | None", cluster: str, alertmanager: str, prometheus: str
+    reader: Gatherer, settings: "Settings | None", cluster: str, options: dict[str, Any], flags: list[str]
 ) -> Answer:
     # Import late: these modules load all rules, which would delay the answer about a job.
     from compose.alertmanager.firing import AlertSources  # noqa: PLC0415
@@ -183,6 +191,7 @@ def _of_cluster(
     from compose.settings.yaml_reader import SettingsError  # noqa: PLC0415
     from telemetry.apis.prometheus_api import Prometheus  # noqa: PLC0415
 
+    alertmanager, prometheus = options["alertmanager"], options["prometheus"]
     alertmanagers, urls = [alertmanager] * bool(alertmanager), [prometheus] * bool(prometheus)
     if settings is not None and not alertmanager and not prometheus:
         # Skip the default addresses: on the caller's machine, those ports may belong to any program.
@@ -197,5 +206,5 @@ def _of_cluster(
         raise CannotExplain(str(error)) from None
     login = settings.deploy.login.credentials() if settings and not alertmanager else None
     return explain_cluster(
-        reader, AlertSources(alertmanagers, clients, cluster, settings.rules if settings else None, login)
+        reader, AlertSources(alertmanagers, clients, cluster, settings.rules if settings else None, login), flags
     )

@@ -408,3 +408,16 @@ def test_the_other_servers_of_the_settings_are_asked(serve, tmp_path, monkeypatc
     monkeypatch.chdir(tmp_path)
 
     assert code == top("--address", "http://127.0.0.1:1", *more).exit_code
+
+
+@pytest.mark.parametrize(("is_listed", "alerts"), [(True, ["NomadCommitSlow"]), (False, None)])
+def test_the_prometheus_of_the_settings_is_asked_about_their_cluster(serve, tmp_path, monkeypatch, is_listed, alerts):
+    url = serve(healthy_paths())
+    prometheus = serve(prometheus_paths([{"alertname": "NomadCommitSlow", "severity": "warning"}]))
+    servers = [{"name": "s1", "address": url[7:] if is_listed else "127.0.0.1:1"}]
+    (tmp_path / "outrider.yaml").write_text(json.dumps({"cluster": "c", "servers": servers, "prometheus": prometheus}))
+    monkeypatch.chdir(tmp_path)
+
+    shown = json.loads(top("--json", "--address", url).stdout)["alerts"]
+
+    assert alerts == (shown and [each["name"] for each in shown])

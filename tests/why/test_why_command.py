@@ -1,6 +1,7 @@
 """`outrider why` against the recorded answers of a Nomad 1.11.3."""
 
 import json
+import shlex
 
 import pytest
 from click.testing import CliRunner
@@ -284,6 +285,19 @@ def test_without_alerts_the_cluster_is_explained_from_nomad(nomad, why):
 
     assert ["no leader", "lost client", "no room"] == [answer["kind"], *(each.split(":")[0] for each in answer["also"])]
     assert "is based only on Nomad's API" in "".join(answer["notes"])
+
+
+def test_the_suggested_command_reads_the_same_sources(nomad, other, why, tmp_path):
+    """NOMAD_ADDR names another cluster, which does not have the job."""
+    show(other, "room")
+    other.lists["/v1/jobs"] = [{"ID": "room", "Type": "service", "JobSummary": recorded()["room"]["summary"]}]
+    (tmp_path / "my file.yaml").write_text(f"cluster: c\nservers: [{{name: s1, address: '{other.url[7:]}'}}]")
+
+    answer = json.loads(why("--json", "-f", "my file.yaml", "--address", other.url, "--token", "secret").output)
+    words = shlex.split(answer["next"][-1])
+
+    assert (True, False) == ("my file.yaml" in words, "secret" in words)
+    assert "Cause    No room: " in why(*words[2:]).output
 
 
 def test_a_token_for_some_namespaces_gets_a_note(nomad, why):

@@ -19,7 +19,7 @@ from telemetry.catalogue import CATALOGUE, Metric, Presence, Role
 from telemetry.catalogue.comparison import is_made_by, is_required
 from telemetry.catalogue.conditions import TEST_JOB_DENIED, TEST_JOB_FAILED_STEP
 
-_RULED_OUT = "this alert can never fire with your settings in outrider.yaml"
+_RULED_OUT = "it does not apply to your `expected_servers`, or to your thresholds under `rules`, in outrider.yaml"
 _NOT_RECEIVED, _NOT_EXPORTED = "the rules do not receive ", "nothing exports "
 _EXPORTER = "the exporter "
 

@@ -49,8 +49,11 @@ class Problem:
     answer: Answer | None = None
 
 
-def explain_cluster(reader: Gatherer, sources: AlertSources) -> Answer:
-    """Return the answer about the region. Raises CannotExplain if neither Nomad nor the alerts can be read."""
+def explain_cluster(reader: Gatherer, sources: AlertSources, flags: Sequence[str] = ()) -> Answer:
+    """Return the answer about the region. Raises CannotExplain if neither Nomad nor the alerts can be read.
+
+    *flags* are added to the `outrider why` command that the answer suggests.
+    """
     notes: list[str] = []
     place = ("-region", reader.nomad.api.region) if reader.nomad.api.region else ()
     try:
@@ -72,7 +75,7 @@ def explain_cluster(reader: Gatherer, sources: AlertSources) -> Answer:
         chosen = keys[:JOBS_MAX] if leader is not None else []
         jobs = dict(zip(chosen, threads.map(lambda key: _job(reader, key, place, notes), chosen), strict=True))
     seen = [*_of_servers(leader, members, region, place), *_of_clients(nodes or [], place)]
-    problems = _ranked(ordered, seen, jobs, place)
+    problems = _ranked(ordered, seen, jobs, (*place, *flags))
     if len(keys) > len(chosen):
         notes.append(
             f"Other jobs that may be in trouble: {_some([f'{key[0]}/{key[1]}' for key in keys[len(chosen) :]])}."
@@ -165,12 +168,12 @@ def _of_clients(nodes: Sequence[Node], place: tuple[str, ...]) -> Iterator[Probl
 
 
 def _ranked(
-    alerts: Sequence[Firing], seen: list[Problem], jobs: dict[_Key, Answer | None], place: tuple[str, ...]
+    alerts: Sequence[Firing], seen: list[Problem], jobs: dict[_Key, Answer | None], flags: tuple[str, ...]
 ) -> list[Problem]:
     """Return all problems, the most likely cause of the others first."""
 
     def of_job(key: _Key, answer: Answer, since: float = 0.0) -> Problem:
-        why = command("outrider", "why", "-namespace", key[0], *place, "--", key[1])
+        why = command("outrider", "why", "-namespace", key[0], *flags, "--", key[1])
         text = f"{key[0]}/{key[1]:.100}: {answer.cause}"
         return Problem(kind=answer.kind, text=text, next=(*answer.next, why), since=since, answer=answer)
 
