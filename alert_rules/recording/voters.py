@@ -16,12 +16,18 @@ VOTER_RULES: list[Recorded] = [
             max by (cluster, region) (nomad_raft_appliedIndex offset $index_age)
             and on (cluster, region, instance) changes(nomad_raft_appliedIndex[$window]) == 0
             and on (cluster, region, instance) outrider:leader_heard
+            unless on (cluster, region, instance) (
+              outrider_raft_log_bytes
+              unless on (cluster, region, instance) irate(nomad_raft_rpc_processHeartbeat_count[$window]) > 0
+              unless on (cluster, region, instance) outrider:leader
+            )
           )
         or
           0 * outrider:servers_expected
         """,
-        why="A server with a full disk still answers heartbeats. Autopilot calls it healthy until it is 250 entries"
-        " behind.",
+        why="A Nomad server with a full disk still answers heartbeats. Autopilot calls it healthy until it is 250 entries"
+        " behind. Outrider's agent, which alone exports the size of its log, stops answering. It is left out, or it"
+        " would count as two lost voters.",
     ),
     Recorded(
         recorded.VOTERS_HEALTHY,

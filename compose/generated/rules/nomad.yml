@@ -1377,8 +1377,9 @@ groups:
         )
       )
 
-  # Servers that receive heartbeats but apply no entries, while the other servers do. A server with a full disk still
-  # answers heartbeats. Autopilot calls it healthy until it is 250 entries behind.
+  # Servers that receive heartbeats but apply no entries, while the other servers do. A Nomad server with a full disk
+  # still answers heartbeats. Autopilot calls it healthy until it is 250 entries behind. Outrider's agent, which alone
+  # exports the size of its log, stops answering. It is left out, or it would count as two lost voters.
   - record: outrider:voters_stuck
     expr: |-
       count by (cluster, region) (
@@ -1388,6 +1389,12 @@ groups:
           )
         and on (cluster, region, instance) changes(nomad_raft_appliedIndex{cluster="demo"}[22s]) == 0
         and on (cluster, region, instance) outrider:leader_heard{cluster="demo"}
+        unless on (cluster, region, instance) (
+          outrider_raft_log_bytes{cluster="demo"}
+          unless on (cluster, region, instance) irate(nomad_raft_rpc_processHeartbeat_count{cluster="demo"}[22s])
+            > 0
+          unless on (cluster, region, instance) outrider:leader{cluster="demo"}
+        )
       )
       or 0 * outrider:servers_expected{cluster="demo"}
 

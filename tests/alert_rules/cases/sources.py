@@ -9,6 +9,7 @@ _CONTACT, _DEQUEUED = of("nomad_raft_leader_lastContact_count"), of("nomad_nomad
 _APPLIED, _SAYS = of("nomad_raft_appliedIndex"), of("outrider_server_has_leader")
 _HEALTHY, _VOTERS, _PEERS = of("outrider:own_voters_healthy"), of("outrider:own_voters"), of("nomad_raft_peers")
 _BEATS = [of("nomad_raft_replication_heartbeat_count", peer_id=peer) for peer in "abc"]
+_LOG, _ANSWERED = of("outrider_raft_log_bytes"), of("nomad_raft_rpc_processHeartbeat_count")
 _DEAD = of("outrider:client_target_down", "c1")
 _DRAINED = of("nomad_client_allocations_running", "c1", node_scheduling_eligibility="ineligible")
 _BLOCKED, _QUEUED = of("nomad_nomad_blocked_evals_total_blocked"), of("nomad_nomad_job_summary_queued")
@@ -80,6 +81,16 @@ CASES = (
         | _on("s2", {_APPLIED: 1})
         | _on("s3", {_APPLIED: 9}),
         *window("a second server had an older index", _APPLIED, 22, (1, 2), then=2),
+    ),
+    *table(
+        "outrider:voters_stuck",
+        {of("outrider:leader_heard"): 1, _LOG: 9, _APPLIED: 1, _LEADER2: 1}
+        | _on("s3", {_APPLIED: 9, _ANSWERED: _GROWS})
+        | _on("s4", {_LOG: 9}),
+        row("our agent stopped answering heartbeats, so it is missed already", 0, {_ANSWERED: 5}),
+        row("our agent led until its disk was full", 0),
+        row("our agent leads", 1, {_LEADER: 1}),
+        *_growing(_ANSWERED, (1, 0)),
     ),
     *table(
         "outrider:voters_healthy",
