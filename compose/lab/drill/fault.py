@@ -247,3 +247,8 @@ def on(sizes: Sequence[int], *arrivals: Arrival) -> dict[int, tuple[Arrival, ...
 def one(*alerts: str, needs_seconds: float = 0.0, at_most: int = 1, region: str = "") -> Arrival:
     """Expect one notification for any of *alerts*."""
     return Arrival(alerts=alerts, needs_seconds=needs_seconds, at_most=at_most, region=region)
+
+
+def temporary(arrival: Arrival) -> Arrival:
+    """Expect *arrival* for a part of a fault that ends by itself, before the drill heals the rest."""
+    return replace(arrival, ends_by_itself=True)

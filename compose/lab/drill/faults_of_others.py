@@ -25,7 +25,19 @@ from compose.lab.drill.actions import (
     Terminate,
 )
 from compose.lab.drill.exporter_actions import BlockHistory, MisdirectExporter, RemoveExporterTarget
-from compose.lab.drill.fault import ALL_SERVERS, FOLLOWER, LEADER, MAJORITY, SIZES, Clients, Fault, Setup, on, one
+from compose.lab.drill.fault import (
+    ALL_SERVERS,
+    FOLLOWER,
+    LEADER,
+    MAJORITY,
+    SIZES,
+    Clients,
+    Fault,
+    Setup,
+    on,
+    one,
+    temporary,
+)
 from compose.lab.drill.faults_of_servers import AT_RISK, AWAY_SECONDS, CLIENTS_DOWN, HEARTBEAT_SECONDS, LOST
 
 _SILENCE_SECONDS = 20.0
@@ -87,7 +99,11 @@ CLIENT_FAULTS = (
         action=Both(
             For(Pause(Clients.ONE), _PAUSED_SECONDS), Delayed(For(Kill(MAJORITY), _PATIENCE_SECONDS), _MINUTE_SECONDS)
         ),
-        arrives=on(_SMALL, CLIENT_DOWN, one("NomadQuorumLost", needs_seconds=_PAUSED_SECONDS + _MINUTE_SECONDS)),
+        arrives=on(
+            _SMALL,
+            temporary(CLIENT_DOWN),
+            temporary(one("NomadQuorumLost", needs_seconds=_PAUSED_SECONDS + _MINUTE_SECONDS)),
+        ),
         lasts_seconds=_MINUTE_SECONDS,
     ),
     Fault(

@@ -39,6 +39,7 @@ from compose.lab.drill.fault import (
     SideEffect,
     on,
     one,
+    temporary,
 )
 from compose.lab.drill.judge import Arrival
 from compose.lab.drill.planned import ReplaceServers, RollingUpgrade
@@ -211,7 +212,7 @@ PAUSED = (
         name="freeze-leader",
         what="The leader stops in its tracks for 70 s and goes on.",
         action=For(Pause(LEADER), _FROZEN_SECONDS),
-        arrives={3: (AT_RISK,), 5: NOTHING},
+        arrives={3: (temporary(AT_RISK),), 5: NOTHING},
         lasts_seconds=_THAWED_SECONDS,
     ),
     Fault(

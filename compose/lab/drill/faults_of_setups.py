@@ -6,7 +6,7 @@ The expected notifications are the same. An agent with both roles is reported as
 from dataclasses import replace
 
 from compose.lab.drill.actions import For, Isolate, Kill
-from compose.lab.drill.fault import MAJORITY, Clients, Fault, Setup, one
+from compose.lab.drill.fault import MAJORITY, Clients, Fault, Setup, one, temporary
 from compose.lab.drill.faults_of_servers import KILLED, LOST, PAUSED
 
 _SHORT_SECONDS = 20.0
@@ -44,7 +44,7 @@ SETUP_FAULTS = (
         name="short-outage-served",
         what="A majority is killed and back after 20 s, and an exporter runs. The leader survives.",
         action=For(Kill(MAJORITY), _SHORT_SECONDS),
-        arrives={3: (LOST,)},
+        arrives={3: (temporary(LOST),)},
         setup=Setup.SERVED,
     ),
     Fault(

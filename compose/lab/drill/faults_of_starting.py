@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 
-from compose.lab.drill.fault import FOLLOWER, Action, Fault, Setup, Stage, on, one
+from compose.lab.drill.fault import FOLLOWER, Action, Fault, Setup, Stage, on, one, temporary
 from compose.lab.drill.faults_of_servers import LOST
 from compose.lab.drill.jobs import NOT_DEPLOYED, TIMEOUT_SECONDS, Body, anywhere, job, with_job, with_task
 from compose.lab.drill.local_stage import NO_MEMORY_LIMIT, local
@@ -212,7 +212,9 @@ STARTING_FAULTS = (
         what="All servers restart while the Vault that protects their keyring is sealed.",
         action=LockKeyring(),
         arrives=on(
-            _SMALL, LOST, one("NomadKeyringBroken", needs_seconds=_POWER_CUT_SECONDS + _RESTART_SECONDS, at_most=2)
+            _SMALL,
+            temporary(LOST),
+            one("NomadKeyringBroken", needs_seconds=_POWER_CUT_SECONDS + _RESTART_SECONDS, at_most=2),
         ),
         setup=Setup.STAND_INS,
         lasts_seconds=_WRONG_BLAME_SECONDS,

@@ -22,7 +22,7 @@ class Grade(Enum):
     UNRESOLVED = "unresolved"
     """The notification arrived, but no "resolved" followed after the fault was healed."""
     UNEXPECTED = "unexpected"
-    """The notification was not expected, or arrived too often."""
+    """The notification was not expected, arrived too often, or was resolved while the fault lasted."""
     MISSING = "missing"
     """The notification did not arrive."""
     SKIPPED = "skipped"
@@ -43,13 +43,14 @@ class Arrival:
 
     *needs_seconds* is how long the fault takes to meet the alert's condition, such as a client's heartbeat TTL.
     *at_most* limits the notifications with new alerts. It exceeds 1 if several subjects may be detected in separate
-    evaluations. An empty *region* means the first region.
+    evaluations. An empty *region* means the first region. *ends_by_itself* allows a "resolved" before the fault is healed.
     """
 
     alerts: tuple[str, ...]
     needs_seconds: float = 0.0
     at_most: int = 1
     region: str = ""
+    ends_by_itself: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -64,6 +65,7 @@ class Expected:
     region: str
     within_seconds: float
     at_most: int
+    ends_by_itself: bool = False
 
 
 class Trace(msgspec.Struct, frozen=True, kw_only=True):
@@ -80,6 +82,10 @@ class Trace(msgspec.Struct, frozen=True, kw_only=True):
     firing_at: float | None = None
     received_at: tuple[float, ...] = ()
     resolved_at: float | None = None
+
+    def is_resolved_before(self, seconds: float) -> bool:
+        """Return whether "resolved" arrived before *seconds*."""
+        return self.resolved_at is not None and self.resolved_at < seconds
 
 
 class Observed(msgspec.Struct, frozen=True, kw_only=True):
@@ -125,6 +131,7 @@ def promised(arrival: Arrival, rules: RuleSet, times: Times, first_region: str) 
         region=arrival.region or first_region,
         within_seconds=promise + arrival.needs_seconds,
         at_most=arrival.at_most,
+        ends_by_itself=arrival.ends_by_itself,
     )
 
 
@@ -144,7 +151,7 @@ def judge(expected: Iterable[Expected], observed: Observed, side_effects: Contai
         trace = received[0] if received else next(iter(found), None)
         if trace is not None:
             del left[trace.alert, trace.region]
-        lines.append(_line(one, trace))
+        lines.append(_line(one, trace, observed.healed_at))
     lines += [_further_line(trace, side_effects) for trace in left.values() if trace.received_at]
     silent = tuple(trace for trace in left.values() if trace.firing_at is not None and not trace.received_at)
     whole = [line.verdict for line in lines]
@@ -160,23 +167,23 @@ def _further_line(trace: Trace, side_effects: Container[str]) -> Line:
     return Line(expected=(), region=trace.region, within_seconds=None, trace=trace, verdict=verdict)
 
 
-def _line(one: Expected, trace: Trace | None) -> Line:
+def _line(one: Expected, trace: Trace | None, healed_at: float) -> Line:
     return Line(
         expected=one.alerts,
         region=one.region,
         within_seconds=one.within_seconds if one.alerts else None,
         trace=trace,
-        verdict=_verdict(one, trace),
+        verdict=_verdict(one, trace, healed_at),
         absent=one.absent,
     )
 
 
-def _verdict(one: Expected, trace: Trace | None) -> Grade:
+def _verdict(one: Expected, trace: Trace | None, healed_at: float) -> Grade:
     if not one.alerts:
         return Grade.OK
     if trace is None or not trace.received_at:
         return Grade.MISSING
-    if len(trace.received_at) > one.at_most:
+    if len(trace.received_at) > one.at_most or (trace.is_resolved_before(healed_at) and not one.ends_by_itself):
         return Grade.UNEXPECTED
     if trace.resolved_at is None:
         return Grade.UNRESOLVED

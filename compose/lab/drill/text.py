@@ -116,6 +116,12 @@ def _notes(run: Run) -> list[str]:
         for line in run.judgement.lines
         if line.verdict is Grade.LATE and line.trace is not None
     ]
+    notes += [
+        f"{line.trace.alert} was resolved before the fault was healed at {seconds(run.healed_at)} s"
+        for line in run.judgement.lines
+        if line.verdict is Grade.UNEXPECTED and line.expected
+        if line.trace is not None and line.trace.is_resolved_before(run.healed_at)
+    ]
     if run.quiet_at is None and run.verdict is not Grade.SKIPPED:
         notes.append("alerts still fired when the wait for their end was over")
     return [*notes, run.note] if run.note else notes

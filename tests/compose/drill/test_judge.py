@@ -15,8 +15,8 @@ from compose.lab.drill.judge import (
 )
 
 
-def expected(*alerts, within=95.0, at_most=1, region="global", absent=()):
-    return Expected(alerts=alerts, absent=absent, region=region, within_seconds=within, at_most=at_most)
+def expected(*alerts, within=95.0, at_most=1, region="global", absent=(), **more):
+    return Expected(alerts=alerts, absent=absent, region=region, within_seconds=within, at_most=at_most, **more)
 
 
 def trace(alert, *received, firing=80.0, resolved=200.0, region="global"):
@@ -41,6 +41,8 @@ def observed(*traces, quiet=260.0):
         ([expected("A")], observed(trace("A", 90.0)), Grade.OK),
         ([expected("A")], observed(trace("A", 95.0 + MACHINE_SECONDS)), Grade.OK),
         ([expected("A")], observed(trace("A", 95.1 + MACHINE_SECONDS)), Grade.LATE),
+        ([expected("A")], observed(trace("A", 90.0, resolved=99.0)), Grade.UNEXPECTED),
+        ([expected("A", ends_by_itself=True)], observed(trace("A", 90.0, resolved=99.0)), Grade.OK),
         ([expected("A")], observed(), Grade.MISSING),
         ([expected("A")], observed(trace("A")), Grade.MISSING),
         ([expected("A")], observed(trace("A", 90.0, resolved=None)), Grade.UNRESOLVED),
