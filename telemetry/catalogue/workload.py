@@ -173,7 +173,8 @@ UNPLACED = _trouble(
 MISSING = _trouble(
     "outrider_job_missing",
     Unit.COUNT,
-    "Desired allocations that are not running or are unusable. Absent during a deployment, drain or replacement."
+    "Desired allocations that are not running or are unusable. Absent during a deployment. Allocations that are"
+    " starting do not count for five minutes."
     " `type` is the job type. `cause` is `client` if the allocations were lost with their client.",
     *_GROUP,
     "type",

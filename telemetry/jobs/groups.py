@@ -18,6 +18,7 @@ from telemetry.nomad.diagnosis import Failure
 from telemetry.nomad.job_bodies import (
     NANOSECONDS,
     Allocation,
+    Deployment,
     DeploymentGroup,
     Evaluation,
     Job,
@@ -73,6 +74,8 @@ class StoredGroup(msgspec.Struct, frozen=True, omit_defaults=True):
     unusable: tuple[tuple[str, str, str], ...] = ()
     floor: int = 0
     """Stored because Nomad keeps only six job versions: it can forget a stop but keep an older failed allocation."""
+    failed: tuple[Deployment, float] | None = None
+    """The job's failed deployment, and when it failed."""
 
 
 @dataclass(slots=True)
@@ -372,8 +375,7 @@ class Group:
             deadline = self.deployment.deadline or self.deployed_at + FIRST_PROGRESS_SECONDS
             if deadline > now:
                 return Change("deployment", deadline)
-        started = [each.standing.created_at for each in self._pending() if each.standing.slot not in self.streaks]
-        deadline = max(started, default=0.0) + REPLACED_SECONDS
+        deadline = max((each.standing.created_at for each in self._starting()), default=0.0) + REPLACED_SECONDS
         if deadline <= now:
             return None
         drained = {each.standing.slot for each in self.members.values() if each.is_migrated}
@@ -387,13 +389,20 @@ class Group:
         return now - self.verdict.since if state.is_paged or state is GroupState.INTERRUPTED else None
 
     def missing(self, now: float) -> int:
-        """Return how many allocations are known to be missing or unusable, or 0 during an ongoing change."""
-        return max(0, self.asked - self.running - self.unknown + len(self.unusable)) if self.change(now) is None else 0
+        """Return how many allocations are known to be missing or unusable, or 0 during a deployment.
+
+        A drain or replacement excuses only the allocations that are starting, so it hides no other loss.
+        """
+        change = self.change(now)
+        if change is not None and change.kind == "deployment":
+            return 0
+        starting = len(self._starting()) if change else 0
+        return max(0, self.asked - self.running - self.unknown - starting + len(self.unusable))
 
     def pending_seconds(self, now: float) -> float:
         """Return the age of the oldest allocation whose main tasks never started, or 0."""
-        waiting = (each.standing for each in self._pending() if not each.standing.has_started)
-        return max((now - each.created_at for each in waiting if each.slot not in self.streaks), default=0.0)
+        waiting = (each.standing for each in self._starting() if not each.standing.has_started)
+        return max((now - each.created_at for each in waiting), default=0.0)
 
     def worst_streak(self) -> Streak | None:
         """Return the longest streak of failures."""
@@ -401,6 +410,10 @@ class Group:
 
     def _pending(self) -> list[Member]:
         return [each for each in self.members.values() if each.is_wanted and each.standing.status == "pending"]
+
+    def _starting(self) -> list[Member]:
+        """Return the pending allocations, except those in a slot that has been failing."""
+        return [each for each in self._pending() if each.standing.slot not in self.streaks]
 
     def _is_emptied_on_purpose(self, members: list[Member]) -> bool:
         """Return whether a drain, `alloc stop` or an autoscaler removed the last allocation of a system job."""

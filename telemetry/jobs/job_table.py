@@ -100,7 +100,7 @@ class JobTable:
             found = list(self._stored.values())
             for key, job in self._jobs.items():
                 if job.saved is None or key in self._restless:
-                    job.saved = [each.stored((*key, name)) for name, each in job.groups.items()]
+                    job.saved = job.stored(key)
                 found += job.saved
             return found
 
@@ -323,7 +323,7 @@ class JobTable:
         self._sizes[key[0]] += known.size
         for name, group in known.groups.items():
             if stored := self._stored.pop((*key, name), None):
-                group.restore(stored)
+                known.restore(stored)
             if vanished := self._vanished.pop((*key, name), None):
                 vanished.hand_over(group)
             if group.spec.registrations:
@@ -335,8 +335,8 @@ class JobTable:
 
     def _skip(self, key: JobKey, skip: Skip) -> None:
         """Stop watching a job. Its verdicts and open alerts stay as they are."""
-        for name, group in self._jobs[key].groups.items() if key in self._jobs else ():
-            self._stored[*key, name] = group.stored((*key, name))
+        for each in self._jobs[key].stored(key) if key in self._jobs else ():
+            self._stored[each.key] = each
         self._forget(key)
         self._left_out[key] = skip
 
@@ -373,7 +373,7 @@ class JobTable:
             if known.runs is not None:
                 known.runs.keep_only(children.get(key[0], ()), present)
             if known.progress is not None and known.progress.deployment.ID not in present:
-                known.forget_deployment()
+                known.deployment_collected(now)
                 self._touch(key)
             for group in known.groups.values():
                 for name, member in group.members.items():

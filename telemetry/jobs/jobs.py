@@ -4,6 +4,8 @@ from collections.abc import Container, Iterable, Iterator
 from dataclasses import dataclass, field
 from functools import lru_cache
 
+from msgspec.structs import replace
+
 from telemetry.catalogue import workload as series
 from telemetry.catalogue.metric import Metric
 from telemetry.jobs.deployments import ENDED, ROLLED_BACK_SECONDS, UNFINISHED, Progress, progressed_at, steps_of
@@ -108,11 +110,30 @@ class Known:
             group.deployment, group.deployed_at = state if is_under_way else None, at
         return True
 
-    def forget_deployment(self) -> None:
-        """Forget the newest deployment after Nomad has garbage-collected it."""
+    def deployment_collected(self, now: float) -> None:
+        """Forget the newest deployment after Nomad has garbage-collected it, unless its failure still counts.
+
+        Nomad 1.11.3 can collect a deployment seconds after it failed.
+        """
+        if (last := self.progress) and last.status == "failed":
+            is_current = last.deployment.JobSpecModifyIndex == self.modified
+            if is_current or (last.reverted_to and now - last.at <= ROLLED_BACK_SECONDS):
+                return
         self.progress = None
         for group in self.groups.values():
             group.deployment = None
+
+    def stored(self, key: JobKey) -> list[StoredGroup]:
+        """Return the state to keep across a restart."""
+        failures = (each for each in (self.progress, self.rolled_back) if each and each.status == "failed")
+        failed = next(((replace(each.deployment, TaskGroups=None), each.at) for each in failures), None)
+        return [replace(group.stored((*key, name)), failed=failed) for name, group in self.groups.items()]
+
+    def restore(self, stored: StoredGroup) -> None:
+        """Restore the saved state of one group, unless the job has been recreated."""
+        self.groups[stored.key[2]].restore(stored)
+        if stored.failed and stored.index >= self.created:
+            self.progress = Progress(*stored.failed)
 
     def look(self, now: float) -> None:
         """Evaluate the job's groups at *now*."""

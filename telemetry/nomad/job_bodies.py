@@ -399,6 +399,8 @@ class Deployment(msgspec.Struct, frozen=True):
     ModifyTime: int = 0
     TaskGroups: dict[str, DeploymentGroup] | None = None
     CreateTime: int = 0
+    JobSpecModifyIndex: int = 0
+    """The `JobModifyIndex` of the job version that it deploys."""
 
 
 class PlacementFailure(msgspec.Struct, frozen=True):

@@ -1,11 +1,19 @@
 """Faults of jobs. These clusters run an exporter, because only it knows which allocations are running."""
 
 from alert_rules.alerts.jobs import SERVICE_FAILING
-from compose.lab.drill.actions import Kill
+from compose.lab.drill.actions import Both, Delayed, Kill
 from compose.lab.drill.fault import Clients, Fault, Setup, on, one
 from compose.lab.drill.faults_of_others import CLIENT_DOWN
 from compose.lab.drill.faults_of_servers import HEARTBEAT_SECONDS
-from compose.lab.drill.job_actions import RUN_SECONDS, BreakWork, Deploy, HangBatch, PauseClientOf, Register
+from compose.lab.drill.job_actions import (
+    RUN_SECONDS,
+    BreakWork,
+    CollectGarbage,
+    Deploy,
+    HangBatch,
+    PauseClientOf,
+    Register,
+)
 from compose.lab.drill.jobs import (
     FAIL,
     NOT_DEPLOYED,
@@ -22,6 +30,7 @@ from compose.lab.drill.jobs import (
     with_task,
 )
 from telemetry.jobs.runs import USUAL_MIN
+from telemetry.nomad.source import LIST_SECONDS
 
 _SMALL = (3,)
 _PATIENCE_SECONDS = 45.0
@@ -170,11 +179,11 @@ JOB_FAULTS = (
     ),
     Fault(
         name="deployment-failed",
-        what="The new version of a job ends with an error.",
-        action=Deploy(_deployed(SLEEP), _deployed(FAIL)),
+        what="The new version of a job ends with an error, and Nomad garbage-collects its deployment.",
+        action=Both(Deploy(_deployed(SLEEP), _deployed(FAIL)), Delayed(CollectGarbage(), _DEPLOYMENT_SECONDS)),
         arrives=on(_SMALL, one("NomadDeploymentFailed", needs_seconds=_DEPLOYMENT_SECONDS)),
         setup=Setup.EXPORTER,
-        lasts_seconds=_PATIENCE_SECONDS,
+        lasts_seconds=LIST_SECONDS + _PATIENCE_SECONDS,
     ),
     Fault(
         name="deployment-stuck",

@@ -76,6 +76,17 @@ def _deploy(stage: Stage, body: Body) -> None:
         raise LocalError(f"{name} is not deployed after {_DEPLOYED_SECONDS:.0f} s: see {here.directory}/logs")
 
 
+class CollectGarbage(Action):
+    """Makes Nomad forget its finished allocations and deployments."""
+
+    def inject(self, stage: Stage) -> None:
+        """Run the garbage collection."""
+        local(stage).jobs.collect_garbage()
+
+    def heal(self, stage: Stage) -> None:
+        """Do nothing."""
+
+
 class BreakWork(Action):
     """Makes every task of the baseline job fail, including after each restart."""
 

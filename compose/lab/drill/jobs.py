@@ -135,6 +135,10 @@ class Jobs:
         for name in sorted(self._names - {but}):
             self.stop(name)
 
+    def collect_garbage(self) -> None:
+        """Run `nomad system gc`; raises ApiFailure if no server accepts the request."""
+        anywhere(self._servers, lambda api: api.put("/v1/system/gc", None))
+
     def is_deployed(self, name: str) -> bool:
         """Return whether the last deployment of a job was successful; raises ApiFailure when no server answers."""
         found = anywhere(self._servers, lambda api: api.get(f"/v1/job/{name}/deployment")).value
