@@ -39,7 +39,7 @@ any of them. A name with braces stands for several metrics, one for each word in
 {reasons}
 
 Nomad also has timers and counters for the routes that the agent refuses, such as those of CSI. They are not listed here.
-`make families` compares the metric families of the agent and of a real Nomad in the same situations.
+`make catalogue` compares the metric families of the agent and of a real Nomad in the same situations.
 
 The **Present** column says when a series exists:
 

@@ -25,7 +25,6 @@ COMPUTING = (
     "tests/compose/test_telling_apart.py",
     "tests/dashboards/test_answers.py",
     "tests/detection/test_recorded_faults.py",
-    "tests/detection/test_simulation",
     "tests/house/",
     "tests/scenarios/",
     "tests/sim/",

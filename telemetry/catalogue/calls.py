@@ -1,6 +1,6 @@
 """The duration of other RPCs by endpoint, and the time that a server takes to apply their Raft commands.
 
-A word in braces names the RPC or the command. Recorded from Nomad 1.11.3 by `make families`.
+A word in braces names the RPC or the command. Recorded from Nomad 1.11.3 by `make catalogue`.
 """
 
 from telemetry.catalogue.metric import Absent, Metric, Role, client_timer, server_timer

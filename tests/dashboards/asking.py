@@ -14,7 +14,7 @@ import requests
 from alert_rules.queries.dialect import SHIPPED_SELECTORS, Dialect
 from alert_rules.queries.promql import resolve
 from alert_rules.queries.series import KNOWN
-from dashboards.panel import Dashboard, Panel, PanelKind, Row, substituted
+from dashboards.panel import Dashboard, Panel, PanelKind, substituted
 from telemetry.catalogue.metric import Presence, Role
 
 RANGE_SECONDS = 120
@@ -44,11 +44,10 @@ class Asked:
 
 @dataclass
 class Asker:
-    """Asks the Prometheus at *url*; *is_ours* says that Outrider's own agents are watched, and not a real Nomad."""
+    """Asks the Prometheus at *url*, which scrapes Outrider's own agents."""
 
     url: str
     scrape_seconds: float
-    is_ours: bool
     found: dict[str, Asked] = field(default_factory=dict)
     _session: requests.Session = field(default_factory=requests.Session)
 
@@ -68,10 +67,8 @@ class Asker:
         values |= {"$namespace": values.get("$namespace", "default"), "${job:regex}": ".*", "${alias:regex}": ""}
         interval = max(4 * self.scrape_seconds, STEP_SECONDS + self.scrape_seconds)
         values["$__rate_interval"] = f"{math.ceil(interval)}s"
-        for row, panel, series in _queries(dashboard):
-            asked = self._asked(
-                dashboard, panel.title, series.expr, is_sure=_is_sure(row, panel, series.expr, self.is_ours)
-            )
+        for panel, series in _queries(dashboard):
+            asked = self._asked(dashboard, panel.title, series.expr, is_sure=_is_sure(panel, series.expr))
             self._query(asked, filled(_SHIPPED.expression(series.expr), values), at, is_range=panel.kind in _TIME_LINES)
         for note in dashboard.notes:
             asked = self._asked(dashboard, note.name, note.expr, is_sure=False)
@@ -143,20 +140,18 @@ def report(found: Mapping[str, Asked]) -> Iterator[str]:
     )
 
 
-def _queries(dashboard: Dashboard) -> Iterator[tuple[Row, Panel, object]]:
+def _queries(dashboard: Dashboard) -> Iterator[tuple[Panel, object]]:
     for row in dashboard.rows:
         for panel in row.panels:
             for series in panel.series:
-                yield row, panel, series
+                yield panel, series
 
 
-def _is_sure(row: Row, panel: Panel, expr: str, is_ours: bool) -> bool:
+def _is_sure(panel: Panel, expr: str) -> bool:
     """Say whether a healthy cluster must answer: its series are always there, and emptiness does not mean health."""
     metrics = [KNOWN.find(name).metric for name in resolve(substituted(expr)).metrics]
-    if row.is_ours and not is_ours:
-        return False
     if any(metric.present not in _SURE for metric in metrics) or _EMPTY_IN_HEALTH.match(panel.when_empty):
         return False
-    is_there = [metric.exported or metric.exporter & (Role.RULE | Role.FOREIGN) or not is_ours for metric in metrics]
+    is_there = [metric.exported or metric.exporter & (Role.RULE | Role.FOREIGN) for metric in metrics]
     # Of the alerts only the Watchdog fires in health, and exporters are not always beside the agents.
     return all(is_there) and "ALERTS" not in expr and not any(metric.exporter is Role.EXPORTER for metric in metrics)

@@ -17,20 +17,18 @@ def test_variables_are_filled_the_longer_name_first():
 
 
 @pytest.mark.parametrize(
-    ("dashboard", "title", "is_ours", "expected"),
+    ("dashboard", "title", "expected"),
     [
-        (RAFT_QUORUM, "Raft log index", True, True),
-        (RAFT_QUORUM, "Raft log index", False, True),
-        (RAFT_QUORUM, "Elections started", True, False),
-        (RAFT_QUORUM, "Raft thread delay", False, False),
-        (CLIENTS_WORK, "Host CPU usage", True, False),
+        (RAFT_QUORUM, "Raft log index", True),
+        (RAFT_QUORUM, "Elections started", False),
+        (CLIENTS_WORK, "Host CPU usage", False),
     ],
 )
-def test_what_a_healthy_cluster_must_answer(dashboard, title, is_ours, expected):
-    """What is always there; not events, not what is configured, and not ours on a real Nomad."""
-    row, panel = next((row, panel) for row in dashboard.rows for panel in row.panels if panel.title == title)
+def test_what_a_healthy_cluster_must_answer(dashboard, title, expected):
+    """What is always there; not events, and not what is configured."""
+    panel = next(panel for row in dashboard.rows for panel in row.panels if panel.title == title)
 
-    assert expected is _is_sure(row, panel, panel.series[0].expr, is_ours)
+    assert expected is _is_sure(panel, panel.series[0].expr)
 
 
 def test_the_report_names_errors_and_what_nothing_answered():

@@ -37,7 +37,7 @@ def prometheus(tmp_path_factory):
 @pytest.fixture(scope="module")
 def asked(prometheus):
     """What it answers to every query."""
-    asker = Asker(prometheus, 1.0, is_ours=True)
+    asker = Asker(prometheus, 1.0)
     with contextlib.closing(asker):
         for dashboard in DASHBOARDS:
             asker.ask(dashboard, "local", "global", time.time())

@@ -6,7 +6,7 @@ from agent.errors import UnknownOutcome
 from dashboards.fleet import FLEET
 from tests.dashboards import live, lived
 from tests.dashboards.asking import Asked, Asker
-from tests.dashboards.live import main, moments, unlived, wrong
+from tests.dashboards.live import moments, unlived, wrong
 from tests.dashboards.lived import Watched, steps
 from tests.telemetry.life.life import Step
 
@@ -101,7 +101,7 @@ FOUND = {
 
 
 def test_refused_queries_and_those_that_are_always_to_have_an_answer_fail():
-    """Of a real Nomad nothing else can be demanded: recordings are of the faults that they are of."""
+    """`NOT_LIVED` excuses neither."""
     assert ["not answered: sure and empty", "refused: refused"] == list(wrong(FOUND))
 
 
@@ -114,7 +114,7 @@ def test_of_our_own_cluster_every_query_must_say_something():
 
 def test_a_prometheus_that_does_not_answer_is_an_error_of_each_query():
     """It is told with the others, and the run ends."""
-    asker = Asker("http://127.0.0.1:9", 5.0, is_ours=True)
+    asker = Asker("http://127.0.0.1:9", 5.0)
 
     asker.ask(FLEET, "local", "global", 1_800_000_000.0)
 
@@ -122,19 +122,11 @@ def test_a_prometheus_that_does_not_answer_is_an_error_of_each_query():
     assert all(each.errors[0].startswith("no answer: ") for each in asker.found.values())
 
 
-def test_recordings_alone_need_a_folder(monkeypatch, capsys):
-    """One sentence says how."""
-    monkeypatch.setattr("tests.dashboards.live.find_or_explain", lambda name: ([name], ""))
-
-    assert 2 == main(["--recorded"])
-    assert "say the folder of the recordings" in capsys.readouterr().err
-
-
 def test_what_takes_too_long_to_ask_fails_and_ends(monkeypatch):
     """It is said how much is left; nothing more is asked."""
     asked = []
     monkeypatch.setattr(live, "ASKING_SECONDS_MAX", -1.0)
-    asker = Asker("", 5.0, is_ours=True)
+    asker = Asker("", 5.0)
     monkeypatch.setattr(asker, "ask", lambda *words: asked.append(words))
 
     said = live._ask(asker, "local", ("global",), (1.0, 2.0))

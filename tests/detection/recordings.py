@@ -1,4 +1,4 @@
-"""Scrapes of a real Nomad under real faults: kept as compact series, turned into samples for promtool, served again.
+"""Scrapes of a real Nomad under real faults: kept as compact series, and turned into samples for promtool.
 
 A recording is a folder, or a `.tar.xz` of one, with a folder for each agent, whose files are named by the time of the
 scrape (`.prom` when it succeeded, `.err` when not), and a `log.txt` with what was done when. Run as a program, this
@@ -63,8 +63,6 @@ class Recording:
     actions: tuple[tuple[float, str], ...]
     roles: dict[str, str]
     series: dict[str, dict[str, Samples]]
-    health: int = 0
-    """How many seconds of health were put before what was recorded."""
 
     @cached_property
     def seconds(self) -> int:
@@ -95,7 +93,6 @@ class Recording:
             fault=None if self.fault is None else self.fault + seconds,
             actions=tuple((time + seconds, what) for time, what in self.actions),
             series=series,
-            health=self.health + seconds,
         )
 
     def begun_at(self, start: float) -> "Recording":
@@ -111,11 +108,11 @@ class Recording:
         }
         return replace(self, start=start, series=series)
 
-    def input_series(self, every: int = 1, region: str = REGION) -> dict[str, Samples]:
+    def input_series(self, every: int = 1) -> dict[str, Samples]:
         """Return what Prometheus has of it after a scrape *every* so many seconds, by selector; time begins at 0."""
         found: dict[str, Samples] = {}
         for agent, columns in self.begun_at(0.0).series.items():
-            target = {"cluster": CLUSTER, "region": region, "role": self.roles[agent], "instance": agent}
+            target = {"cluster": CLUSTER, "region": REGION, "role": self.roles[agent], "instance": agent}
             target["job"] = _JOBS[self.roles[agent]]
             for name, samples in columns.items():
                 found[_selector(name, target)] = samples[::every]
@@ -124,19 +121,6 @@ class Recording:
                 range(0, self.seconds, every)
             )
         return found
-
-    def exposition(self, agent: str, second: int) -> bytes | None:
-        """Return what *agent* answered to a scrape in a second, None when it did not; the last second goes on."""
-        at = min(max(second, 0), self.seconds - 1)
-        columns = self.series[agent]
-        if columns["up"][at] != 1:
-            return None
-        lines = [
-            f"{name} {value!r}\n"
-            for name, samples in columns.items()
-            if name not in {"up", COUNTED} and (value := samples[at]) is not None
-        ]
-        return "".join(lines).encode()
 
 
 def wanted() -> tuple[str, ...]:
@@ -162,44 +146,44 @@ def metrics_of(name: str) -> tuple[str, ...]:
     return tuple(json.loads((DATA / f"{name}.json").read_text(encoding="utf-8"))["metrics"])
 
 
-def read_folder(folder: Path, also: frozenset[str] = frozenset()) -> Iterator[tuple[str, dict[str, object]]]:
+def read_folder(folder: Path) -> Iterator[tuple[str, dict[str, object]]]:
     """Yield the name of each recording below *folder*, and what a file in `data/` holds of it.
 
-    *also* names series that are kept besides. *folder* may be a recording itself. Raises ValueError when there is none.
+    *folder* may be a recording itself. Raises ValueError when there is none.
     """
     if not folder.is_dir():
         raise ValueError(f"{folder} is no folder; name the one that the recordings are in")
     if _is_recording(folder):
-        yield folder.name, make(folder, also)
+        yield folder.name, make(folder)
         return
     found = False
     for path in sorted(folder.iterdir()):
         if _is_recording(path):
             found = True
-            yield path.name, make(path, also)
+            yield path.name, make(path)
         if path.name.endswith(".tar.xz"):
             with tempfile.TemporaryDirectory(prefix="recording-") as scratch:
                 unpack(path, Path(scratch))
                 for inner in sorted(Path(scratch).iterdir()):
                     if _is_recording(inner):
                         found = True
-                        yield inner.name, make(inner, also)
+                        yield inner.name, make(inner)
     if not found:
         raise ValueError(f"{folder} holds no recording: a folder, or .tar.xz, with a folder of *.prom for each agent")
 
 
-def recordings_in(folder: Path, also: frozenset[str] = frozenset()) -> list[Recording]:
-    """Return the recordings below *folder*, with the series that *also* names besides those of rules."""
-    return [_recording(name, content) for name, content in read_folder(folder, also)]
+def recordings_in(folder: Path) -> list[Recording]:
+    """Return the recordings below *folder*."""
+    return [_recording(name, content) for name, content in read_folder(folder)]
 
 
-def make(folder: Path, also: frozenset[str] = frozenset()) -> dict[str, object]:
-    """Return the content of a file in `data/` for the recording in *folder*; *also* names further series to keep."""
+def make(folder: Path) -> dict[str, object]:
+    """Return the content of a file in `data/` for the recording in *folder*."""
     agents = sorted(path for path in folder.iterdir() if any(path.glob("*.prom")))
     scrapes = {agent.name: sorted((*agent.glob("*.prom"), *agent.glob("*.err")), key=_time) for agent in agents}
     start = min(_time(files[0]) for files in scrapes.values())
     seconds = round(max(_time(files[-1]) for files in scrapes.values()) - start) + 1
-    metrics = tuple(sorted({*wanted(), *also}))
+    metrics = wanted()
     series: dict[str, str] = {}
     roles: dict[str, str] = {}
     for agent, files in scrapes.items():

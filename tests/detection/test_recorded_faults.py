@@ -9,27 +9,29 @@ from alert_rules.rule_set import rule_set
 from telemetry.catalogue.metric import Unit
 from tests.alert_rules.timeline import PROOF, SHIPPED, evaluate, settings
 from tests.detection import recordings
-from tests.detection.expectations import BACKGROUND, EXPECTED, Expected, Heard, Judged, Verdict, judge
 from tests.detection.recordings import COUNTED, load, metrics_of, read_folder, recordings_in, wanted, written
 from tests.tools import find_or_explain
 
 PROMTOOLS, ABSENT = find_or_explain("promtool")
 INTERVALS = {"1s": PROOF, "5s": SHIPPED}
-REPLAYED = "iia-quorum-lost-kill-2-followers"
-"""Real programs are told of it each second by test_replay_to_receiver."""
+EXPECTED = {
+    "i-kill-leader": "NomadQuorumAtRisk",  # dead for 82 s
+    "iia-quorum-lost-kill-2-followers": "NomadQuorumLost",  # for 59 s
+    "iib-quorum-lost-kill-leader-and-follower": "NomadQuorumLost",  # for 70 s
+    "iii-kill-client": "NomadClientDown",  # dead for 64 s
+}
+BACKGROUND = {"NomadEvaluationsBlocked", "NomadCommitSlow"}
+"""True throughout the recordings: one job cannot be placed, and the mean commit takes 13 to 24 ms."""
+STEP_SECONDS = 1.0
+"""The resolution of a recording."""
 RULES = rule_set(settings())
 STALE = "stale: run python -m tests.detection.recordings on the folder of the recordings"
 
 
 @pytest.mark.slow
 @pytest.mark.skipif(not PROMTOOLS, reason=ABSENT)
-@pytest.mark.parametrize(
-    ("name", "interval"),
-    [
-        *((name, "5s") for name in EXPECTED),
-        *(pytest.param(name, "1s", marks=pytest.mark.proof) for name in EXPECTED if name != REPLAYED),
-    ],
-)
+@pytest.mark.parametrize("interval", ["5s", pytest.param("1s", marks=pytest.mark.proof)])
+@pytest.mark.parametrize("name", EXPECTED)
 def test_a_recorded_fault_is_notified_in_time_and_alone(tmp_path, name, interval):
     """What a receiver hears of a real fault is what it should, within the promise."""
     times, promtool = INTERVALS[interval], PROMTOOLS[0 if interval == "5s" else -1]
@@ -38,10 +40,9 @@ def test_a_recorded_fault_is_notified_in_time_and_alone(tmp_path, name, interval
     series = recording.input_series(int(times.scrape_interval_seconds))
     course = evaluate(promtool, tmp_path, series, settings(len(recording.servers), times))
 
-    heard = [Heard(alert, at - recording.fault, {}) for alert, at in course.notified().items()]
-    judged = judge(EXPECTED[name], heard, RULES, times, BACKGROUND)
-    print(f"{name} {interval} {promtool}: {judged}")
-    assert [] == [each for each in judged if not each.verdict.is_good]
+    alert, notified = EXPECTED[name], course.notified()
+    assert {alert} == notified.keys() - BACKGROUND
+    assert 0 <= notified[alert] - recording.fault <= RULES.alert(alert).promised_seconds(times) + STEP_SECONDS
 
 
 def test_every_recording_says_what_is_expected_of_it():
@@ -239,45 +240,3 @@ def test_health_is_put_before_a_recording():
     ]
     assert [None] * 8 == longer.series["s1"]["nomad_raft_state_leader"]
     assert (7.2, ((7.2, "sent SIGKILL to s1"),), 996.0) == (longer.fault, longer.actions, longer.start)
-
-
-PROMISED = RULES.alert("NomadClientDown").promised_seconds(SHIPPED)
-
-
-@pytest.mark.parametrize(
-    ("heard", "verdicts"),
-    [
-        ([("NomadClientDown", PROMISED - 1)], [("NomadClientDown", Verdict.IN_TIME)]),
-        ([("NomadClientDown", PROMISED + 2)], [("NomadClientDown", Verdict.LATE)]),
-        ([("NomadClientDown", -1.0)], [("NomadClientDown", Verdict.UNEXPECTED)]),
-        ([], [("NomadClientDown", Verdict.MISSING)]),
-        (
-            [("NomadServerDown", 5.0), ("NomadClientDown", PROMISED), ("NomadCommitSlow", -20.0)],
-            [
-                ("NomadClientDown", Verdict.IN_TIME),
-                ("NomadCommitSlow", Verdict.BACKGROUND),
-                ("NomadServerDown", Verdict.UNEXPECTED),
-            ],
-        ),
-    ],
-)
-def test_what_is_heard_is_judged(heard, verdicts):
-    """In time, late, missing, background of the recordings, or unexpected; before the fault nothing is expected."""
-    judged = judge(
-        [Expected("NomadClientDown")],
-        [Heard(alert, after, {}) for alert, after in heard],
-        RULES,
-        SHIPPED,
-        BACKGROUND,
-    )
-
-    assert verdicts == [(each.alert, each.verdict) for each in judged]
-
-
-def test_the_promise_begins_with_the_condition():
-    """What a fault causes later is promised from then on."""
-    after = PROMISED + 25
-
-    judged = judge([Expected("NomadClientDown", 30.0)], [Heard("NomadClientDown", after, {})], RULES, SHIPPED, {})
-
-    assert [Judged("NomadClientDown", Verdict.IN_TIME, after, PROMISED + 30)] == judged

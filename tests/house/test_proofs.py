@@ -1,84 +1,88 @@
-"""`make proofs` runs what it is asked for, and reports every proof that did not pass."""
+"""`make gate` reports every step that did not pass, and goes on where it stopped. No proof is forgotten."""
 
 import re
+import subprocess
 from pathlib import Path
 
 import pytest
 
-from tests import proofs
+from compose.lab.drill.matrix import find
+from tests import gate
 
 ROOT = Path(__file__).parents[2]
-TARGETS = """\
-needs-moon:
-\t@echo "cannot run: it needs the moon"; exit 1
-good: ## Passes.
-\t@echo "$(ONLY)$(ARGS)7 of 7"
-bad: ## Fails.
-\t@echo "a write was lost"; exit 1
-lunar: needs-moon ## Cannot run.
-\t@echo fine
-endless: ## Hangs.
-\t@echo waiting; sleep 60
-"""
+RECIPES = {
+    "good": 'echo "$(ONLY)$(ARGS)7 of 7"',
+    "bad": 'echo "a write was lost"; exit 1',
+    "known": 'echo "limit: a late page"',
+    "lunar": 'echo "cannot run: it needs the moon"; exit 1',
+}
 NOT_PROOFS = {
     "tests.agent.client.agent_process", "tests.agent.rpc.server_process", "tests.hostile.trapped",
     "tests.jobs.test_bridge", "tests.releases.stored_jobs",
-    "tests.compatibility.record", "tests.detection.recorded_runs", "tests.detection.recordings", "tests.jobs.runs",
+    "tests.compatibility.record", "tests.detection.recordings", "tests.jobs.runs",
     "tests.telemetry.exporting.cron_questions", "tests.alert_rules.nomad_commands",
 }  # fmt: skip
 """Programs that a test starts, and programs that record test data."""
 
 
 @pytest.fixture
-def run(tmp_path, capsys):
-    """Return a function that runs the proofs of `TARGETS`, and returns the exit code and the table's rows by proof."""
-    (tmp_path / "tests").mkdir()
-    (tmp_path / "tests/proofs.mk").write_text(TARGETS)
-    (tmp_path / "Makefile").write_text("include tests/proofs.mk\n")
+def run(tmp_path, capsys, monkeypatch):
+    """Return a function that runs a gate, and returns its exit code, the steps that ran, and the table's rows."""
+    monkeypatch.chdir(tmp_path)
+    gate.PAGE.parent.mkdir(parents=True)
+    for command in ("git init -q", "git -c user.name=a -c user.email=a@example.com commit -q --allow-empty -m a"):
+        subprocess.run(command.split(), check=True)
 
-    def run(*arguments, limit_seconds=60):
-        code = proofs.main(arguments, tmp_path, limit_seconds)
-        rows = [re.split(r"  +", line) for line in capsys.readouterr().out.splitlines()]
-        return code, {row[0]: (row[1], row[-1]) for row in rows if len(row) > 1 and row[0] != "proof"}
+    def run(*names, recipes=RECIPES, minutes=10):
+        Path("Makefile").write_text("".join(f"{name}:\n\t@{recipe}\n" for name, recipe in recipes.items()))
+        code = gate.main(names, [gate.Step("all", name, 1, name) for name in recipes], minutes)
+        out = capsys.readouterr().out
+        rows = [re.split(r" *\| *", line) for line in out.splitlines() if line.startswith("|")][2:]
+        return code, re.findall(r"^(\w+): make", out, re.MULTILINE), [(row[2], row[5]) for row in rows]
 
     return run
 
 
-def test_a_failure_stops_no_other_proof(run):
-    """The table has each result with its reason."""
-    expected = {"bad": ("FAILED", "a write was lost"), "lunar": ("cannot run", "it needs the moon")}
+def test_a_failure_stops_no_other_step_and_reaches_the_scoreboard(run, monkeypatch):
+    monkeypatch.setenv("MAKEFLAGS", " -- ONLY=all ARGS=x")
+    rows = [
+        ("ok", "7 of 7"),
+        ("FAILED", "a write was lost"),
+        ("limit", "a late page"),
+        ("cannot run", "it needs the moon"),
+    ]
 
-    assert (1, expected | {"good": ("passed", "7 of 7")}) == run("bad,lunar", "good")
-
-
-@pytest.mark.parametrize(("name", "code"), [("good", 0), ("bad", 1), ("lunar", 1), ("godo", 2)])
-def test_only_a_proof_that_passed_is_a_success(run, name, code):
-    """A proof that cannot run has proved nothing."""
-    assert code == run(name)[0]
-
-
-def test_the_choice_of_proofs_does_not_reach_a_proof(run, monkeypatch):
-    """`make proofs ONLY=drill` must not become `make drill ONLY=drill`."""
-    monkeypatch.setenv("MAKEFLAGS", " -- ONLY=good ARGS=x")
-
-    assert (0, {"good": ("passed", "7 of 7")}) == run("good")
+    assert (1, list(RECIPES), rows) == run("all")
+    assert "a write was lost" in gate.PAGE.read_text()
 
 
-def test_a_proof_that_hangs_is_stopped(run):
-    """It counts as not passed."""
-    code, rows = run("endless", limit_seconds=0.2)
-
-    assert (1, "stopped") == (code, rows["endless"][0])
+@pytest.mark.parametrize(("name", "code"), [("good,known", 0), ("bad", 1), ("lunar", 1), ("godo", 2)])
+def test_a_part_has_its_own_exit_code_and_leaves_the_scoreboard_alone(run, name, code):
+    assert (code, False) == (run(name)[0], gate.PAGE.exists())
 
 
-def test_the_list_has_the_last_result_of_each_proof(run):
-    """A proof that nobody ran stands out."""
-    run("bad")
+def test_the_gate_goes_on_where_it_stopped_unless_the_code_changed(run):
+    run("good bad lunar")
 
-    code, rows = run("--list")
+    assert (1, ["known", "lunar"]) == run()[:2]
+    assert ["good"] == run("good")[1]
+    Path("new.py").touch()
+    assert list(RECIPES) == run()[1]
 
-    assert (0, ["good", "bad", "lunar", "endless"]) == (code, list(rows))
-    assert (("FAILED", "Fails."), ("never run", "Passes.")) == (rows["bad"], rows["good"])
+
+def test_the_gate_ends_when_its_time_is_up(run):
+    code, _, rows = run(recipes={"endless": "sleep 20", "good": "true"}, minutes=gate.STOP_SECONDS / 60 + 0.005)
+
+    assert (1, ["FAILED", "not run"]) == (code, [outcome for outcome, _ in rows])
+
+
+def test_the_gate_names_real_faults_and_the_manual_says_when_to_run_each_other_proof():
+    proofs = set(re.findall(r"^([a-z-]+):.* ## ", (ROOT / "tests/proofs.mk").read_text(), re.MULTILINE))
+    commands = " ".join(step.command for step in gate.STEPS)
+    table = (ROOT / "docs/contributing/tests.md").read_text().partition("| after a change of |")[2].partition("\n\n")[0]
+
+    assert all(find(name) for names in re.findall(r"ONLY='(.*?)'", commands) for name in names.split())
+    assert proofs - set(commands.split()) <= set(re.findall(r"`make ([a-z-]+)", table)) <= proofs
 
 
 def test_every_program_among_the_tests_has_a_command():

@@ -26,17 +26,9 @@ class Pace(Enum):
     """Ours by default: a killed leader is replaced in 0.1 to 0.3 s, a silent one in 1 s."""
     SLOW = (Timing().scaled(4), 4)
     """Ours with `raft_multiplier = 4`."""
-    NOMAD = (Timing(election_min_seconds=2.0, election_max_seconds=4.0, hurry_seconds=(2.0, 4.0)), 4)
-    """As a real Nomad was seen: contacts several times a second, a lease of half a second, fail-overs of 2 to 4 s,
-    and no hurry when a connection is closed."""
 
     def __init__(self, timing, multiplier):
         self.timing, self.multiplier = timing, multiplier
-
-    @property
-    def election_seconds(self):
-        """How long a follower waits for its leader at most."""
-        return self.timing.election_max_seconds
 
 
 class ClusterWorld(RaftWorld):

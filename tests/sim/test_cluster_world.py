@@ -9,7 +9,6 @@ from agent.errors import UnknownOutcome, Unreachable
 from agent.leader.heartbeats import HeartbeatSettings
 from agent.rpc import methods as m
 from tests.sim.cluster_world import ClusterWorld, Pace
-from tests.sim.scrapes import Outcome, Scrapes
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(60)]
 SETTINGS = HeartbeatSettings()
@@ -43,12 +42,10 @@ def test_a_healthy_cluster_exports_what_a_real_one_does(make_world, size):
     assert (1, 1) == (leader["outrider_server_is_leader"], follower["outrider_server_has_leader"])
 
 
-@pytest.mark.parametrize(
-    ("pace", "least", "most"), [(Pace.QUICK, 0.05, 1.5), (Pace.SLOW, 0.2, 5.0), (Pace.NOMAD, 2.0, 8.0)]
-)
+@pytest.mark.parametrize(("pace", "least", "most"), [(Pace.QUICK, 0.05, 1.5), (Pace.SLOW, 0.2, 5.0)])
 @pytest.mark.parametrize("seed", range(4))
 def test_a_killed_leader_is_replaced(make_world, seed, pace, least, most):
-    """Another server takes up the duties: quickly, or as a Nomad after 2 to 4 s and perhaps a split vote."""
+    """Another server takes up the duties, later with a higher `raft_multiplier`."""
     world = make_world(seed, pace=pace)
 
     world.kill(world.leads().name)
@@ -201,28 +198,6 @@ def test_a_link_may_be_cut_one_way(make_world):
 
     assert [(UnknownOutcome, 2.0)] == seen
     assert 2 == values(world, world.leads().name)["nomad_nomad_heartbeat_active"]
-
-
-def test_a_scrape_meets_what_became_of_the_process(make_world):
-    """
-    A running agent answers, a paused one hangs, a dead one refuses; columns hold None while nothing is exposed. Values are
-    kept at wanted moments, and where a stopped process goes on, for a scrape may have waited for it.
-    """
-    world = make_world()
-    every = Scrapes(world, {"nomad_raft_appliedIndex"})
-    some = Scrapes(world, {"nomad_raft_appliedIndex"}, wanted=lambda name, moment: moment == 1)
-    name = followers(world)[0]
-    for change in (None, None, world.pause, world.resume, world.kill):
-        if change is not None:
-            change(name)
-        every.run(0.25)
-        some.run(0.25)
-
-    outcomes = [Outcome.ANSWERS, Outcome.ANSWERS, Outcome.HANGS, Outcome.ANSWERS, Outcome.REFUSES]
-    for scrapes, kept in ((every, [0, 1, 3]), (some, [1, 3])):
-        assert outcomes == scrapes.outcomes[name]
-        [column] = scrapes.columns[name].values()
-        assert kept == [moment for moment, value in enumerate(column) if value is not None]
 
 
 def everything_exported(seed):

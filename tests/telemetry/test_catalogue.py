@@ -23,6 +23,7 @@ from telemetry.catalogue import (
     outrider,
     raft,
 )
+from telemetry.catalogue.deviations import DEVIATIONS
 from telemetry.shared.scraped import read_exposition
 
 GOLDEN = Path(__file__).parent.parent / "golden" / "nomad-2.0.5"
@@ -166,3 +167,23 @@ def test_every_constant_is_in_the_catalogue():
 def test_what_an_older_nomad_exports_about_its_first_key_is_known(name):
     """Nomad 1.4 to 1.7 export these in a cluster's first minute; `check catalogue` must not report them."""
     assert CATALOGUE.find(f"nomad_nomad_{name}") is not None
+
+
+def test_deviations_are_of_what_both_export():
+    """What the agent does not export needs no deviation."""
+    metrics = [metric for each in DEVIATIONS for metric in each.metrics]
+
+    assert [] == [metric.name for metric in metrics if not metric.exported or not metric.name.startswith("nomad_")]
+    assert len(metrics) == len(set(metrics))
+    assert all((find(metric.names[0]) or find(f"{metric.names[0]}_count")).metric is metric for metric in metrics)
+
+
+def test_our_agent_exports_most_names_of_a_real_nomad():
+    """At least 240 of the 318 recorded names, and none of the `_core` scheduler, which our agent lacks."""
+    names = [name for name in NAMES if name.startswith("nomad_")]
+
+    ours = [name for name in names if (entry := find(name)) and name in entry.metric.exported_names]
+
+    assert 318 == len(names)
+    assert 240 <= len(ours)
+    assert [] == [name for name in ours if "__core" in name]

@@ -1,4 +1,4 @@
-"""What a dev agent exports after the requests of `families`. `make families` makes the same requests to a real Nomad."""
+"""What a dev agent exports after the requests of `families`. `make catalogue` makes the same requests to a real Nomad."""
 
 import time
 
