@@ -146,10 +146,10 @@ def test_a_typed_block_registers_as_its_plain_data_does():
     assert data == typed
 
 
-WITH_TYPED_BLOCKS = pytest.param("df76fb2c", marks=pytest.mark.slow)
+WITH_TYPED_BLOCKS = [pytest.param(commit, marks=pytest.mark.slow) for commit in ("df76fb2c", "d34599e1")]
 
 
-@pytest.fixture(scope="module", params=["28eb2f2", "6adc53b", WITH_TYPED_BLOCKS])
+@pytest.fixture(scope="module", params=["28eb2f2", "6adc53b", *WITH_TYPED_BLOCKS])
 def written(request, tmp_path_factory):
     """Return a folder that a release has filled with jobs. Some were posted twice, and some have several versions."""
     folder, rng = tmp_path_factory.mktemp(request.param), random.Random(7)
@@ -185,7 +185,7 @@ def test_what_a_release_stored_opens_whole(written):
     )
 
 
-@pytest.mark.parametrize("written", ["6adc53b", WITH_TYPED_BLOCKS], indirect=True)
+@pytest.mark.parametrize("written", ["6adc53b", *WITH_TYPED_BLOCKS], indirect=True)
 def test_a_job_that_is_posted_again_after_the_upgrade_has_no_new_version(written):
     """Registration stores the same data as the release did."""
     jobs = snapshot.load((written / "snapshot").read_bytes()).jobs_by_key
