@@ -9,11 +9,12 @@ from typing import Any
 from alert_rules.alerts import BY_NAME, SPECS, causes_first, inhibitions
 from alert_rules.alerts.monitoring import DEAD_MANS_SWITCH, RULES_FAILING
 from alert_rules.choices.backend import Kind
-from alert_rules.choices.settings import Choice, RuleSettings, Severity
+from alert_rules.choices.settings import Choice, RuleSettings, Severity, Times
 from alert_rules.model import budget
 from alert_rules.model.groups import RULES_MAX, Group
 from alert_rules.model.rule_types import AlertRule, Part, RecordingRule, RuleError
 from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec
+from alert_rules.promised import PROMISES
 from alert_rules.queries.printing import printed
 from alert_rules.queries.promql import resolve
 from alert_rules.queries.rewriting import has_range_below, widened
@@ -84,6 +85,26 @@ def rule_set(settings: RuleSettings) -> RuleSet:
     return RuleSet(recording=tuple(recording), alerts=(*promised, DEAD_MANS_SWITCH.rule(settings, 0.0)))
 
 
+def computed_seconds(rule: AlertRule, times: Times) -> float:
+    """Return the longest time that *rule* can take, including its `for`."""
+    return rule.promised_seconds(times) + rule.stated_seconds
+
+
+def deadline_seconds(rule: AlertRule, settings: RuleSettings) -> float:
+    """Return the promised time of *rule*, plus the time that *settings* add to the defaults."""
+    has_serve = settings.has_serve or settings.needs_verdicts
+    defaults = RuleSettings(cluster=settings.cluster, regions=settings.regions, has_serve=has_serve)
+    by_default = computed_seconds(rule_set(defaults).alert(rule.alert), defaults.times)
+    servers = max(region.expected_servers for region in settings.regions)
+    promise = PROMISES[rule.alert].of(servers=servers, has_serve=has_serve)
+    return promise + computed_seconds(rule, settings.times) - by_default
+
+
+def reliable_seconds(rule: AlertRule, settings: RuleSettings) -> float:
+    """Return the time to show an operator: the deadline, or the computed time if the rule can miss the deadline."""
+    return max(deadline_seconds(rule, settings), computed_seconds(rule, settings.times))
+
+
 def _is_built(spec: AlertSpec, settings: RuleSettings) -> bool:
     has_metrics = spec is not RULES_FAILING or settings.backend.kind is Kind.PROMETHEUS
     return has_metrics and settings.choices.get(spec.alert, Choice()).enabled
@@ -95,7 +116,8 @@ def _as_served(rule: AlertRule, settings: RuleSettings) -> AlertRule:
         return rule
     spec, chosen = BY_NAME[rule.alert], settings.choices.get(rule.alert, Choice()).hold_seconds
     hold = spec.hold_seconds if chosen is None else chosen
-    return replace(rule, onset=spec.onset_with(settings, has_serve=True), hold_seconds=hold)
+    skips = spec.judged is not None and spec.judged.skips_group_wait
+    return replace(rule, onset=spec.onset_with(settings, has_serve=True), hold_seconds=hold, skips_group_wait=skips)
 
 
 def _outlasting_seconds(spec: AlertSpec) -> float:

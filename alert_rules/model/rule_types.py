@@ -99,6 +99,7 @@ class AlertRule:
     """Whether `outrider serve` decides the alert. The rule then has no `for`: the expression includes the wait."""
     affected: str = ""
     """The template of the annotation `affected_jobs`."""
+    skips_group_wait: bool = False
 
     def __post_init__(self) -> None:
         query = _resolved(self.alert, self.condition or self.expr)
@@ -142,7 +143,8 @@ class AlertRule:
 
     def promised_seconds(self, times: Times) -> float:
         """Return the maximum time from the fault to the notification, excluding the duration that the summary states."""
-        return budget.promised_seconds(self.onset, self.hold_seconds, times) - self.stated_seconds
+        skipped = times.group_wait_seconds * self.skips_group_wait
+        return budget.promised_seconds(self.onset, self.hold_seconds, times) - self.stated_seconds - skipped
 
     def document(self, links: Links, dialect: Dialect = OURS) -> dict[str, Any]:
         """Return the rule for a rule file, with its whole expression."""

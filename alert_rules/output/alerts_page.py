@@ -6,12 +6,13 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from alert_rules.alerts import BY_NAME, SPECS
-from alert_rules.choices.settings import SHIPPED, RuleSettings, Times
+from alert_rules.choices.settings import SHIPPED, RuleSettings
 from alert_rules.model.records import WITH_ARGUMENT, WITH_CAUSE
 from alert_rules.model.rule_types import AlertRule
 from alert_rules.model.spec import AlertSpec, Number
 from alert_rules.output.promises import promises
-from alert_rules.rule_set import rule_set
+from alert_rules.promised import PROMISES
+from alert_rules.rule_set import computed_seconds, rule_set
 from telemetry.catalogue.metric import Unit
 from telemetry.scrape.duration import format_duration
 from telemetry.shared.nomad_version import OLDEST_NOMAD, ordered
@@ -29,10 +30,8 @@ All times apply to a region of three servers with the default intervals: scrapes
 ## All alerts
 
 - *for* is how long the alert is pending before it fires. `outrider serve` applies it to the alerts that it decides.
-- *promise* is the time from the fault to the notification, computed from the intervals. For a page, rely on the
-  [promises](#promises) above, which can allow more. If the alert's text states a duration, add it.
-  `outrider alert list` prints the sum. For an alert with a [fall-back](rules.md#the-fall-back), the table gives the time
-  without `serve`.
+- *promise* is the longest time from the fault to the notification. It includes *for*. If the alert has a threshold that is
+  a duration, such as `patience`, add it. `outrider alert list` prints the promises for your settings.
 - *opens* is the dashboard that the notification links to.
 - *inhibited by* lists the alerts that suppress this alert's notifications while they fire in the same region.
 
@@ -89,21 +88,34 @@ def setting_text(number: Number, value: float) -> str:
 def document(settings: RuleSettings) -> str:
     """Return the page of all alerts, in the order of the subjects."""
     rules = rule_set(settings)
-    parts = [_HEAD.format(promises=promises(settings)), *_overview(rules.alerts, settings.times), *_by_version()]
+    parts = [_HEAD.format(promises=promises()), *_overview(rules.alerts), *_by_version()]
     for spec in SPECS:
-        parts += _section(spec, spec.rule(settings, rules.alert(spec.alert).hold_seconds), settings.times)
+        parts += _section(spec, spec.rule(settings, rules.alert(spec.alert).hold_seconds))
     return "\n".join(parts).rstrip() + "\n"
 
 
-def _overview(alerts: tuple[AlertRule, ...], times: Times) -> Iterator[str]:
+def _overview(alerts: tuple[AlertRule, ...]) -> Iterator[str]:
     yield "| alert | severity | for | promise | opens |"
     yield "|---|---|---|---|---|"
     by_name = {rule.alert: rule for rule in alerts}
     for name in (*(spec.alert for spec in SPECS), *(set(by_name) - {spec.alert for spec in SPECS})):
         rule = by_name[name]
-        held, promise = format_duration(rule.hold_seconds), format_duration(rule.promised_seconds(times))
+        held, promise = format_duration(rule.hold_seconds), _promise(name)
         yield f"| {name} | {rule.severity.value} | {held} | {promise} | `{BY_NAME[name].dashboard.uid}` |"
     yield ""
+
+
+def _promise(alert: str) -> str:
+    """Return the promised times of *alert*, and its computed time if that is longer."""
+    promise = PROMISES[alert]
+    computed = computed_seconds(rule_set(replace(SHIPPED, has_serve=True)).alert(alert), SHIPPED.times)
+    times = {
+        "{}": promise.seconds,
+        "without `serve` {}": promise.without_serve,
+        "without `serve` and with over three servers {}": promise.large_without_serve,
+        "**not always kept: with `serve` it can take {}**": computed if computed > promise.seconds else None,
+    }
+    return "; ".join(text.format(format_duration(seconds)) for text, seconds in times.items() if seconds)
 
 
 def _by_version() -> Iterator[str]:
@@ -130,17 +142,13 @@ _NEVER = (math.inf,)
 """Sorts after every version."""
 
 
-def _section(spec: AlertSpec, rule: AlertRule, times: Times) -> Iterator[str]:
+def _section(spec: AlertSpec, rule: AlertRule) -> Iterator[str]:
     yield f"## {spec.alert}\n"
     yield f"{_words(rule.summary)}\n"
     yield f"{_words(rule.description)}\n"
     stated = ", stated in the text" if spec.special.hold_is_stated else ""
-    yield f"- severity `{rule.severity.value}`; promise {format_duration(rule.promised_seconds(times))}"
+    yield f"- severity `{rule.severity.value}`; promise {_promise(spec.alert)}"
     yield f"- `for: {format_duration(rule.hold_seconds)}`{stated}: {spec.hold_why}"
-    if spec.judged and spec.fallback:
-        served = rule_set(replace(SHIPPED, times=times, has_serve=True)).alert(spec.alert).promised_seconds(times)
-        served -= times.group_wait_seconds * spec.judged.skips_group_wait
-        yield f"- with `outrider serve`, it arrives within {format_duration(served)}; the promise above is for Nomad's metrics"
     for number in spec.numbers:
         yield f"- `{number.name}: {setting_text(number, number.default)}`: {number.why}"
     if spec.oldest_nomad != OLDEST_NOMAD:

@@ -1,8 +1,7 @@
-"""The promises about pages and their limits, for the manual. The random drill has its own copy of the numbers."""
+"""The promises about pages and their limits, for the manual."""
 
 from alert_rules.alertmanager.routes import START_DELAY
-from alert_rules.choices.settings import RuleSettings
-from alert_rules.rule_set import rule_set
+from alert_rules.promised import AFTER_MARKED_SECONDS, PROMISES
 
 _TEXT = f"""\
 ## Promises
@@ -15,11 +14,11 @@ With `outrider serve`, the default settings, and a Prometheus that scrapes every
 | NomadNoLeader | Most servers run, but elect no leader. | {{NomadNoLeader:g}} s | There is a leader. |
 | NomadTwoLeaders | Two servers lead at once. | {{NomadTwoLeaders:g}} s | Only one leads. |
 | NomadZoneDown | All servers and clients of a datacenter are gone. | {{NomadZoneDown:g}} s | One is back. |
-| NomadManyClientsDown | Nomad lost at least two clients and 20 % in one outage. Drained and replaced clients do not count. | 20 s after Nomad marks them | Enough are back, replaced or purged. |
+| NomadManyClientsDown | Nomad lost at least two clients and 20 % in one outage. Drained and replaced clients do not count. | {AFTER_MARKED_SECONDS:g} s after Nomad marks them | Enough are back, replaced or purged. |
 | NomadKeyringBroken | A server is missing a root key. | {{NomadKeyringBroken:g}} s | It has the key. |
-| NomadJobDown | A service or system group had served for 10 s, and has now been down for 30 s. | 60 s, plus a failing check's interval | It has served for 30 s, or is stopped, removed or scaled to zero. |
+| NomadJobDown | A service or system group had served for 10 s, and has now been down for 30 s. | {{NomadJobDown:g}} s, plus a failing check's interval | It has served for 30 s, or is stopped, removed or scaled to zero. |
 | NomadCertificateAlmostExpired | A certificate is about to expire. | {{NomadCertificateAlmostExpired:g}} s | It is renewed. |
-| OutriderBlind | Outrider cannot read the jobs. | 16 minutes; a warning in {{OutriderJobsUnwatched:g}} s | It can read them. |
+| OutriderBlind | Outrider cannot read the jobs. | {{OutriderBlind:g}} s; a warning in {{OutriderJobsUnwatched:g}} s | It can read them. |
 
 A group serves while one allocation runs all its main tasks, and each service passes its checks on some allocation.
 Checks that never passed are ignored. When a deployment or drain replaces a healthy group, the 30 s start at the replacement's first failure or
@@ -63,6 +62,6 @@ take five minutes longer.
 """
 
 
-def promises(settings: RuleSettings) -> str:
+def promises() -> str:
     """Return the section of the page, in Markdown."""
-    return _TEXT.format_map({rule.alert: rule.promised_seconds(settings.times) for rule in rule_set(settings).alerts})
+    return _TEXT.format_map({alert: promise.seconds for alert, promise in PROMISES.items()})

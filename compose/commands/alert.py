@@ -9,7 +9,7 @@ import click
 from alert_rules.alertmanager import NOBODY, receivers_of
 from alert_rules.choices.settings import NOTIFYING, SEVERITY_ALIASES, RuleSettings, Severity
 from alert_rules.output.alerts_page import defaults_yaml
-from alert_rules.rule_set import rule_set
+from alert_rules.rule_set import reliable_seconds, rule_set
 from compose.alertmanager.api import AlertmanagerError, Alertmanagers
 from compose.api_access import alertmanagers_for
 from compose.commands.runbook import runbook_command
@@ -38,7 +38,6 @@ def list_command(file: Path) -> None:
     """
     with errors_as_sentences(SettingsError):
         settings = load_settings(file)
-    times = settings.rules.times
     alerts = rule_set(settings.rules).alerts
     width = max(len(rule.alert) for rule in alerts) + 2
     click.echo(f"{'Alert':<{width}}{'Severity':<10}{'Hold':<8}{'Promise':<10}Receivers")
@@ -46,7 +45,7 @@ def list_command(file: Path) -> None:
         # Alerts about Prometheus may have no cluster label. Receivers that filter by cluster do not get them.
         labels = {**rule.labels, **({} if "cluster" in rule.surely_labelled else {"cluster": ""})}
         names = ", ".join(receivers_of(settings.rules, rule.alert, rule.severity.value, labels))
-        promise = format_duration(rule.promised_seconds(times) + rule.stated_seconds)
+        promise = format_duration(reliable_seconds(rule, settings.rules))
         click.echo(
             f"{rule.alert:<{width}}{rule.severity.value:<10}{format_duration(rule.hold_seconds):<8}{promise:<10}{names}"
         )

@@ -14,7 +14,7 @@ from alert_rules.choices.backend import Kind
 from alert_rules.choices.receivers import Channel, Webhook
 from alert_rules.choices.settings import Links
 from alert_rules.queries.dialect import INSTANCE
-from alert_rules.rule_set import NOMAD_FILE, rule_set
+from alert_rules.rule_set import NOMAD_FILE, reliable_seconds, rule_set
 from compose.alertmanager.api import AlertmanagerError
 from compose.commands.shared import DEFAULT_FILE, errors_as_sentences, out_option, settings_file
 from compose.install.builder import effect, forecast, generate, undo
@@ -297,7 +297,7 @@ def notes(settings: Settings) -> Iterator[str]:
         where = f"region {region.name} of cluster {region.cluster or settings.cluster}"
         expected = region.expected_servers
         if expected <= _SMALL:
-            page = rule_set(settings.rules).alert("NomadQuorumLost").promised_seconds(settings.rules.times)
+            page = reliable_seconds(rule_set(settings.rules).alert("NomadQuorumLost"), settings.rules)
             yield (
                 f"{where} expects only {expected} server{'s' if expected > 1 else ''}, so every server restart is an"
                 f" outage. If an outage occurs, you are paged within {round(page)} s. Use three servers to tolerate one"

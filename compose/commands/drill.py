@@ -14,8 +14,7 @@ from typing import Any
 import click
 import msgspec
 
-from alert_rules.choices.settings import ExpectedRegion, RuleSettings
-from alert_rules.rule_set import RuleSet, rule_set
+from alert_rules.rule_set import rule_set
 from compose.commands.shared import tools_folder
 from compose.lab.drill import html, markdown, text
 from compose.lab.drill.churn import Churn
@@ -24,10 +23,10 @@ from compose.lab.drill.containers import CLIENTS as CONTAINER_CLIENTS
 from compose.lab.drill.containers import SERVERS as CONTAINER_SERVERS
 from compose.lab.drill.containers import ContainerSettings, ContainerStage, check_docker
 from compose.lab.drill.drill import Drill, DrillSettings, Job, jobs_of
-from compose.lab.drill.fault import SIZES, Fault, Setup, Unable
+from compose.lab.drill.fault import SIZES, WITH_EXPORTER, Fault, Setup, Unable
 from compose.lab.drill.judge import Arrival, Grade, promised
 from compose.lab.drill.local_stage import LocalStage, StageSettings
-from compose.lab.drill.matrix import FAULTS, LATER, find
+from compose.lab.drill.matrix import FAULTS, LATER, find, rule_settings
 from compose.lab.drill.nomad import version_of
 from compose.lab.drill.pause import Pause, Stopped
 from compose.lab.drill.ports import NoPorts, PortBlocks
@@ -64,6 +63,8 @@ RANDOM_MINUTES = 30.0
 _OF_RANDOM = frozenset({"random_seed", "plan", "minutes", "nomad", "out", "port_base", "tools", "stacks"})
 """The options that go with --random."""
 _FAST_RESEND_SECONDS = 1.0
+_SWITCH_SECONDS = 0.0005
+"""The relays wait this long for each turn while another lane builds its rules. Python's 5 ms can add up to a Raft timeout."""
 _INTERRUPTED = 130
 
 
@@ -181,6 +182,7 @@ _INTERRUPTED = 130
     callback=lambda _context, _option, names: tuple(STACKS[name] for name in dict.fromkeys(names)),
     help="The monitoring stack to test. Can be repeated. Results are reported per stack.",
 )
+@click.option("--without-serve", is_flag=True, help="Test the alerts that work on Nomad's metrics alone.")
 @click.option("--keep", is_flag=True, help="Keep each cluster's directory, which contains the logs and notifications.")
 @click.option("--port-base", default=PORT_BASE, show_default=True, help="First port to use.")
 @tools_folder
@@ -197,9 +199,9 @@ def drill_command(
 ) -> None:
     """Test the alerts: cause faults on temporary clusters, and check that the expected notifications arrive.
 
-    Without FAULT, the drill runs all faults on clusters of 3 and 5 servers. The results are written to the --out
-    directory as scoreboard.json, .html and .txt. The exit code is 0 only if every result is ok. The drill does not
-    affect a cluster that you started with `outrider up`.
+    Without FAULT, the drill runs all faults on clusters of 3 and 5 servers, with ACLs and `outrider serve`. The results
+    are written to the --out directory as scoreboard.json, .html and .txt. The exit code is 0 only if every result is
+    ok or a known limit. The drill does not affect a cluster that you started with `outrider up`.
     """
     if options["record"] is not None:
         _refuse_others("--judge", frozenset({"record"}))
@@ -211,9 +213,7 @@ def drill_command(
         raise click.UsageError("--plan needs --random SEED")
     if "minutes" in _given():
         raise click.UsageError("--minutes needs --random SEED; to run a drill without faults, use --churn MINUTES")
-    faults = _faults(names, via=options["via"])
-    if options["stacks"]:
-        faults = _on_stacks(faults, options, churn=churn)
+    faults = _for_monitoring(_faults(names, via=options["via"]), names, options, churn=churn)
     options["seed"] = seed = (
         options["seed"] if options["seed"] is not None else random.SystemRandom().randrange(1_000_000)
     )
@@ -255,34 +255,29 @@ def drill_command(
 
 
 def exit_code(board: Scoreboard, wanted: int) -> int:
-    """Return 0 if every verdict is ok, 130 if the drill was interrupted, else 1."""
+    """Return 0 if every verdict is ok or a known limit, 130 if the drill was interrupted, else 1."""
     if len(board.runs) < wanted:
         return _INTERRUPTED
-    return 0 if board.verdict is Grade.OK else 1
+    return 0 if board.verdict in {Grade.OK, Grade.LIMIT} else 1
 
 
 def listing(faults: Sequence[Fault]) -> list[str]:
     """List each fault and cluster size with its default promises, then the faults that cannot be injected yet."""
     lines = []
-    settings = {size: _settings(size) for size in SIZES}
-    rules = {size: rule_set(settings[size]) for size in SIZES}
     for fault in faults:
         for size in fault.sizes:
-            arrivals = "; ".join(_arrival(arrival, rules[size], settings[size]) for arrival in fault.arrives[size])
+            arrivals = "; ".join(_arrival(arrival, fault, size) for arrival in fault.arrives[size])
             lines.append(f"{fault.name:<27}{size}  {arrivals or 'nothing'}")
             if fault.arrives_on_nomad:
-                real = "; ".join(_arrival(each, rules[size], settings[size]) for each in fault.arrives_on_nomad[size])
+                real = "; ".join(_arrival(each, fault, size) for each in fault.arrives_on_nomad[size])
                 lines[-1] += f" (on a real Nomad: {real or 'nothing'})"
         lines.append(f"{'':30}{fault.what}")
     return [*lines, *(f"{later.name:<30}not yet: needs {later.needs}" for later in LATER)]
 
 
-def _settings(servers: int) -> RuleSettings:
-    return RuleSettings(cluster="drill", regions=(ExpectedRegion(name="global", expected_servers=servers),))
-
-
-def _arrival(arrival: Arrival, rules: RuleSet, settings: RuleSettings) -> str:
-    found = promised(arrival, rules, settings.times, settings.regions[0].name)
+def _arrival(arrival: Arrival, fault: Fault, servers: int) -> str:
+    settings = rule_settings(fault, servers)
+    found = promised(arrival, rule_set(settings), settings.times, settings.regions[0].name, settings)
     alerts = [*found.alerts, *(f"({alert})" for alert in found.absent)]
     return " or ".join(alerts) + (f" within {format_duration(round(found.within_seconds))}" if found.alerts else "")
 
@@ -296,7 +291,7 @@ def _faults(names: Sequence[str], *, via: str) -> tuple[Fault, ...]:
             f"unknown fault name {error.args[0]!r}; `outrider drill --list` shows the valid names"
         ) from None
     known = tuple(fault for fault in FAULTS if via != COMPOSE or fault.in_containers)
-    unknown = [fault.name for fault in chosen if fault not in known]
+    unknown = [fault.name for fault in chosen if via == COMPOSE and not fault.in_containers]
     if unknown:
         core = ", ".join(fault.name for fault in known)
         raise click.UsageError(
@@ -305,16 +300,23 @@ def _faults(names: Sequence[str], *, via: str) -> tuple[Fault, ...]:
     return chosen or known
 
 
-def _on_stacks(faults: Sequence[Fault], options: dict[str, Any], *, churn: float | None) -> tuple[Fault, ...]:
-    """Return *faults* adapted to `--stack`.
-
-    Stacks always run an exporter, so faults with the plain setup can share a cluster with faults that need an exporter.
-    """
-    others = {"--churn": churn is not None, "--fast": options["fast"], "--via compose": options["via"] == COMPOSE}
-    for option, is_given in others.items():
+def _for_monitoring(
+    faults: Sequence[Fault], names: Sequence[str], options: dict[str, Any], *, churn: float | None
+) -> Sequence[Fault]:
+    """Return those of *faults* that can run with `--stack` or `--without-serve`. Refuse others that are in *names*."""
+    others = {"--churn": churn is not None, "--via compose": options["via"] == COMPOSE}
+    if options["stacks"]:
+        option, able = "--stack", [each for each in faults if each.has_serve]
+        others |= {"--fast": options["fast"], "--without-serve": options["without_serve"]}
+    elif options["without_serve"]:
+        option, able = "--without-serve", [each.without_serve() for each in faults if each.setup not in WITH_EXPORTER]
+    else:
+        return faults
+    others |= {f"the fault {name}": all(each.name != name for each in able) for name in names}
+    for other, is_given in others.items():
         if is_given:
-            raise click.UsageError(f"{option} cannot be combined with --stack: leave one of them out")
-    return tuple(fault.with_exporter() for fault in faults)
+            raise click.UsageError(f"{other} cannot be combined with {option}: leave one of them out")
+    return able
 
 
 def _version(nomad: Path | None, *, via: str) -> str:
@@ -345,6 +347,7 @@ def _run(
     clock = SystemClock()
     pause = Pause(clock)
     stages = _Stages(pause, options)
+    sys.setswitchinterval(_SWITCH_SECONDS)
     settings = DrillSettings(
         make=stages.containers if options["via"] == COMPOSE else stages.of_job,
         via=options["via"],
@@ -461,7 +464,7 @@ def _judged(record: Record) -> int:
     judgement = promises.judge(record)
     for line in report(record, judgement):
         click.echo(line)
-    return 0 if judgement.has_proof and not judgement.violations and not record.failure else 1
+    return 0 if judgement.passes(record) else 1
 
 
 def _read_record(file: Path) -> Record:
@@ -519,9 +522,9 @@ class _Stages:
 
     def of_job(self, job: Job) -> LocalStage:
         """Return a stage of processes for *job*."""
-        return self.make(job.servers, job.fault.setup)
+        return self.make(job.servers, job.fault.setup, has_serve=job.fault.has_serve, rules=job.fault.rules)
 
-    def make(self, servers: int, setup: Setup) -> LocalStage:
+    def make(self, servers: int, setup: Setup, **more: Any) -> LocalStage:
         """Return a stage that is not open yet; raises NoPorts."""
         options = self._options
         blocks = [self._ports.take() for _ in range(2 if options["stacks"] else 1)]
@@ -545,6 +548,7 @@ class _Stages:
             older_nomad=options["older_nomad"],
             keep=options["keep"],
             ended=give_back,
+            **more,
         )
         return LocalStage(settings, random.Random(options["seed"]), self._pause, SystemClock())
 

@@ -11,6 +11,7 @@ from dataclasses import replace
 
 from alert_rules.alerts import BY_NAME, blindness
 from alert_rules.choices.settings import Choice
+from alert_rules.promised import PROMISES
 from alert_rules.queries.series import RECORDED
 from compose.lab.drill.matrix import FAULTS
 from dashboards.render import DASHBOARDS
@@ -29,7 +30,7 @@ NEEDS_OUTRIDER = {
 PROVEN = {
     (fault.name, alert)
     for fault in FAULTS
-    for arrivals in fault.arrives.values()
+    for arrivals in (*fault.arrives.values(), *fault.arrives_without_serve.values())
     for arrival in arrivals
     for alert in arrival.alerts
 }
@@ -38,6 +39,8 @@ PROVEN = {
 def missing(spec):
     """Yield each part that an alert is missing, with where it belongs."""
     yield from runbook_rules.problems(spec.alert)
+    if spec.alert not in PROMISES:
+        yield f"{spec.alert} needs a promised time: add it to alert_rules/promised.py"
     for part in (_cases, _panels, _fault):
         yield from (f"{spec.alert} needs {what}" for what in part(spec))
     for cause in {*spec.silenced_by, spec.special.same_onset_as} - BY_NAME.keys() - {""}:

@@ -14,7 +14,7 @@ from alert_rules.alerts import BY_NAME
 from alert_rules.choices.settings import SHIPPED, Severity
 from alert_rules.model import budget
 from alert_rules.output.rules_page import lengths
-from alert_rules.rule_set import NOMAD_FILE, rule_files, rule_set
+from alert_rules.rule_set import NOMAD_FILE, reliable_seconds, rule_files, rule_set
 from compose.settings.file import parse_settings
 from telemetry.judging import alerts
 from telemetry.scrape.duration import parse_duration
@@ -201,7 +201,7 @@ def test_a_hold_outlasts_three_scrapes():
 def test_the_manual_gives_the_promised_times(stack, text):
     """Its table follows the rules."""
     alerts = ("NomadQuorumLost", "NomadJobDown", "NomadClientDown")
-    times = " | ".join(f"{rules(text).alert(alert).promised_seconds(settings(text).times):.0f}" for alert in alerts)
+    times = " | ".join(f"{reliable_seconds(rules(text).alert(alert), settings(text)):.0f}" for alert in alerts)
 
     assert f"| {stack} | {times} |" in (Path(__file__).parents[2] / "docs/operate/back-ends.md").read_text(
         encoding="utf-8"

@@ -11,8 +11,9 @@ from alert_rules.choices.settings import ExpectedRegion, Links, RuleSettings, Se
 from alert_rules.model import budget
 from alert_rules.model.budget import PROMISE_SECONDS_MAX
 from alert_rules.model.rule_types import AlertRule, RecordingRule, RuleError
+from alert_rules.promised import PROMISES
 from alert_rules.queries import series as recorded
-from alert_rules.rule_set import rule_files, rule_set
+from alert_rules.rule_set import computed_seconds, rule_files, rule_set
 from telemetry.catalogue.metric import Unit
 
 SHIPPED = RuleSettings(cluster="demo", regions=(ExpectedRegion(name="global", expected_servers=3),))
@@ -143,9 +144,24 @@ def test_each_region_has_its_own_expected_size():
     assert [("eu", "vector(3)"), ("us", "vector(5)")] == [(rule["labels"]["region"], rule["expr"]) for rule in sizes]
 
 
-@pytest.mark.parametrize(("servers", "seconds"), [(3, 66), (5, 141)])
-def test_the_time_of_a_quorum_at_risk_includes_the_wait_for_autopilot(servers, seconds):
-    """Autopilot removes two dead servers of five, and the rule waits for that."""
-    settings = replace(SHIPPED, regions=(ExpectedRegion(name="global", expected_servers=servers),))
+_TOO_SLOW = pytest.mark.xfail(strict=True, reason="`serve` waits until autopilot notices a frozen server")
 
-    assert seconds == rule_set(settings).alert("NomadQuorumAtRisk").promised_seconds(settings.times)
+
+@pytest.mark.parametrize("servers", [3, 5])
+@pytest.mark.parametrize(
+    ("alerts", "has_serve"),
+    [
+        (BY_NAME.keys() | PROMISES.keys(), False),
+        (BY_NAME.keys() - {"NomadQuorumAtRisk"}, True),
+        pytest.param({"NomadQuorumAtRisk"}, True, marks=_TOO_SLOW),
+    ],
+)
+def test_the_default_settings_keep_the_promised_times(alerts, has_serve, servers):
+    settings = replace(SHIPPED, regions=(ExpectedRegion(name="global", expected_servers=servers),), has_serve=has_serve)
+    computed = {name: computed_seconds(rule_set(settings).alert(name), settings.times) for name in alerts}
+
+    assert {} == {
+        name: seconds
+        for name, seconds in computed.items()
+        if seconds > PROMISES[name].of(servers=servers, has_serve=has_serve)
+    }

@@ -3,6 +3,7 @@
 import re
 from pathlib import Path
 
+from alert_rules.promised import PROMISES
 from compose.settings.file import load_settings, parse_settings
 
 ROOT = Path(__file__).parents[2]
@@ -32,6 +33,13 @@ def test_every_example_of_settings_is_accepted():
         if "receivers" in names:
             kept = kept.partition("receivers:")[0]
         assert "production" == parse_settings(kept + example).cluster
+
+
+def test_the_times_are_the_promised_ones():
+    printed = dict(re.findall(r"\| (Nomad\w+), .*\| (\d+) \|$", README, re.MULTILINE))
+
+    assert {alert: str(PROMISES[alert].seconds) for alert in printed} == printed
+    assert f"within {printed['NomadQuorumLost']} seconds" in README
 
 
 def test_the_pictures_are_small():

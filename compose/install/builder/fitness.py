@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from alert_rules.alerts.monitoring import RULES_FAILING
 from alert_rules.choices.backend import FAST_SECONDS, RESEND_ADVICE, SLOWEST_SECONDS, Kind
 from alert_rules.choices.settings import RuleSettings
-from alert_rules.rule_set import rule_set
+from alert_rules.rule_set import reliable_seconds, rule_set
 from compose.settings.file import Settings
 from compose.settings.serve import DEFAULT_ADDRESS
 from telemetry.scrape.description import Discovery
@@ -66,7 +66,7 @@ def form_notes(rules: RuleSettings) -> Iterator[str]:
     if not rules.needs_verdicts:
         return
     times = [
-        f"{rule.alert} within {rule.promised_seconds(rules.times):.0f} s"
+        f"{rule.alert} within {reliable_seconds(rule, rules):.0f} s"
         for rule in rule_set(rules).alerts
         if rule.alert in _PAGES
     ]

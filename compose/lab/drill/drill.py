@@ -29,6 +29,8 @@ from telemetry.shared.clock import Clock
 
 _ASK_TIMEOUT_SECONDS = 5.0
 _UNKNOWN = "unknown"
+WITHOUT_SERVE = "without-serve"
+"""The scoreboard's name for the stack of a fault that runs without `outrider serve`."""
 OPENING_MAX = 2
 """How many clusters may start concurrently. Each has a dozen agents, and the machine may have few CPUs."""
 
@@ -130,9 +132,10 @@ class Drill:
 
     def keep(self, job: Job, run: Run) -> None:
         """Record the run of *job*."""
-        run = msgspec.structs.replace(run, nomad=self.settings.nomad)
+        key, stack = (run.stack, job.key), run.stack if job.fault.has_serve else WITHOUT_SERVE
+        run = msgspec.structs.replace(run, nomad=self.settings.nomad, stack=stack)
         with self._lock:
-            self._runs[run.stack, job.key] = run
+            self._runs[key] = run
             self._finished(run)
 
     def open(self, stage: Watched) -> None:
@@ -178,6 +181,7 @@ class _Lane:
         self._drill = drill
         self._stage: Watched | None = None
         self._runner: FaultRunner | None = None
+        self._cluster: tuple[object, ...] = ()
 
     def run(self, queue: Queue) -> None:
         """Run jobs until none is left or the drill is told to stop."""
@@ -214,13 +218,13 @@ class _Lane:
 
     def _suits(self, job: Job) -> bool:
         stage = self._stage
-        return stage is not None and len(stage.servers) == job.servers and stage.setup is job.fault.setup
+        return stage is not None and len(stage.servers) == job.servers and self._cluster == job.fault.cluster
 
     def _runner_for(self, job: Job) -> FaultRunner:
         """Return a runner whose stage suits *job*, reusing the current stage if possible."""
         if self._runner is None or not self._suits(job):
             self._close()
-            self._stage = self._drill.settings.make(job)
+            self._stage, self._cluster = self._drill.settings.make(job), job.fault.cluster
             self._drill.open(self._stage)
             self._runner = FaultRunner(self._stage, self._drill.clock, self._stage.stacks)
         return self._runner

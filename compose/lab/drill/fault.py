@@ -173,6 +173,22 @@ class SideEffect:
     times: int = 1
 
 
+WITH_EXPORTER = frozenset(
+    {Setup.SERVED, Setup.TEST_JOB_ACLS, Setup.EXPORTER, Setup.LIMITS, Setup.TEST_JOB, Setup.STAND_INS}
+)
+"""The setups that cannot run without `outrider serve`."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Limit:
+    """A known limit of the product: the wrong notifications that it causes, and its *number* in the manual."""
+
+    number: int
+    arrives: tuple[Arrival, ...]
+    only_on_nomad: bool = False
+    only_without_serve: bool = False
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Fault:
     """One fault of the drill.
@@ -199,22 +215,33 @@ class Fault:
     note: str = ""
     arrives_on_nomad: Mapping[int, tuple[Arrival, ...]] = field(default_factory=dict)
     """Replaces *arrives* if the fault has another effect on a real Nomad."""
-    differs_with_exporter: bool = True
-    """Whether *arrives_on_nomad* still applies after `with_exporter`."""
+    arrives_without_serve: Mapping[int, tuple[Arrival, ...]] = field(default_factory=dict)
+    """Replaces *arrives* if Nomad's metrics alone show the fault differently."""
     side_effects: tuple[SideEffect, ...] = ()
+    limit: Limit | None = None
+    has_serve: bool = True
+    """False for a fault that tests an alert which `outrider serve` replaces."""
+    rules: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+    """Settings for `rules` in outrider.yaml, which shorten a long wait."""
 
-    def with_exporter(self) -> "Fault":
-        """Return the fault for a cluster that has an exporter, even if the fault needs none."""
-        if self.setup is not Setup.PLAIN:
-            return self
-        on_nomad = self.arrives_on_nomad if self.differs_with_exporter else {}
-        return replace(self, setup=Setup.EXPORTER, arrives_on_nomad=on_nomad)
+    @property
+    def cluster(self) -> tuple[object, ...]:
+        """Equal for faults that can share a cluster."""
+        is_plain = self.setup in {Setup.PLAIN, Setup.EXPORTER, Setup.SERVED}
+        return None if is_plain else self.setup, self.has_serve, self.rules
+
+    def without_serve(self) -> "Fault":
+        """Return the fault for a cluster that only Prometheus watches."""
+        return replace(self, has_serve=False, arrives=self.arrives_without_serve or self.arrives)
 
     def for_agents(self, *, is_nomad: bool) -> "Fault":
         """Return the fault with the notifications that it causes on a real Nomad, or on Outrider's agent."""
+        limit = self.limit
+        if limit and ((limit.only_on_nomad and not is_nomad) or (limit.only_without_serve and self.has_serve)):
+            limit = None
         if is_nomad:
-            return replace(self, arrives=self.arrives_on_nomad or self.arrives)
-        return replace(self, side_effects=())
+            return replace(self, arrives=self.arrives_on_nomad or self.arrives, limit=limit)
+        return replace(self, side_effects=(), limit=limit)
 
     @property
     def long_seconds(self) -> float:

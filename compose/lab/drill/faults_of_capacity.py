@@ -2,12 +2,12 @@
 
 import psutil
 
-from alert_rules.alerts.capacity import MEMORY_FILLING, NO_SPARE_CLIENT
-from alert_rules.alerts.storage import CSI_UNHEALTHY
-from compose.lab.drill.fault import Fault, Setup, on, one
+from compose.lab.drill.actions import Both, Momentary
+from compose.lab.drill.fault import Fault, Setup, Stage, on, one
 from compose.lab.drill.host import DISK_INODES, DISK_MB
 from compose.lab.drill.job_actions import Register, WriteToDisk
 from compose.lab.drill.jobs import NOT_DEPLOYED, SECOND, Body, job, with_group, with_job, with_task
+from compose.lab.drill.local_stage import local
 
 _SMALL = (3,)
 _TREND_SECONDS = 1_800.0
@@ -49,6 +49,15 @@ def silent_plugin(_clients: tuple[str, ...]) -> Body:
     return with_job(with_task(_limited("plugin", "exec sleep 86400", 32), CSIPluginConfig=plugin), Update=NOT_DEPLOYED)
 
 
+class ForgetKillsSooner(Momentary):
+    """Shortens the hour for which the rules remember an out-of-memory kill. That window has no setting."""
+
+    def inject(self, stage: Stage) -> None:
+        """Change the rule."""
+        kills = 'parent_id=""}'
+        local(stage).watching.change_rules(f"{kills}[1h]", f"{kills}[2m]")
+
+
 CAPACITY_FAULTS = (
     Fault(
         name="out-of-memory",
@@ -61,21 +70,18 @@ CAPACITY_FAULTS = (
     Fault(
         name="out-of-memory-no-exporter",
         what="The kernel kills a task once at its memory limit, in a cluster without an exporter.",
-        action=Register(greedy_job),
+        action=Both(ForgetKillsSooner(), Register(greedy_job)),
         arrives=on(_SMALL, one("NomadJobOutOfMemory", needs_seconds=_START_SECONDS)),
         setup=Setup.EXEC,
+        has_serve=False,
         lasts_seconds=45.0,
-        # The kill counts for an hour after its counter has expired.
-        quiet_seconds=3_900.0,
     ),
     Fault(
         name="memory-leak",
         what="A task near its memory limit keeps growing.",
         action=Register(leaking_job),
-        arrives=on(
-            _SMALL,
-            one("NomadTaskMemoryFilling", needs_seconds=_TREND_SECONDS + MEMORY_FILLING.hold_seconds + _START_SECONDS),
-        ),
+        arrives=on(_SMALL, one("NomadTaskMemoryFilling", needs_seconds=_TREND_SECONDS + _START_SECONDS)),
+        rules={"NomadTaskMemoryFilling": {"for": "2m"}},
         setup=Setup.LIMITS,
     ),
     Fault(
@@ -99,13 +105,14 @@ CAPACITY_FAULTS = (
         name="no-spare-client",
         what="A service reserves nine tenths of the memory of every client.",
         action=Register(filling_job),
-        arrives=on(_SMALL, one("NomadNoRoomForLostClient", needs_seconds=NO_SPARE_CLIENT.hold_seconds)),
+        arrives=on(_SMALL, one("NomadNoRoomForLostClient")),
     ),
     Fault(
         name="scaled-to-maximum",
         what="A service stays at the maximum of its scaling policy.",
         action=Register(job_at_maximum),
-        arrives=on(_SMALL, one("NomadJobAtMaximum", needs_seconds=3_600.0)),
+        arrives=on(_SMALL, one("NomadJobAtMaximum", needs_seconds=120.0)),
+        rules={"NomadJobAtMaximum": {"patience": "2m"}},
         setup=Setup.EXPORTER,
     ),
     Fault(
@@ -113,7 +120,7 @@ CAPACITY_FAULTS = (
         what="The controller of a CSI plugin runs and never answers.",
         # Nomad still expects the plugin of a job that is only stopped.
         action=Register(silent_plugin, purge=True),
-        arrives=on(_SMALL, one("NomadCsiUnhealthy", needs_seconds=CSI_UNHEALTHY.hold_seconds + _START_SECONDS)),
+        arrives=on(_SMALL, one("NomadCsiUnhealthy", needs_seconds=_START_SECONDS)),
         setup=Setup.LIMITS,
         lacks="CSI plugins",
     ),

@@ -1,9 +1,7 @@
 """Faults of jobs. These clusters run an exporter, because only it knows which allocations are running."""
 
-from alert_rules.alerts.jobs import SERVICE_FAILING
-from compose.lab.drill.actions import Both, Delayed, Kill
-from compose.lab.drill.fault import Clients, Fault, Setup, on, one
-from compose.lab.drill.faults_of_others import CLIENT_DOWN
+from compose.lab.drill.actions import Both, Delayed
+from compose.lab.drill.fault import Fault, Setup, on, one
 from compose.lab.drill.faults_of_servers import HEARTBEAT_SECONDS
 from compose.lab.drill.job_actions import (
     RUN_SECONDS,
@@ -196,7 +194,8 @@ JOB_FAULTS = (
         name="canary-forgotten",
         what="Nobody promotes a healthy canary.",
         action=Deploy(canary_job("canary", cpu_mhz=20), canary_job("canary", cpu_mhz=21, promotes=False)),
-        arrives=on(_SMALL, one("NomadDeploymentStuck", needs_seconds=3_600.0 + _DEPLOYMENT_SECONDS)),
+        arrives=on(_SMALL, one("NomadDeploymentStuck", needs_seconds=120.0 + _DEPLOYMENT_SECONDS)),
+        rules={"NomadDeploymentStuck": {"promotion": "2m"}},
         setup=Setup.EXPORTER,
     ),
     Fault(
@@ -242,8 +241,9 @@ JOB_FAULTS = (
         name="periodic-job-blocked",
         what="The first run of a periodic job never ends, and Nomad skips all later ones.",
         action=Register(hanging_periodic_job),
-        # The second start is due within two minutes, and the alert waits for an hour.
-        arrives=on(_SMALL, one("NomadPeriodicJobBlocked", needs_seconds=120.0 + 3_600.0)),
+        # The second start is due within two minutes, and the alert waits two more.
+        arrives=on(_SMALL, one("NomadPeriodicJobBlocked", needs_seconds=240.0)),
+        rules={"NomadPeriodicJobBlocked": {"patience": "2m"}},
         setup=Setup.EXPORTER,
     ),
     Fault(
@@ -291,7 +291,7 @@ JOB_FAULTS = (
         name="check-never-passes",
         what="A service's task runs, but nothing listens on the port of its check.",
         action=Register(deaf_job),
-        arrives=on(_SMALL, one("NomadJobServiceFailing", needs_seconds=SERVICE_FAILING.hold_seconds + 30.0)),
+        arrives=on(_SMALL, one("NomadJobServiceFailing", needs_seconds=30.0)),
         setup=Setup.EXPORTER,
         nomad_since="1.4.0",
     ),
@@ -309,19 +309,11 @@ JOB_FAULTS = (
         lacks="`disconnect` block",
     ),
     Fault(
-        name="kill-client-exported",
-        what="A client is killed, and its work is placed elsewhere.",
-        action=Kill(Clients.ONE),
-        arrives=on(_SMALL, CLIENT_DOWN),
-        setup=Setup.EXPORTER,
-        lasts_seconds=_PATIENCE_SECONDS,
-    ),
-    Fault(
         name="unplaceable-job",
-        what="A job asks for more than any client has.",
+        what="A job asks for more than any client has, in a cluster without `serve`.",
         action=Register(oversized_job),
-        # The alert allows this much time for new clients to join.
-        arrives=on(_SMALL, one("NomadEvaluationsBlocked", needs_seconds=_QUARTER_SECONDS)),
+        arrives=on(_SMALL, one("NomadEvaluationsBlocked")),
+        has_serve=False,
         lasts_seconds=_PATIENCE_SECONDS,
     ),
 )

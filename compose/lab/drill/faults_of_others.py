@@ -1,6 +1,5 @@
 """Faults of clients, workloads and the monitoring: scrapes, Prometheus, Alertmanager and their configuration."""
 
-from alert_rules.alerts.blindness import BLIND
 from compose.lab.drill.actions import (
     ALERTMANAGER,
     EXPORTER,
@@ -28,17 +27,17 @@ from compose.lab.drill.exporter_actions import BlockHistory, MisdirectExporter, 
 from compose.lab.drill.fault import (
     ALL_SERVERS,
     FOLLOWER,
-    LEADER,
     MAJORITY,
     SIZES,
     Clients,
     Fault,
+    Limit,
     Setup,
     on,
     one,
     temporary,
 )
-from compose.lab.drill.faults_of_servers import AT_RISK, AWAY_SECONDS, CLIENTS_DOWN, HEARTBEAT_SECONDS, LOST
+from compose.lab.drill.faults_of_servers import AWAY_SECONDS, CLIENTS_DOWN, HEARTBEAT_SECONDS, LOST
 
 _SILENCE_SECONDS = 20.0
 _MINUTE_SECONDS = 60.0
@@ -53,8 +52,6 @@ _WAITING_JOBS = 150
 _ALERTMANAGER_SECONDS = 50.0
 """How long Alertmanager is down: slightly too short to trigger the alert about Alertmanager."""
 _LONG_GAP_SECONDS = 100.0
-_TEN_MINUTES_SECONDS = 600.0
-_HOUR_SECONDS = 3_600.0
 
 _SMALL = (3,)
 """Faults that do not depend on the number of servers run on only one size."""
@@ -74,6 +71,7 @@ CLIENT_FAULTS = (
         what="A client is killed; its tasks run on.",
         action=Kill(Clients.ONE),
         arrives=on(SIZES, CLIENT_DOWN),
+        lasts_seconds=_PATIENCE_SECONDS,
     ),
     Fault(
         name="kill-third-of-clients",
@@ -110,7 +108,8 @@ CLIENT_FAULTS = (
         name="cut-client",
         what="A client is cut from all servers; Prometheus reaches it.",
         action=Isolate(Clients.ONE),
-        arrives=on(_SMALL, one("NomadHeartbeatsMissed", needs_seconds=HEARTBEAT_SECONDS)),
+        arrives=on(_SMALL, CLIENT_DOWN),
+        arrives_without_serve=on(_SMALL, one("NomadHeartbeatsMissed", needs_seconds=HEARTBEAT_SECONDS)),
         lasts_seconds=_PATIENCE_SECONDS,
     ),
 )
@@ -127,8 +126,8 @@ WORK_FAULTS = (
         name="drained-too-long",
         what="A client with a batch task that does not end is drained without deadline.",
         action=DrainForGood(),
-        # The alert allows a drain this much time.
-        arrives=on(_SMALL, one("NomadDrainStuck", needs_seconds=_HOUR_SECONDS)),
+        rules={"NomadDrainStuck": {"for": "2m"}},
+        arrives=on(_SMALL, one("NomadDrainStuck")),
         setup=Setup.EXPORTER,
         lasts_seconds=_PATIENCE_SECONDS,
     ),
@@ -172,8 +171,7 @@ WATCHING_FAULTS = (
         action=CutScrapes(ALL_SERVERS),
         arrives=on(SIZES, MISSING),
         # A real Nomad's clients do not export whether they reach a server. So without `serve`, this looks like kill-all.
-        arrives_on_nomad=on(SIZES, LOST),
-        differs_with_exporter=False,
+        limit=Limit(number=10, arrives=(LOST,), only_on_nomad=True, only_without_serve=True),
     ),
     Fault(
         name="scrapes-cut-exported",
@@ -221,7 +219,8 @@ WATCHING_FAULTS = (
         name="alertmanager-away",
         what="A majority is killed while Alertmanager is dead for 50 s: the page arrives once all the same.",
         action=Both(Kill(MAJORITY), For(Process(ALERTMANAGER), _ALERTMANAGER_SECONDS)),
-        arrives=on(_SMALL, one("NomadQuorumLost", needs_seconds=_ALERTMANAGER_SECONDS + _RESEND_SECONDS)),
+        arrives=on(_SMALL, one("NomadQuorumLost", needs_seconds=_ALERTMANAGER_SECONDS)),
+        limit=Limit(number=1, arrives=(one("NomadQuorumLost", needs_seconds=_ALERTMANAGER_SECONDS + _RESEND_SECONDS),)),
     ),
     Fault(
         name="restart-under-page",
@@ -241,7 +240,7 @@ WATCHING_FAULTS = (
         name="exporter-dead-for-long",
         what="The exporter is killed, and nobody starts it for a quarter of an hour.",
         action=Process(EXPORTER),
-        arrives=on(_SMALL, one("OutriderExporterDown"), one("OutriderBlind", needs_seconds=BLIND.hold_seconds)),
+        arrives=on(_SMALL, one("OutriderExporterDown"), one("OutriderBlind")),
         setup=Setup.EXPORTER,
     ),
     Fault(
@@ -268,20 +267,6 @@ WATCHING_FAULTS = (
         setup=Setup.EXPORTER,
     ),
     Fault(
-        name="kill-leader-exported",
-        what="The leader is killed; agents and exporter both say so.",
-        action=Kill(LEADER),
-        arrives=on(_SMALL, AT_RISK),
-        setup=Setup.EXPORTER,
-    ),
-    Fault(
-        name="kill-majority-exported",
-        what="A majority is killed; what an exporter heard last of the dead hides nothing.",
-        action=Kill(MAJORITY),
-        arrives=on(_SMALL, LOST),
-        setup=Setup.EXPORTER,
-    ),
-    Fault(
         name="configuration-refused",
         what="Prometheus is given a file that it refuses, and goes on with the one before.",
         action=SpoilConfiguration(),
@@ -292,8 +277,7 @@ WATCHING_FAULTS = (
         name="expected-size-outdated",
         what="The settings expect two servers fewer than there are.",
         action=ExpectFewer(),
-        # The alert allows a new server to run beside the server that it replaces for this long.
-        arrives={5: (one("NomadExpectedServersOutdated", needs_seconds=_TEN_MINUTES_SECONDS),)},
+        arrives={5: (one("NomadExpectedServersOutdated"),)},
         lasts_seconds=_PATIENCE_SECONDS,
     ),
 )

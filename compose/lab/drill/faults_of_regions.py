@@ -12,6 +12,7 @@ from compose.lab.drill.local_stage import LocalStage, local
 from compose.lab.local.cluster import LocalError
 from compose.lab.local.tls import api_of
 from telemetry.apis.nomad_api import ApiFailure, NomadApi
+from telemetry.shared.whole_files import File, write_files
 
 _CATCH_UP_SECONDS = 120.0
 _GOSSIP_SECONDS = 70.0
@@ -41,9 +42,9 @@ def _write_policy(stage: LocalStage) -> str:
     return description
 
 
-def _await_policy(stage: LocalStage, description: str) -> None:
+def _await_policy(stage: LocalStage, description: str, token: str = "") -> None:
     def has_it() -> bool:
-        with suppress(ApiFailure), _api(stage, far=True) as api:
+        with suppress(ApiFailure), _api(stage, far=True, token=token) as api:
             return bool(api.get(_POLICY).value["Description"] == description)
         return False
 
@@ -97,10 +98,15 @@ class RevokeReplication(Action):
     """Maps the cluster's token to a spare management token and the original token record to restore."""
 
     def inject(self, stage: Stage) -> None:
-        """Make it a client token."""
-        with _api(local(stage), far=False) as api:
+        """Give `serve` another token, and make this one a client token."""
+        here = local(stage)
+        with _api(here, far=False) as api:
             own = api.get("/v1/acl/token/self").value
-            self.spare[own["SecretID"]] = api.put("/v1/acl/token", {"Type": "management"}).value["SecretID"], own
+            spare = api.put("/v1/acl/token", {"Type": "management", "Global": True}).value["SecretID"]
+            self.spare[own["SecretID"]] = spare, own
+            if file := here.cluster.settings.exporter_token_file:
+                _await_policy(here, _write_policy(here), spare)
+                write_files([File(file, spare, mode=0o600)])
             api.put(f"/v1/acl/token/{own['AccessorID']}", own | {"Type": "client", "Policies": ["none"]})
 
     def heal(self, stage: Stage) -> None:

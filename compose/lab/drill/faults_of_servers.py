@@ -35,6 +35,7 @@ from compose.lab.drill.fault import (
     NOTHING,
     SIZES,
     Fault,
+    Limit,
     Setup,
     SideEffect,
     on,
@@ -43,7 +44,6 @@ from compose.lab.drill.fault import (
 )
 from compose.lab.drill.judge import Arrival
 from compose.lab.drill.planned import ReplaceServers, RollingUpgrade
-from telemetry.judging import alerts
 
 FAR_REGION = "far"
 AWAY_SECONDS = 8.0
@@ -285,9 +285,8 @@ CUT = (
         what="A firewall blocks the connections that the leader opens, but not those to it.",
         action=OneWay(leader_sends=True),
         arrives=_one_lost(UNHEALTHY),
-        # A follower of a real Nomad opens no Raft connection, so the former leader is a healthy voter.
-        arrives_on_nomad=on(SIZES),
-        lasts_seconds=_FROZEN_SECONDS,
+        # A follower of a real Nomad opens no Raft connection, so the former leader looks like a healthy voter.
+        limit=Limit(number=3, arrives=NOTHING, only_on_nomad=True),
     ),
     Fault(
         name="unplug-leader",
@@ -348,7 +347,8 @@ GONE = (
         name="zone-lost",
         what="One of three zones dies: two of five servers or one of three, and a third of the clients.",
         action=LoseZone("a"),
-        arrives={3: (AT_RISK, CLIENTS_DOWN), 5: (SHRUNK, CLIENTS_DOWN)},
+        arrives=on(SIZES, one("NomadZoneDown")),
+        arrives_without_serve={3: (AT_RISK, CLIENTS_DOWN), 5: (SHRUNK, CLIENTS_DOWN)},
     ),
     Fault(
         name="region-lost",
@@ -385,12 +385,8 @@ GOSSIP = (
         what="A follower is cut from the gossip of all others; Raft goes on, and autopilot removes nobody.",
         action=CutGossip(FOLLOWER, removes_dead=False),
         arrives=on(SIZES, one("NomadMemberFailed", needs_seconds=_FAILURE_SECONDS)),
-        # Nomad's autopilot counts a failed member as unhealthy, although Raft reaches it. While Raft reaches three
-        # voters, NomadQuorumAtRisk first waits for the member's removal.
-        arrives_on_nomad={
-            3: (one("NomadQuorumAtRisk", needs_seconds=_NOMAD_FAILURE_SECONDS + alerts.AT_RISK.numbers["removal"]),),
-            5: (one("NomadServerUnhealthy", needs_seconds=_NOMAD_FAILURE_SECONDS),),
-        },
+        # Nomad's autopilot counts a failed member as unhealthy, although Raft reaches it.
+        arrives_on_nomad=_one_unhealthy(_NOMAD_FAILURE_SECONDS),
         nomad_since="1.4.3",
         quiet_seconds=_MEMORY_SECONDS,
     ),

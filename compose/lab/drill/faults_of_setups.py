@@ -1,17 +1,17 @@
-"""Repeats core faults on other clusters: federated, with agents in both roles, and with `outrider serve`.
+"""Repeats core faults on other clusters: federated, and with agents in both roles.
 
 The expected notifications are the same. An agent with both roles is reported as a server.
 """
 
 from dataclasses import replace
 
-from compose.lab.drill.actions import For, Isolate, Kill
-from compose.lab.drill.fault import MAJORITY, Clients, Fault, Setup, one, temporary
-from compose.lab.drill.faults_of_servers import KILLED, LOST, PAUSED
+from compose.lab.drill.actions import For, Kill
+from compose.lab.drill.fault import MAJORITY, Fault, Setup, temporary
+from compose.lab.drill.faults_of_servers import KILLED, LOST
 
 _SHORT_SECONDS = 20.0
 """Long enough for a page, and short enough to repeat the fault twenty times."""
-_CORE = {fault.name: fault for fault in (*KILLED, *PAUSED)}
+_CORE = {fault.name: fault for fault in KILLED}
 
 
 def _again(name: str, setup: Setup, where: str) -> Fault:
@@ -36,22 +36,11 @@ SETUP_FAULTS = (
     _again("kill-leader", Setup.BOTH_ROLES, "both"),
     _again("kill-follower", Setup.BOTH_ROLES, "both"),
     _again("kill-majority", Setup.BOTH_ROLES, "both"),
-    *(
-        _again(name, Setup.SERVED, "served")
-        for name in ("rolling-restart", "kill-leader", "pause-leader", "kill-majority", "pause-majority", "kill-all")
-    ),
     Fault(
         name="short-outage-served",
-        what="A majority is killed and back after 20 s, and an exporter runs. The leader survives.",
+        what="A majority is killed and back after 20 s. The leader survives.",
         action=For(Kill(MAJORITY), _SHORT_SECONDS),
         arrives={3: (temporary(LOST),)},
-        setup=Setup.SERVED,
-    ),
-    Fault(
-        name="cut-client-served",
-        what="A client is cut from all servers for minutes; Prometheus reaches it, and an exporter runs.",
-        action=Isolate(Clients.ONE),
-        arrives={3: (one("NomadClientDown"),)},
         setup=Setup.SERVED,
     ),
 )

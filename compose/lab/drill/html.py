@@ -30,7 +30,7 @@ p{margin:.3rem 0}.dim{color:var(--dim)}a{color:inherit}
 .scroll{overflow-x:auto}table{border-collapse:collapse;width:100%}
 th,td{text-align:left;padding:.25rem .6rem .25rem 0;border-bottom:1px solid var(--line);vertical-align:top}
 td.n,th.n{text-align:right;white-space:nowrap}
-.v{font-weight:600;white-space:nowrap}.ok{color:var(--ok)}.late,.unresolved{color:var(--late)}
+.v{font-weight:600;white-space:nowrap}.ok{color:var(--ok)}.limit,.late,.unresolved{color:var(--late)}
 .missing,.unexpected{color:var(--bad)}.skipped{color:var(--skip)}
 .run{border-top:1px solid var(--line);padding:.8rem 0}.head{display:flex;gap:.8rem;justify-content:space-between}
 .alert{margin-top:.6rem;overflow-wrap:anywhere}

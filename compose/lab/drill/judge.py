@@ -1,13 +1,13 @@
 """Compares a fault's expected and observed notifications. Pure. Times are seconds since the fault began."""
 
 from collections.abc import Container, Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import Enum
 
 import msgspec
 
-from alert_rules.choices.settings import Times
-from alert_rules.rule_set import RuleSet
+from alert_rules.choices.settings import SHIPPED, RuleSettings, Times
+from alert_rules.rule_set import RuleSet, deadline_seconds
 
 MACHINE_SECONDS = 3.0
 """Allowance for network and machine load, which the promises exclude."""
@@ -17,6 +17,8 @@ class Grade(Enum):
     """The outcome of a fault or of one notification. The value is shown on the scoreboard."""
 
     OK = "ok"
+    LIMIT = "limit"
+    """The notifications were wrong in the way that a known limit predicts; the note names the limit."""
     LATE = "late"
     """The notification arrived later than promised."""
     UNRESOLVED = "unresolved"
@@ -29,7 +31,7 @@ class Grade(Enum):
     """The fault could not be tried here; the note says why."""
 
 
-_WORST_LAST = (Grade.OK, Grade.SKIPPED, Grade.LATE, Grade.UNRESOLVED, Grade.UNEXPECTED, Grade.MISSING)
+_WORST_LAST = (Grade.OK, Grade.LIMIT, Grade.SKIPPED, Grade.LATE, Grade.UNRESOLVED, Grade.UNEXPECTED, Grade.MISSING)
 
 
 def worst(verdicts: Iterable[Grade]) -> Grade:
@@ -55,7 +57,7 @@ class Arrival:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Expected:
-    """An `Arrival` with the deadline, *within_seconds*, that this build's rules promise.
+    """An `Arrival` with its deadline, *within_seconds*.
 
     *alerts* exist in this build, and *absent* do not. If *alerts* is empty, nothing is expected.
     """
@@ -120,11 +122,14 @@ class Judgement(msgspec.Struct, frozen=True, kw_only=True):
     silent: tuple[Trace, ...]
 
 
-def promised(arrival: Arrival, rules: RuleSet, times: Times, first_region: str) -> Expected:
-    """Return *arrival* with the deadline that *rules* promise."""
+def promised(
+    arrival: Arrival, rules: RuleSet, times: Times, first_region: str, settings: RuleSettings = SHIPPED
+) -> Expected:
+    """Return *arrival* with its deadline from the table of promises. *rules* are built from *settings*."""
+    settings = replace(settings, times=times)
     known = {rule.alert: rule for rule in rules.alerts}
     present = tuple(alert for alert in arrival.alerts if alert in known)
-    promise = max((known[alert].promised_seconds(times) for alert in present), default=0.0)
+    promise = max((deadline_seconds(known[alert], settings) for alert in present), default=0.0)
     return Expected(
         alerts=present,
         absent=tuple(alert for alert in arrival.alerts if alert not in known),
@@ -158,6 +163,15 @@ def judge(expected: Iterable[Expected], observed: Observed, side_effects: Contai
     if observed.quiet_at is None:
         whole.append(Grade.UNRESOLVED)
     return Judgement(verdict=worst(whole), lines=tuple(lines), silent=silent)
+
+
+def limited(judgement: Judgement) -> Judgement:
+    """Return *judgement* with every failure graded as a known limit."""
+    lines = tuple(
+        line if line.verdict is Grade.OK else msgspec.structs.replace(line, verdict=Grade.LIMIT)
+        for line in judgement.lines
+    )
+    return Judgement(verdict=worst(line.verdict for line in lines), lines=lines, silent=judgement.silent)
 
 
 def _further_line(trace: Trace, side_effects: Container[str]) -> Line:

@@ -7,16 +7,16 @@ import resource
 import shutil
 import signal
 import uuid
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from alert_rules.choices.settings import RuleSettings, Times
 from compose.lab.drill.autopilot import Autopilot
 from compose.lab.drill.certificates import Certificates
 from compose.lab.drill.disks import Disks
-from compose.lab.drill.fault import Setup, Stage, Unable
+from compose.lab.drill.fault import WITH_EXPORTER, Setup, Stage, Unable
 from compose.lab.drill.fleet import PROCESSES, Fleet
 from compose.lab.drill.host import SmallDisk, chroot_files
 from compose.lab.drill.jobs import DATACENTERS, TIMEOUT_SECONDS, Jobs, job
@@ -58,8 +58,6 @@ _FAR_SERVERS = 3
 _FLEET = 1_000
 _WORK = 3
 """The number of tasks in the baseline job, which always runs."""
-_WITH_TOKEN = frozenset({Setup.SERVED, Setup.TEST_JOB_ACLS})
-WITH_EXPORTER = _WITH_TOKEN | {Setup.EXPORTER, Setup.LIMITS, Setup.TEST_JOB, Setup.STAND_INS}
 NO_MEMORY_LIMIT = "GOMEMLIMIT=off"
 """An argument in a server's command that a fault can replace."""
 
@@ -85,6 +83,10 @@ class StageSettings:
     """If set, these stacks replace the cluster's own Prometheus, and `outrider serve` always runs."""
     stack_ports: int = 0
     """The first of `ports.BLOCK` free ports for the stacks."""
+    has_serve: bool = False
+    """Whether to run `outrider serve` and turn ACLs on, even if the setup needs neither."""
+    rules: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+    """Settings for `rules` in outrider.yaml."""
     keep: bool = False
     ended: Callable[[], None] = lambda: None
     """Called once the stage's ports are free."""
@@ -512,6 +514,7 @@ def local(stage: Stage) -> LocalStage:
 
 def _plain_settings(settings: StageSettings) -> LocalSettings:
     times = settings.times
+    has_token = settings.has_serve or settings.setup in {Setup.SERVED, Setup.TEST_JOB_ACLS}
     return LocalSettings(
         directory=settings.directory,
         tools=settings.tools,
@@ -521,15 +524,15 @@ def _plain_settings(settings: StageSettings) -> LocalSettings:
         clients=0 if settings.setup is Setup.BOTH_ROLES else settings.clients,
         servers_are_clients=settings.setup is Setup.BOTH_ROLES,
         far_servers=_FAR_SERVERS if settings.setup in {Setup.TWO_REGIONS, Setup.SHARED_ACLS} else 0,
-        acl_token=str(uuid.uuid4()) if settings.setup in {Setup.SHARED_ACLS, *_WITH_TOKEN} else "",
+        acl_token=str(uuid.uuid4()) if has_token or settings.setup is Setup.SHARED_ACLS else "",
         labels_zones=settings.setup is Setup.ZONES,
         port_base=settings.ports,
         # An agent has ten ports and uses four.
         prometheus_port=settings.ports + 4,
         alertmanager_port=settings.ports + 5,
         receiver_port=settings.ports + 6,
-        exporter_token_file=settings.directory / "token" if settings.setup in _WITH_TOKEN else None,
-        exporter_port=settings.ports + 7 if settings.stacks or settings.setup in WITH_EXPORTER else None,
+        exporter_token_file=settings.directory / "token" if has_token else None,
+        exporter_port=settings.ports + 7 if has_token or settings.stacks or settings.setup in WITH_EXPORTER else None,
         has_test_job=settings.setup in {Setup.TEST_JOB, Setup.TEST_JOB_ACLS},
         chroot_files=chroot_files() if settings.setup in {Setup.EXEC, Setup.LIMITS} else {},
         scrape_interval_seconds=times.scrape_interval_seconds,
@@ -538,6 +541,7 @@ def _plain_settings(settings: StageSettings) -> LocalSettings:
         group_interval_seconds=times.group_interval_seconds,
         resend_delay_seconds=settings.resend_delay_seconds,
         tls=settings.setup is Setup.TLS,
+        more_settings={"rules": settings.rules} if settings.rules else {},
         leave_on_interrupt=True,
         agent_command=settings.agent_command or default_agent_command(),
         nomad=settings.older_nomad if settings.setup is Setup.OLDER else settings.nomad,

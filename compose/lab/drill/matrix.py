@@ -1,6 +1,9 @@
 """The table of faults: everything that the drill can do, and what it cannot do yet. Pure."""
 
-from compose.lab.drill.fault import Fault, Later
+from dataclasses import replace
+
+from alert_rules.choices.settings import Choice, ExpectedRegion, RuleSettings
+from compose.lab.drill.fault import Fault, Later, Setup
 from compose.lab.drill.faults_of_capacity import CAPACITY_FAULTS
 from compose.lab.drill.faults_of_certificates import CERTIFICATE_FAULTS
 from compose.lab.drill.faults_of_fleets import FLEET_FAULTS
@@ -10,6 +13,7 @@ from compose.lab.drill.faults_of_regions import REGION_FAULTS
 from compose.lab.drill.faults_of_servers import SERVER_FAULTS
 from compose.lab.drill.faults_of_setups import SETUP_FAULTS
 from compose.lab.drill.faults_of_starting import STARTING_FAULTS
+from telemetry.scrape.duration import parse_duration
 
 FAULTS: tuple[Fault, ...] = (
     *SERVER_FAULTS,
@@ -28,10 +32,28 @@ FAULTS: tuple[Fault, ...] = (
 
 LATER: tuple[Later, ...] = ()
 
+_OTHER_NAMES = (
+    "rolling-restart-served", "kill-leader-served", "pause-leader-served", "kill-majority-served",
+    "pause-majority-served", "kill-all-served", "cut-client-served",
+    "kill-leader-exported", "kill-majority-exported", "kill-client-exported",
+)  # fmt: skip
+"""Each means the fault without the last word, on three servers with `outrider serve`."""
+
 
 def find(name: str) -> Fault:
     """Return the fault called *name*; raise KeyError when there is none."""
-    for fault in FAULTS:
-        if fault.name == name:
-            return fault
-    raise KeyError(name)
+    if name in _OTHER_NAMES:
+        fault = find(name.rpartition("-")[0])
+        return replace(fault, name=name, arrives={3: fault.arrives[3]}, setup=Setup.SERVED, in_containers=False)
+    return {fault.name: fault for fault in FAULTS}[name]
+
+
+def rule_settings(fault: Fault, servers: int) -> RuleSettings:
+    """Return the settings that decide the deadlines of *fault* with the default intervals."""
+    holds = {alert: parse_duration(chosen["for"]) for alert, chosen in fault.rules.items() if "for" in chosen}
+    return RuleSettings(
+        cluster="drill",
+        regions=(ExpectedRegion(name="global", expected_servers=servers),),
+        has_serve=fault.has_serve,
+        choices={alert: Choice(hold_seconds=seconds) for alert, seconds in holds.items()},
+    )

@@ -11,7 +11,7 @@ from alert_rules.choices.settings import RuleSettings, Times
 from alert_rules.model import budget
 from alert_rules.rule_set import rule_set
 from compose.lab.drill.fault import Fault, Setup, SideEffect, Stage, Unable
-from compose.lab.drill.judge import Expected, Grade, Judgement, Observed, judge, promised
+from compose.lab.drill.judge import Arrival, Expected, Grade, Judgement, Observed, judge, limited, promised
 from compose.lab.drill.observe import Observer
 from compose.lab.drill.scoreboard import Run
 from compose.lab.drill.stacks.running import RunningStack
@@ -89,14 +89,15 @@ class _View:
         self.name = name
         self.observer = observer
         self.times = times = settings.times
-        self._region = settings.regions[0].name
+        self._settings = settings
         self._rules = rule_set(settings)
         self.settled_seconds = budget.promised_seconds(budget.SCRAPE, 0.0, times)
         """The longest time for a scrape, an evaluation and a notification, for a rule without `for`."""
         self._calm_seconds = min(self.settled_seconds, times.evaluation_interval_seconds + _CALM_SECONDS)
 
-    def expected(self, fault: Fault, servers: int) -> tuple[Expected, ...]:
-        return tuple(promised(arrival, self._rules, self.times, self._region) for arrival in fault.arrives[servers])
+    def expected(self, arrivals: Sequence[Arrival]) -> tuple[Expected, ...]:
+        region = self._settings.regions[0].name
+        return tuple(promised(each, self._rules, self.times, region, self._settings) for each in arrivals)
 
     def has_received(self, expected: tuple[Expected, ...]) -> bool:
         received = {trace.alert for trace in self.observer.traces() if trace.received_at}
@@ -124,8 +125,8 @@ class FaultRunner:
         self._restored_at = -math.inf
 
     def expected(self, fault: Fault) -> tuple[Expected, ...]:
-        """Return the notifications that this build promises for *fault*. With stacks, use the first stack."""
-        return self._views[0].expected(fault, len(self._stage.servers))
+        """Return the notifications that are promised for *fault*. With stacks, use the first stack."""
+        return self._views[0].expected(fault.arrives[len(self._stage.servers)])
 
     def run(self, fault: Fault, number: int, rng: random.Random) -> Run:
         """Return the first of `runs`, which is the only one on a stage without stacks."""
@@ -138,7 +139,7 @@ class FaultRunner:
         """
         stage = self._stage
         stage.rng = rng
-        expected = {view: view.expected(fault, len(stage.servers)) for view in self._views}
+        expected = {view: view.expected(fault.arrives[len(stage.servers)]) for view in self._views}
         self.prepare()
         rounds = (view.times.scrape_interval_seconds + view.times.evaluation_interval_seconds for view in self._views)
         phase = rng.uniform(0.0, min(max(rounds), _PHASE_SECONDS_MAX))
@@ -153,6 +154,9 @@ class FaultRunner:
         try:
             fault.action.inject(stage)
             self._wait_arrived(expected, began)
+            if fault.limit:
+                waiting = (view for view in self._views if not view.has_received(expected[view]))
+                self._wait_arrived({view: view.expected(fault.limit.arrives) for view in waiting}, began)
             stage.wait(fault.lasts_seconds)
             stage.until(lambda: all(view.is_decided() for view in self._views), _DECIDE_SECONDS_MAX)
             healed = self._clock.wall()
@@ -175,8 +179,12 @@ class FaultRunner:
                 healed_at=round(healed - began, 3),
                 quiet_at=round(max(quiet, healed) - began, 3) if is_well and view.is_quiet() else None,
             )
-            judgement = judge(expected[view], observed, side_effects)
-            runs.append(self._run(view, fault, number, began, observed, judgement, note))
+            judgement, remark = judge(expected[view], observed, side_effects), note
+            if (limit := fault.limit) and judgement.verdict is not Grade.OK:
+                predicted = judge(view.expected(limit.arrives), observed, side_effects)
+                if predicted.verdict is Grade.OK:
+                    judgement, remark = limited(judgement), f"limit {limit.number} of the promises"
+            runs.append(self._run(view, fault, number, began, observed, judgement, remark))
         return runs
 
     def _times_logged(self, effect: SideEffect) -> int:

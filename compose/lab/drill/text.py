@@ -75,7 +75,7 @@ def expected_text(line: Line) -> str:
     """Return what a line expected, in a few words."""
     if line.expected:
         return line.expected[0] + (f" or {len(line.expected) - 1} more" if len(line.expected) > 1 else "")
-    if line.trace is not None and line.verdict is not Grade.UNEXPECTED:
+    if line.trace is not None and line.verdict not in {Grade.UNEXPECTED, Grade.LIMIT}:
         return "a side effect"
     return f"({line.absent[0]})" if line.absent else _NOTHING
 

@@ -8,6 +8,7 @@ import requests
 import yaml
 
 from alert_rules.output.yaml_files import to_yaml
+from alert_rules.rule_set import NOMAD_FILE
 from compose.install.builder.generate import build
 from compose.lab.drill.fault import Unable
 from compose.lab.local.cluster import LocalCluster
@@ -65,6 +66,12 @@ class Watching:
         changed = file.with_name("outrider-changed.yaml")
         changed.write_text(yaml.safe_dump(document | {"expected_servers": servers}, sort_keys=False), "utf-8")
         build(load_settings(changed), self._config)
+        self.reload()
+
+    def change_rules(self, old: str, new: str) -> None:
+        """Replace a text in the rule file."""
+        file = self._config / NOMAD_FILE
+        file.write_text(file.read_text("utf-8").replace(old, new), "utf-8")
         self.reload()
 
     def spoil(self) -> None:

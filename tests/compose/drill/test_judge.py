@@ -1,6 +1,9 @@
+from dataclasses import replace
+
 import pytest
 
-from alert_rules.choices.settings import ExpectedRegion, RuleSettings, Times
+from alert_rules.choices.settings import SHIPPED, Times
+from alert_rules.model.rule_types import AlertRule
 from alert_rules.rule_set import rule_set
 from compose.lab.drill.judge import (
     MACHINE_SECONDS,
@@ -101,23 +104,29 @@ def test_an_alert_that_the_build_lacks_is_not_missing():
     assert ("NomadHeartbeatsMissed",) == judged.lines[0].absent
 
 
-def test_a_promise_is_that_of_the_rule_and_what_the_fault_needs():
+def test_a_deadline_is_the_promise_and_what_the_fault_needs():
     """The slowest of the alternatives the build has decides; others are told apart."""
-    times = Times()
-    rules = rule_set(RuleSettings(cluster="c", regions=(ExpectedRegion(name="r", expected_servers=3),), times=times))
     names = ("NomadQuorumLost", "NomadNoLeader", "NoSuchAlert")
 
-    found = promised(Arrival(alerts=names, needs_seconds=7.0), rules, times, "r")
+    found = promised(Arrival(alerts=names, needs_seconds=7.0), rule_set(SHIPPED), Times(), "r")
 
-    slowest = max(rules.alert(name).promised_seconds(times) for name in names[:2])
-    assert (names[:2], ("NoSuchAlert",)) == (found.alerts, found.absent)
-    assert slowest + 7.0 == found.within_seconds
-    assert "r" == found.region
+    assert (names[:2], names[2:], 45, "r") == (found.alerts, found.absent, found.within_seconds, found.region)
+
+
+@pytest.mark.parametrize(("delay", "seconds"), [(0, 27), (60, 87)])
+def test_a_slower_stack_moves_the_deadline_and_a_slower_product_does_not(monkeypatch, delay, seconds):
+    settings = replace(SHIPPED, has_serve=True, times=Times(delay_seconds=delay))
+    rules, computed = rule_set(settings), AlertRule.promised_seconds
+    monkeypatch.setattr(AlertRule, "promised_seconds", lambda rule, times: computed(rule, times) + 100)
+
+    assert (
+        seconds == promised(Arrival(alerts=("NomadQuorumLost",)), rules, settings.times, "r", settings).within_seconds
+    )
 
 
 def test_the_worst_verdict_is_what_did_not_arrive():
     """Missing is worse than unexpected, that than unresolved, that than late, and nothing at all is ok."""
-    order = [Grade.OK, Grade.LATE, Grade.UNRESOLVED, Grade.UNEXPECTED, Grade.MISSING]
+    order = [Grade.OK, Grade.LIMIT, Grade.LATE, Grade.UNRESOLVED, Grade.UNEXPECTED, Grade.MISSING]
 
     assert order == [worst(order[: number + 1]) for number in range(len(order))]
     assert Grade.OK is worst([])

@@ -42,7 +42,7 @@ def test_the_longest_jobs_are_taken_first_and_each_once():
         taken.append(job)
 
     assert taken[0].fault.long_seconds == max(job.fault.long_seconds for job in jobs)
-    assert {"drained-too-long", "memory-leak"} <= {job.fault.name for job in taken[:5]}
+    assert {"client-disk-filling", "memory-leak"} <= {job.fault.name for job in taken[:5]}
     assert sorted(job.key for job in jobs) == sorted(job.key for job in taken)
 
 

@@ -3,9 +3,11 @@ import re
 from pathlib import Path
 
 import pytest
+from click.testing import CliRunner
 
 from alert_rules.alerts import BY_NAME
-from compose.commands.drill import listing
+from alert_rules.rule_set import rule_set
+from compose.commands.drill import drill_command, listing
 from compose.lab.drill.fault import (
     ALL_SERVERS,
     LEADER,
@@ -19,8 +21,8 @@ from compose.lab.drill.fault import (
     Share,
     Who,
 )
-from compose.lab.drill.local_stage import WITH_EXPORTER
-from compose.lab.drill.matrix import FAULTS, find
+from compose.lab.drill.judge import promised
+from compose.lab.drill.matrix import FAULTS, find, rule_settings
 
 
 def test_names_are_unique_and_short():
@@ -46,12 +48,12 @@ def test_a_silent_fault_is_left_alone_for_a_while():
     assert all(fault.lasts_seconds >= 20 for fault in silent)
 
 
-def test_a_fault_waits_for_a_hold_that_the_promise_leaves_out():
-    """An alert that says "for longer than an hour" does not count that hour as a delay."""
+def test_no_fault_waits_an_hour():
     for fault in FAULTS:
+        settings = rule_settings(fault, 3)
         for arrival in (each for arrivals in fault.arrives.values() for each in arrivals):
-            spec = BY_NAME[arrival.alerts[0]]
-            assert not spec.special.hold_is_stated or arrival.needs_seconds >= spec.hold_seconds, fault.name
+            due = promised(arrival, rule_set(settings), settings.times, "", settings).within_seconds
+            assert due + fault.lasts_seconds + fault.quiet_seconds < 2_700, fault.name
 
 
 def test_a_fault_expects_only_alerts_that_can_fire_on_a_real_nomad():
@@ -62,17 +64,29 @@ def test_a_fault_expects_only_alerts_that_can_fire_on_a_real_nomad():
         if fault.nomad_since != NEVER
         for arrivals in fault.for_agents(is_nomad=True).arrives.values()
         for each in arrivals
-        if not BY_NAME[each.alerts[0]].can_fire("1.11.3", has_exporter=fault.setup in WITH_EXPORTER)
+        if not BY_NAME[each.alerts[0]].can_fire("1.11.3", has_exporter=fault.has_serve)
     ]
 
 
-def test_lost_scrapes_may_page_only_without_an_exporter():
-    def expected(fault):
-        return [each.alerts[0] for each in fault.for_agents(is_nomad=True).arrives[3]]
+def test_lost_scrapes_are_a_known_limit_only_on_nomad_without_serve():
+    faults = find("scrapes-cut"), find("scrapes-cut").without_serve()
 
-    assert ["NomadQuorumLost"] == expected(find("scrapes-cut"))
-    assert expected(find("scrapes-cut-exported")) == expected(find("scrapes-cut").with_exporter())
-    assert expected(find("member-failed")) == expected(find("member-failed").with_exporter())
+    limits = [bool(each.for_agents(is_nomad=is_nomad).limit) for each in faults for is_nomad in (False, True)]
+
+    assert [False, False, False, True] == limits
+
+
+@pytest.mark.parametrize(
+    ("arguments", "said"),
+    [
+        ("cut-client", "NomadClientDown within 1m7s"),
+        ("cut-client-served", "NomadClientDown within 1m7s"),
+        ("cut-client --without-serve", "NomadHeartbeatsMissed within 46s"),
+        ("job-down --without-serve", "the fault job-down cannot be combined with --without-serve"),
+    ],
+)
+def test_faults_run_with_serve_by_default(arguments, said):
+    assert said in CliRunner().invoke(drill_command, ["--list", *arguments.split()]).output
 
 
 def test_the_table_of_what_arrives_is_kept():
@@ -164,8 +178,6 @@ def test_the_same_seed_makes_the_same_choice():
 
 def test_the_page_of_the_drill_names_its_commands():
     """What docs/contributing/drill.md shows are options of the command."""
-    from compose.commands.drill import drill_command
-
     page = Path("docs/contributing/drill.md").read_text(encoding="utf-8")
     options = {name for parameter in drill_command.params for name in parameter.opts + parameter.secondary_opts}
 

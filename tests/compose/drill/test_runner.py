@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from alert_rules.choices.settings import ExpectedRegion, RuleSettings
-from compose.lab.drill.fault import Fault, Setup, SideEffect, Unable, one
+from compose.lab.drill.fault import Fault, Limit, Setup, SideEffect, Unable, one
 from compose.lab.drill.judge import Grade
 from compose.lab.drill.observe import ActiveAlert, Traces
 from compose.lab.drill.runner import FaultRunner, Unquiet
@@ -159,6 +159,17 @@ def test_a_fault_is_healed_once_all_has_arrived_and_ends_when_all_is_over():
     assert 15.0 <= ran.healed_at <= 40.0
     assert 90.0 == pytest.approx(ran.quiet_at, abs=2 * STEP_SECONDS)
     assert 130.0 == pytest.approx(line.trace.resolved_at, abs=STEP_SECONDS)
+
+
+@pytest.mark.parametrize(
+    ("alert", "verdict"), [("NomadMetricsMissing", Grade.OK), (LOST, Grade.LIMIT), ("NomadNoLeader", Grade.MISSING)]
+)
+def test_a_known_limit_is_never_ok_and_excuses_only_what_it_predicts(alert, verdict):
+    made = replace(fault(one("NomadMetricsMissing")), limit=Limit(number=10, arrives=(one(LOST),)))
+
+    ran, _ = run(made, replace(PAGE, alert=alert, over=200.0, told_over=210.0))
+
+    assert (verdict, verdict is Grade.LIMIT) == (ran.verdict, "limit 10" in ran.note)
 
 
 def test_what_does_not_arrive_is_waited_for_beyond_its_promise():

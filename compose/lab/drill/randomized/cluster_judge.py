@@ -1,21 +1,23 @@
 """Judges every page other than NomadJobDown. Each promise is one `Duty`, and all are judged in the same way."""
 
 import math
+import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import pairwise
 
+from alert_rules.promised import AFTER_MARKED_SECONDS, PROMISES
 from compose.lab.drill.randomized.cluster_truth import ManyClients, zones_down
 from compose.lab.drill.randomized.incidents import Incident
 from compose.lab.drill.randomized.pages import JOB_DOWN, UPDATE
 from compose.lab.drill.randomized.record import CRITICAL, Kind, Record
 from compose.lab.drill.randomized.spans import Spans
-from compose.lab.drill.randomized.truth import MARGIN, RECOVERY, Sight, during
-from compose.lab.drill.randomized.violations import Promise, Violation
+from compose.lab.drill.randomized.truth import MARGIN, RECOVERY, Sight, during, surely_during
+from compose.lab.drill.randomized.violations import Excuse, Promise, Violation
 
 QUORUM_LOST, ZONE_DOWN, BLIND = "NomadQuorumLost", "NomadZoneDown", "OutriderBlind"
 ABOUT_LEADER = (QUORUM_LOST, "NomadNoLeader")
-WARNED_WITHIN = 90.0
+WARNED_WITHIN = PROMISES["OutriderJobsUnwatched"].seconds + MARGIN
 BLIND_PAGE = 900.0
 GROUP_INTERVAL = 60.0
 EXPIRY = 240.0
@@ -29,6 +31,7 @@ _NEW_OUTAGE = 20.0
 _PROBE = 1.0
 """An outage begins up to this long after the last write that succeeded."""
 _CUT_OFF = "cut off"
+_NAMES_LOSS = re.compile(r'\{about="[^"]*\b(client|zone)', re.IGNORECASE)
 _RULES_FAIL = "OutriderRulesFailing"
 """This alert is only a warning, but it is judged because no fault may make a rule fail."""
 
@@ -47,6 +50,8 @@ class Duty:
     within: float
     blind: Spans
     """Periods that do not count towards the deadline."""
+    urgent: Spans = field(default_factory=Spans)
+    """Periods in which the shorter promise of `alerts[0]` applies."""
     covered: Spans = field(default_factory=Spans)
     """Periods in which another page reports the outage."""
     cut_off: Spans = field(default_factory=Spans)
@@ -55,13 +60,16 @@ class Duty:
 
 def _duties(record: Record, sight: Sight, pages: Sequence[Incident]) -> list[Duty]:
     hidden = during(record, Kind.SERVERS_HIDDEN, Kind.ANSWERS_DROPPED)
+    if Excuse.HIDDEN_SERVERS not in sight.excuses:
+        hidden = Spans()
     zone_pages = Spans((page.opened, page.closed) for page in pages if page.alert == ZONE_DOWN)
     return [
         Duty(
             alerts=ABOUT_LEADER,
             certain=sight.leaderless.moved(_PROBE, 0),
             possible=sight.leaderless.moved(MARGIN, 0),
-            within=40.0,
+            within=max(PROMISES[alert].seconds for alert in ABOUT_LEADER),
+            urgent=surely_during(record, Kind.QUORUM_LOST),
             blind=sight.mute | sight.cut.moved(0, RECOVERY),
             cut_off=during(record, Kind.MONITORING_CUT) | (hidden & sight.no_serve.moved(0, RECOVERY)),
         ),
@@ -69,7 +77,7 @@ def _duties(record: Record, sight: Sight, pages: Sequence[Incident]) -> list[Dut
             alerts=("NomadManyClientsDown",),
             certain=ManyClients(record, is_certain=True).spans(),
             possible=ManyClients(record, is_certain=False).spans().moved(-MARGIN, 0),
-            within=20.0,
+            within=AFTER_MARKED_SECONDS,
             blind=sight.blind,
             covered=zone_pages.moved(-_DELIVERY, GROUP_INTERVAL),
         ),
@@ -77,7 +85,7 @@ def _duties(record: Record, sight: Sight, pages: Sequence[Incident]) -> list[Dut
             alerts=(ZONE_DOWN,),
             certain=zones_down(record, is_certain=True) - during(record, Kind.QUORUM_LOST),
             possible=zones_down(record, is_certain=False),
-            within=40.0,
+            within=PROMISES[ZONE_DOWN].seconds,
             blind=sight.mute | sight.leaderless | sight.serves_blind.moved(0, RECOVERY),
         ),
         # Allow this page, because `judge` requires it when Outrider stays blind.
@@ -157,6 +165,9 @@ class ClusterJudge:
         """Return the start, the end and the deadline of each outage that had to page."""
         for start, end in duty.certain - duty.covered:
             due = duty.blind.after(start, duty.within)
+            for first, last in duty.urgent.within(start, end):
+                if (sooner := duty.blind.after(first, PROMISES[duty.alerts[0]].seconds)) <= last:
+                    due = min(due, sooner)
             deadline = duty.blind.after(due, self._slower)
             if due <= end and deadline <= self._end:
                 yield start, end, deadline
@@ -170,6 +181,8 @@ class ClusterJudge:
         # Count the first message of a shared incident too. It names the cause, even if the alert for that cause joins
         # the incident later.
         keys = {each.key for each in self._shared if each.alert in duty.alerts}
+        if Excuse.UNNAMED_CAUSE not in self._sight.excuses:
+            keys = {key for key in keys if _NAMES_LOSS.search(key)}
         firsts = (next(each for each in self._shared if each.key == key) for key in keys)
         titled = [each.at for each in firsts if each.severity == CRITICAL]
         return min((max(at, start) for at in (*times, *titled) if since <= at <= until), default=math.inf)
@@ -190,6 +203,8 @@ class ClusterJudge:
         until = min([end + self._slower, *(first for first, _ in duty.possible if first > end)])
         own = [page for page in self._of(duty) if start <= page.opened <= until]
         late = {self._paged(duty, first, last) for first, last in duty.certain if last < start}
+        if Excuse.DELAYED_PAGE not in self._sight.excuses:
+            late.clear()
         for before, page in pairwise(each for each in own if each.opened not in late):
             what = f"{page.alert} came for the outage that {before.alert} reported at {before.opened:.0f} s"
             yield Violation(Promise.ONE_PAGE, start, page.opened, what)

@@ -8,7 +8,7 @@ from compose.lab.drill.randomized.pages import JOB_DOWN
 from compose.lab.drill.randomized.record import CRITICAL, WARNING, Kind, Record
 from compose.lab.drill.randomized.spans import Spans
 from compose.lab.drill.randomized.truth import MARGIN, RECOVERY, GroupTruth
-from compose.lab.drill.randomized.violations import Promise, Violation
+from compose.lab.drill.randomized.violations import Excuse, Promise, Violation
 
 _EARLIEST_PAGE = 30.0 - MARGIN
 
@@ -23,6 +23,8 @@ def violations(record: Record, truth: GroupTruth, incidents: Sequence[Incident])
         ended = max((each.end for each in truth.possible if each.end <= outage.stopped), default=0.0)
         # Ignore shared incidents that began during an earlier outage. Their updates are not pages for this outage.
         older = {each.key for each in record.notices if each.is_shared and each.at < ended}
+        if Excuse.LATE_UPDATE not in truth.excuses:
+            older.clear()
         pages = (each for each in own if first <= each.opened <= outage.end and each.first.key not in older)
         for before, page in pairwise(pages):
             what = f"group {group}: a second incident for the outage that paged at {before.opened:.0f} s"

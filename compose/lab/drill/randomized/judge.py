@@ -5,11 +5,11 @@ from dataclasses import dataclass, replace
 from enum import Enum
 from itertools import chain
 
+from alert_rules.promised import PROMISES
 from compose.lab.drill.randomized import job_incidents
 from compose.lab.drill.randomized.cluster_judge import (
     ABOUT_LEADER,
     BLIND,
-    BLIND_PAGE,
     EXPIRY,
     GROUP_INTERVAL,
     WARNED_WITHIN,
@@ -28,10 +28,10 @@ from compose.lab.drill.randomized.truth import (
     Sight,
     surely_during,
 )
-from compose.lab.drill.randomized.violations import Promise, Violation
+from compose.lab.drill.randomized.violations import EXCUSES, Excuse, Promise, Violation
 
 DUE = 30.0
-PAGED_WITHIN = 60.0
+PAGED_WITHIN = PROMISES[JOB_DOWN].seconds
 TOGETHER = 10
 """The promises' limits."""
 MUST_PAGE = DUE + 2 * MARGIN
@@ -73,16 +73,28 @@ class Judgement:
         """Whether any outage had to page."""
         return Fate.STRICT in self.fates or Fate.DELAYED in self.fates
 
+    def passes(self, record: Record) -> bool:
+        """Return whether the drill ran to its end, had an outage that had to page, and has no violation."""
+        return self.has_proof and not self.violations and not record.failure
 
-def judge(record: Record) -> Judgement:
+
+def limits(record: Record, judgement: Judgement) -> Iterator[tuple[Excuse, Violation]]:
+    """Yield the violations that *judgement* leaves out only because of a known limit."""
+    for excuse in Excuse:
+        found = judge(record, EXCUSES - {excuse}).violations
+        yield from ((excuse, violation) for violation in found if violation not in judgement.violations)
+
+
+def judge(record: Record, excuses: frozenset[Excuse] = EXCUSES) -> Judgement:
     """Return the violations in *record*, oldest first, with statistics about the judged outages and pages."""
-    sight = Sight(record)
+    sight = Sight(record, excuses)
     truths = {job.key: [GroupTruth(record, job, group, sight) for group in job.groups] for job in record.jobs}
 
     def may_page(job: Job, time: float) -> list[str]:
         return [truth.group.name for truth in truths[job.key] if _true_pages(truth, record.slower).has(time)]
 
-    readers = {name: Reader(record.jobs, may_page) for name in (OPERATORS, OWNERS)}
+    is_careful = Excuse.LATE_RESOLVED in excuses
+    readers = {name: Reader(record.jobs, may_page, is_careful=is_careful) for name in (OPERATORS, OWNERS)}
     for message in sorted(record.messages, key=lambda message: message.at):
         readers[message.receiver].read(message)
     got = {name: reader.pages for name, reader in readers.items()}
@@ -297,6 +309,8 @@ class _Case:
 
         This is allowed because a job that goes down again gets a separate notification.
         """
+        if Excuse.LATE_RESOLVED not in self.sight.excuses:
+            return False
         others = any(each is not page and each.opened < page.closed < each.closed for each in self.pages)
         later = replace(self, threads=[each for each in self.threads if each.first.at > page.opened])
         return page.is_listed and (others or not self._is_about(page, outage) or later.is_shared(outage, page.closed))
@@ -354,8 +368,8 @@ def _silent_blindness(record: Record, sight: Sight, got: Sequence[Page | Inciden
     dead = surely_during(record, *ONE_SERVE_AWAY)
     demands = (
         ("Outrider is blind", unseen, WARNED_WITHIN, _ABOUT_SIGHT),
-        ("Outrider is blind", unseen, BLIND_PAGE + WARNED_WITHIN, {BLIND}),
-        ("a serve process is dead", dead, WARNED_WITHIN, {_SERVE_DOWN}),
+        ("Outrider is blind", unseen, PROMISES[BLIND].seconds + MARGIN, {BLIND}),
+        ("a serve process is dead", dead, PROMISES[_SERVE_DOWN].seconds + MARGIN, {_SERVE_DOWN}),
     )
     for fact, spans, seconds, alerts in demands:
         for start, end in spans.within(0.0, record.seconds) - sight.mute:

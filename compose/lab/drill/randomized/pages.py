@@ -67,7 +67,9 @@ class Reader:
     time)` returns, which are the groups that may page at that time.
     """
 
-    def __init__(self, jobs: Sequence[Job], down: Callable[[Job, float], list[str]]) -> None:
+    def __init__(self, jobs: Sequence[Job], down: Callable[[Job, float], list[str]], *, is_careful: bool) -> None:
+        self._is_careful = is_careful
+        """Whether the reader notices that a "resolved" is about an earlier incident."""
         self._jobs = jobs
         self._down = down
         self._firing: dict[Key, Page] = {}
@@ -137,11 +139,12 @@ class Reader:
     def _set(self, keys: Iterable[Key], message: Message, *, is_firing: bool) -> None:
         """Open or close the pages for *keys*. Keep a page open if *message* resolves only an earlier incident."""
         shared = _INCIDENT.findall(message.text)[:1]
+        may_be_earlier = self._is_careful and _NOT_THE_LAST in message.text
         for key in keys:
             if is_firing:
                 self._firing.setdefault(key, Page(*key, message))
                 self._shared[key] = shared
-            elif key in self._firing and (self._shared[key] == shared or _NOT_THE_LAST not in message.text):
+            elif key in self._firing and (self._shared[key] == shared or not may_be_earlier):
                 self._closed.append(replace(self._firing.pop(key), closed=message.at))
 
 

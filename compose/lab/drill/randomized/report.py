@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from datetime import UTC, datetime
 from statistics import median
 
-from compose.lab.drill.randomized.judge import Fate, Judgement
+from compose.lab.drill.randomized.judge import Fate, Judgement, limits
 from compose.lab.drill.randomized.pages import JOB_DOWN, names, words
 from compose.lab.drill.randomized.record import MIXED, PRESTART, Job, Kind, Message, Record
 from compose.lab.drill.randomized.truth import Sight
@@ -27,7 +27,14 @@ def report(record: Record, judgement: Judgement) -> list[str]:
         lines.append(f"{violation.promise.value}{subject} at {violation.at:.0f} s ({clock} UTC): {violation.what}")
         lines += [f"  {at:7.1f}  {what}" for at, what in time_line(record, violation)]
         lines.append("")
-    return [*lines, *record.notes, *_summary(record, judgement)]
+    known = [
+        f"limit: {each.promise.value} of {each.job or 'the cluster'} at {each.at:.0f} s, because {excuse.value} ({each.what})"
+        for excuse, each in limits(record, judgement)
+    ]
+    verdict = "failed" if not judgement.passes(record) else "limit" if known else "ok"
+    due = sum(fate in {Fate.STRICT, Fate.DELAYED} for fate in judgement.fates)
+    counts = f"job outages that had to page: {due}, violations: {len(judgement.violations)}, known limits: {len(known)}"
+    return [*lines, *known, *record.notes, *_summary(record, judgement), f"{verdict}: {counts}"]
 
 
 def time_line(record: Record, violation: Violation) -> list[Event]:

@@ -25,6 +25,7 @@ from compose.lab.drill.randomized.record import (
     Record,
 )
 from compose.lab.drill.randomized.spans import Spans, union
+from compose.lab.drill.randomized.violations import EXCUSES, Excuse
 
 MARGIN = 5.0
 """Tolerance for clocks and load, on either side of a promised limit."""
@@ -89,7 +90,8 @@ def surely_during(record: Record, *kinds: Kind, target: str | None = None) -> Sp
 class Sight:
     """When Outrider could not see or could not notify. One serve process is enough to see."""
 
-    def __init__(self, record: Record) -> None:
+    def __init__(self, record: Record, excuses: frozenset[Excuse] = EXCUSES) -> None:
+        self.excuses = excuses
         gaps = pairwise((0.0, *record.writes, record.seconds))
         self.leaderless = Spans((last, first) for last, first in gaps if first - last > _WRITE_GAP)
         self.prometheus_away = during(record, Kind.PROMETHEUS_RESTARTED)
@@ -108,6 +110,8 @@ class Sight:
 
         The notification can be lost if Prometheus and Alertmanager both stop after the outage has ended.
         """
+        if Excuse.LOST_RESOLVED not in self.excuses:
+            return math.inf
         return next((start for start, _ in self._both_forget if start > opened and not outages.has(start)), math.inf)
 
 
@@ -115,7 +119,7 @@ class GroupTruth:
     """The certain and the possible outages of one task group."""
 
     def __init__(self, record: Record, job: Job, group: Group, sight: Sight) -> None:
-        self.job, self.group = job, group
+        self.job, self.group, self.excuses = job, group, sight.excuses
         self._record = record
         self.lives = [life for life in record.lives if (life.job, life.group) == (job.key, group.name)]
         self.acts = [act for act in record.acts if self._concerns(act)]
@@ -157,13 +161,13 @@ class GroupTruth:
     def _certain(self, lost_before: float) -> list[Outage]:
         released = Spans((act.began, act.ended) for act in self.acts if act.kind in {*_UNWANTED, Kind.ALERTS_OFF})
         failing = self._failing(lambda act: (act.made + CHECK_SECONDS, act.undoing))
-        serving = self._serving({alloc: self._maybe(alloc, lost_before) for alloc in self._allocs}, failing)
+        serving = self._serving({alloc: self._excused(alloc, lost_before) for alloc in self._allocs}, failing)
         serving = serving.moved(0, _HANDOVER).moved(0, -_HANDOVER)
         # A group that broke before the monitoring started need not page.
         proof = self._surely_serving().within(self._record.watched, math.inf)
         # Nomad reports a dead client's tasks as running until it marks the client down. That time can look like a
         # recovery and end an outage.
-        reported = self._serving({alloc: self._maybe(alloc, 0.0) for alloc in self._allocs}, failing)
+        reported = self._serving({alloc: self._excused(alloc, 0.0) for alloc in self._allocs}, failing)
         serving |= Spans((start, start + STEADY - MARGIN) for start, end in reported if end - start >= STEADY)
         return self._outages(released, proof, SERVED + MARGIN, serving, STEADY - MARGIN, self._certain_grace)
 
@@ -225,6 +229,11 @@ class GroupTruth:
             return running | (unnoticed - Spans((mark.start, mark.end) for mark in self._record.marks))
         return (running | unnoticed).within(0.0, marked - lost_before)
 
+    def _excused(self, alloc: str, lost_before: float) -> Spans:
+        """Return when an allocation counts as serving for the certain outages."""
+        maybe = self._maybe(alloc, lost_before)
+        return maybe if Excuse.DEAD_CLIENT in self.excuses else maybe & self._running(alloc)
+
     def _surely(self, alloc: str) -> Spans:
         """Return when an allocation served, and Nomad had no reason to doubt it."""
         away = self._away.get(self._allocs[alloc][0].client, Spans())
@@ -280,7 +289,8 @@ class GroupTruth:
         pass on the replacement. The allocation is replaced before the failure is read. Or the exporter is blind from
         before the page is due until the allocation is replaced.
         """
-        if not any(act.kind is Kind.CHECK_FAILS and act.made + CHECK_SECONDS == time for act in self.acts):
+        is_check = any(act.kind is Kind.CHECK_FAILS and act.made + CHECK_SECONDS == time for act in self.acts)
+        if not is_check or Excuse.UNREAD_CHECK not in self.excuses:
             return self.most_grace(time)
         mains = [life for life in self.lives if self._is_main(life)]
         newest = max((life.start for life in mains if life.start < time < life.end), default=-math.inf)

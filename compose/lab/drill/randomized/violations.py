@@ -18,6 +18,22 @@ class Promise(Enum):
     NAMES_WHAT_BROKE = "wrong text"
 
 
+class Excuse(Enum):
+    """A known limit that can mislead a person. A violation that one of them excuses is graded "limit"."""
+
+    DELAYED_PAGE = "the page of an earlier outage came during the next one"
+    UNNAMED_CAUSE = "a shared incident paged in time, but its title did not name the lost clients or zone"
+    LATE_UPDATE = "an update of an old incident reported a job's new outage"
+    LATE_RESOLVED = 'the "resolved" of an old incident came during a new outage'
+    DEAD_CLIENT = "Nomad still reported the tasks of a lost client as running"
+    UNREAD_CHECK = "a failing check looked like a slow start"
+    LOST_RESOLVED = 'a "resolved" was lost when Prometheus and Alertmanager both stopped'
+    HIDDEN_SERVERS = "without `serve`, servers that Prometheus could not scrape looked dead"
+
+
+EXCUSES = frozenset(Excuse)
+
+
 @dataclass(frozen=True, slots=True)
 class Violation:
     """A broken promise. Its timeline begins at `since`. `job` is empty for a promise about the cluster."""

@@ -85,7 +85,7 @@ class Layout:
             prometheus_port=self.port(STORAGE),
             alertmanager_port=self.port(ALERTMANAGER),
             receiver_port=self.port(RECEIVER),
-            more_settings=self.stack.settings,
+            more_settings={**self.cluster.more_settings, **self.stack.settings},
         )
         return outrider_yaml(own)
 

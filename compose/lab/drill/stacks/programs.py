@@ -9,8 +9,8 @@ from compose.tools import Tool, ToolError, fetch_release, find_tool, version_of
 
 _RELEASE = "forky"
 """The first Debian with Prometheus 3, Alertmanager 0.30 and a current VictoriaMetrics."""
-_PACKAGES = ("victoria-metrics", "prometheus", "prometheus-alertmanager")
-_PROGRAMS = ("victoria-metrics", "vmagent", "vmalert", "prometheus", "prometheus-alertmanager")
+_PACKAGES = ("victoria-metrics", "prometheus", "promtool", "prometheus-alertmanager")
+_PROGRAMS = ("victoria-metrics", "vmagent", "vmalert", "prometheus", "promtool", "prometheus-alertmanager")
 _REMEDY = "`make drill-stacks` downloads the programs of all stacks and runs the drill with them"
 _OLDEST_PROMETHEUS = (3, 0)
 """This version has `--agent` and `rule_query_offset`."""

@@ -180,7 +180,7 @@ def watched_by(stacks: Sequence[Stack], cluster: LocalSettings) -> LocalSettings
     if not stacks:
         return cluster
     slowest = max(layouts(stacks, cluster, 1), key=lambda each: each.settings().rules.times.scrape_interval_seconds)
-    return replace(cluster, has_watchers=False, more_settings=slowest.stack.settings)
+    return replace(cluster, has_watchers=False, more_settings={**cluster.more_settings, **slowest.stack.settings})
 
 
 def wait_watching(stacks: Sequence[RunningStack]) -> None:

@@ -4,9 +4,8 @@ import pytest
 from msgspec.structs import replace
 
 from compose.lab.drill.randomized.cluster_truth import ManyClients
-from compose.lab.drill.randomized.judge import judge
 from compose.lab.drill.randomized.record import CRITICAL, SERVES, WARNING, Host, Kind, Listing, Notice
-from compose.lab.drill.randomized.violations import Promise
+from compose.lab.drill.randomized.violations import Excuse, Promise
 from tests.compose.drill.randomized.test_promises import (
     END,
     FALSE,
@@ -17,6 +16,7 @@ from tests.compose.drill.randomized.test_promises import (
     WEB,
     act,
     alert,
+    findings,
     life,
     of_web,
     record,
@@ -34,7 +34,7 @@ def paged(name, opened, closed=None, **fields):
 def broken(notices=(), acts=(), *, leaderless=(), lives=(), messages=(), **fields):
     writes = tuple(at for at in range(END + 1) if not any(start < at < end for start, end in leaderless))
     whole = replace(record(lives, messages, acts), notices=tuple(notices), writes=writes, **fields)
-    return [violation.promise for violation in judge(whole).violations]
+    return findings(whole)
 
 
 def ready(*names, since=0):
@@ -49,11 +49,11 @@ def lost(*names, start=100, end=200, **fields):
 @pytest.mark.parametrize(
     ("notices", "expected"),
     [
-        (paged(QUORUM, 140, 270), []),
+        (paged(QUORUM, 139, 270), []),
         (paged("NomadNoLeader", 130, 200), []),
         ([], [MISSED]),
         (paged(QUORUM, 120, 200, severity=WARNING), [MISSED]),
-        (paged(QUORUM, 143, 200), [LATE]),
+        (paged(QUORUM, 140, 200), [LATE]),
         (paged(QUORUM, 120, 160), [RESOLVED]),
         (paged(QUORUM, 120), [ENDLESS]),
         (paged(QUORUM, 120, 200) + paged(QUORUM, 150, 200, key="2"), [TWICE]),
@@ -69,7 +69,7 @@ def test_a_lost_quorum_is_one_page(notices, expected):
     assert expected == broken(notices, leaderless=[(100, 180)])
 
 
-@pytest.mark.parametrize(("at", "expected"), [(190, []), (175, [ENDLESS])])
+@pytest.mark.parametrize(("at", "expected"), [(190, [Excuse.LOST_RESOLVED]), (175, [ENDLESS])])
 def test_only_a_resolved_that_is_under_way_may_be_lost_in_a_restart(at, expected):
     """An outage that ends during the restart must be resolved."""
     acts = [act(kind, at, at + 6) for kind in (Kind.PROMETHEUS_RESTARTED, Kind.ALERTMANAGER_RESTARTED)]
@@ -79,11 +79,16 @@ def test_only_a_resolved_that_is_under_way_may_be_lost_in_a_restart(at, expected
 
 def test_a_slower_stack_and_a_restart_move_the_deadline():
     """The death of serve does not."""
-    late, outage = paged(QUORUM, 160, 200), [(100, 180)]
+    late, outage = paged(QUORUM, 158, 200), [(100, 180)]
 
     assert [] == broken(late, leaderless=outage, slower=20)
     assert [] == broken(late, [act(Kind.PROMETHEUS_RESTARTED, 110, 115)], leaderless=outage)
     assert [LATE] == broken(late, [act(Kind.EXPORTER_KILLED, 100, 180)], leaderless=outage)
+
+
+@pytest.mark.parametrize(("at", "expected"), [(128, []), (129, [LATE])])
+def test_a_dead_majority_has_the_shorter_promise(at, expected):
+    assert expected == broken(paged(QUORUM, at, 200), [act(Kind.QUORUM_LOST, 100, 180)], leaderless=[(100, 180)])
 
 
 def test_a_second_outage_notifies_after_a_restart():
@@ -99,7 +104,7 @@ def test_a_page_that_waited_for_prometheus_belongs_to_the_outage_before():
     restart, twice = [act(Kind.PROMETHEUS_RESTARTED, 105, 170)], [(100, 150), (185, 285)]
     two = paged(QUORUM, 190, 250) + paged(QUORUM, 210, 300, key="2")
 
-    assert [] == broken(two, restart, leaderless=twice)
+    assert [Excuse.DELAYED_PAGE] == broken(two, restart, leaderless=twice)
     assert [Promise.ONE_PAGE] == broken(two + paged(QUORUM, 220, 300, key="3"), restart, leaderless=twice)
 
 
@@ -118,7 +123,7 @@ def test_a_long_loss_of_the_quorum_is_blindness():
         ([Kind.MONITORING_CUT], "the quorum is lost", [FALSE]),
         ([Kind.SERVERS_HIDDEN], "cut off", [FALSE]),
         ([Kind.ANSWERS_DROPPED], "cut off", [FALSE]),
-        ([Kind.SERVERS_HIDDEN, Kind.EXPORTER_KILLED], "cut off", []),
+        ([Kind.SERVERS_HIDDEN, Kind.EXPORTER_KILLED], "cut off", [Excuse.HIDDEN_SERVERS]),
     ],
 )
 def test_monitoring_that_is_cut_off_may_page_if_it_says_so(kinds, text, expected):
@@ -134,7 +139,10 @@ def test_the_first_message_of_a_shared_incident_pages_for_its_cause(at, severity
     first = Notice(at=at, alert="NomadJobDown", key=key, severity=severity)
     update = Notice(at=at + 300, alert=MANY, key=key, is_firing=False)
 
+    vague = [replace(each, key='{}:{about="3 jobs failed together"}') for each in (first, update)]
+
     assert expected == broken([first, update], listings=lost("a", "b") + ready("c"))
+    assert (expected or [Excuse.UNNAMED_CAUSE]) == broken(vague, listings=lost("a", "b") + ready("c"))
 
 
 def test_many_lost_clients_page_within_20_seconds():
@@ -197,9 +205,9 @@ def test_a_zone_is_down_when_all_its_agents_are_dead():
     dead = [act(Kind.SERVER_KILLED if name == "s" else Kind.CLIENT_KILLED, 100, 200, target=name) for name in "sab"]
     zone = {"hosts": hosts, "listings": ready("a", "b")}
 
-    assert [] == broken(paged(ZONE, 140, 260), dead, hosts=hosts, listings=lost("a", "b", start=115))
+    assert [] == broken(paged(ZONE, 135, 260), dead, hosts=hosts, listings=lost("a", "b", start=115))
     assert [MISSED] == broken([], dead, **zone)
-    assert [LATE] == broken(paged(ZONE, 141, 260), dead, **zone)
+    assert [LATE] == broken(paged(ZONE, 136, 260), dead, **zone)
     assert [ENDLESS] == broken(paged(ZONE, 130), dead, **zone)
     assert [FALSE] == broken(paged(ZONE, 130, 260), dead[:2], **zone)
     assert [FALSE] == broken(paged(ZONE, 130, 260), [dead[0], act(Kind.CLIENTS_HIDDEN, 100, 200)], **zone)
@@ -236,6 +244,13 @@ def test_meta_applies_from_the_next_page(lowered, notices, expected):
     change = [of_web(Kind.SEVERITY, lowered, END, part=WARNING)]
 
     assert expected == broken(notices, change, lives=OUTAGE, messages=TRUE_PAGE)
+
+
+def test_an_old_incident_that_reports_a_new_outage_is_a_limit():
+    key, lives = '{}:{about="Clients are lost"}', [life(0, 20, crashed=True), life(30, 100, crashed=True), life(200)]
+    notices = paged("NomadClientDown", 25, key=key, severity=WARNING) + of_job(142) + of_job(170, key=key)
+
+    assert [Excuse.LATE_UPDATE] == broken(notices, lives=lives, messages=TRUE_PAGE)
 
 
 def test_meta_can_make_a_warning_critical():

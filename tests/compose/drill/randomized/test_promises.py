@@ -8,7 +8,7 @@ from click.testing import CliRunner
 from msgspec.structs import replace
 
 from compose.commands.drill import drill_command
-from compose.lab.drill.randomized.judge import Fate, judge
+from compose.lab.drill.randomized.judge import Fate, judge, limits
 from compose.lab.drill.randomized.record import (
     OPERATORS,
     OWNERS,
@@ -25,7 +25,7 @@ from compose.lab.drill.randomized.record import (
     Message,
     Record,
 )
-from compose.lab.drill.randomized.violations import Promise
+from compose.lab.drill.randomized.violations import Excuse, Promise
 
 END = 600
 WEB = Job(namespace="prod", name='a&"b', groups=(Group(name="frontend"),))
@@ -72,7 +72,13 @@ def record(lives, messages=(), acts=(), *, jobs=(WEB,), marks=(), leaderless=(0,
 
 
 def broken(*arguments, **fields):
-    return [violation.promise for violation in judge(record(*arguments, **fields)).violations]
+    return findings(record(*arguments, **fields))
+
+
+def findings(whole):
+    """Return the broken promises, or else the known limits."""
+    judgement = judge(whole)
+    return [each.promise for each in judgement.violations] or [excuse for excuse, _ in limits(whole, judgement)]
 
 
 OUTAGE = (life(0, 100, crashed=True), life(200))
@@ -163,7 +169,7 @@ def test_a_replacement_may_wait_for_a_leader():
     assert [MISSED] == broken([life(0, 100)], [page(260)], drain, leaderless=(103, 108))
 
 
-@pytest.mark.parametrize(("stopped", "found"), [(108, []), (115, [MISSED])])
+@pytest.mark.parametrize(("stopped", "found"), [(108, [Excuse.UNREAD_CHECK]), (115, [MISSED])])
 def test_a_check_that_fails_just_before_a_replacement_can_go_unread(stopped, found):
     """It fails from 105 s, and the exporter reads it every 5 s."""
     jobs = (replace(WEB, groups=(Group(name="frontend", services=("web",)),)),)
@@ -227,6 +233,24 @@ def test_blindness_is_reported_within_90_seconds(kind, warning):
 
     assert [] == broken([life(0)], [alert(189, f"WARNING: {warning}")], blind)
     assert [Promise.NEVER_BLIND] == broken([life(0)], [alert(191, f"WARNING: {warning}")], blind)
+
+
+DEAD_CLIENT = record(
+    [life(0, 100)],
+    [page(430)],
+    [act(Kind.CLIENT_KILLED, 100, END, target="client-1")],
+    marks=[Mark("client-1", 400, END)],
+)
+
+
+def test_a_page_that_waits_until_nomad_marks_a_dead_client_is_a_limit():
+    assert [Excuse.DEAD_CLIENT] == findings(DEAD_CLIENT)
+
+
+def test_an_old_resolved_after_a_new_page_is_a_limit():
+    stale = over(170, cause="A later outage has its own notification. ?incident=0123abcd")
+
+    assert [Excuse.LATE_RESOLVED] == broken(OUTAGE, [page(142), stale, over(240)])
 
 
 @pytest.mark.parametrize(
@@ -314,6 +338,7 @@ def test_a_list_is_read_as_a_person_reads_it():
     [
         (record(OUTAGE, TRUE_PAGE), 0, "seconds to page: median 42, max 42, of 1 pages"),
         (record(OUTAGE), 1, "    100.0  frontend.app one crashes\n    160.0  VIOLATION: missed page"),
+        (DEAD_CLIENT, 0, "limit: job outages that had to page: 1, violations: 0, known limits: 1"),
         (record([life(0)]), 1, "This drill proves nothing"),
         (replace(record(OUTAGE, TRUE_PAGE), failure="at 5 s: no leader"), 1, "The drill broke off at 5 s"),
     ],
