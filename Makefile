@@ -43,8 +43,8 @@ test: lint programs ## Run lint, the fast tests and one end-to-end test, in five
 test-slow: $(TESTS) programs ## Run the other tests of CI: real agents, Prometheus, Alertmanager, Nomad, and simulations.
 	@$(BIN)/pytest -rs -m "slow and not proof" $(if $(filter tests%,$(ARGS)),,$(WORKERS)) $(ARGS)
 
-proofs: $(TESTS) ## Run every long proof, for hours. To run only some: ONLY="sim upgrade". List them with their last results: ARGS=--list
-	@$(BIN)/python -m tests.proofs $(ARGS) $(ONLY)
+gate: $(TESTS) ## Run the proofs that a release needs, in two hours at most. A part: ONLY=faults
+	@$(BIN)/python -m tests.gate $(ONLY)
 
 lint: $(TESTS) ## Check style, types and import rules.
 	@$(BIN)/ruff check .
@@ -92,6 +92,10 @@ $(TESTS): $(LOCKS)/dev.lock $(LOCKS)/build.lock pyproject.toml
 # Unpack Prometheus and Alertmanager into .outrider/tools, unless they are there.
 tools: $(RUNS)
 	@$(BIN)/outrider tools fetch >/dev/null
+
+# Unpack Prometheus 3, a current Alertmanager and VictoriaMetrics into .outrider/stacks.
+newer-tools: $(RUNS)
+	@$(BIN)/python -m compose.lab.drill.stacks.programs .outrider/stacks
 
 programs: tools
 	@compose/fetch-nomad $(VERSION) >/dev/null || echo "the tests with a real Nomad are skipped"

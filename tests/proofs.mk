@@ -1,19 +1,23 @@
-# The long proofs, included by the Makefile. `make proofs` runs every target here that has a description after `##`.
-# `make NAME` runs one, with the variables that its description names.
+# The long proofs, included by the Makefile. `make NAME` runs one, with the variables that its description names.
+# tests/gate.py lists those that a release needs. docs/contributing/tests.md says which change calls for each other one.
 
 MINUTES := 60
 SEEDS := 100
 SEED := 1
 SECONDS := 300
 DRIVERS := docker exec
+AGENTS := nomad outrider
 RELEASES := $(basename $(notdir $(wildcard tests/releases/*.json)))
 CONTAINER_TESTS := tests/compose/test_compose_up.py tests/compose/drill/test_containers.py
 
 .PHONY: $(shell awk -F : '/^[a-z-]+:/ {print $$1}' tests/proofs.mk)
 
-# After a line that begins with "cannot run: ", the table of `make proofs` says so instead of FAILED.
+# After a line that begins with "cannot run: ", the table of `make gate` says so instead of FAILED.
 needs-root:
 	@[ "$$(id -u)" = 0 ] || { echo "cannot run: it needs root"; exit 1; }
+
+needs-firewall: needs-root
+	@for program in nft ip setpriv; do command -v $$program >/dev/null || { echo "cannot run: it needs $$program"; exit 1; }; done
 
 needs-docker:
 	@$(HAS_DOCKER) || { echo "cannot run: it needs a Docker engine with the compose plugin"; exit 1; }
@@ -29,24 +33,16 @@ needs-vault:
 long-tests: $(TESTS) programs ## The tests marked `proof`: more faults, intervals and dashboards than CI tries.
 	@$(BIN)/pytest -rs -m proof $(if $(ARGS),$(ARGS),$(addprefix --ignore=,$(CONTAINER_TESTS)) $(WORKERS))
 
-properties: $(TESTS) ## The property tests with new examples, and the promises about job pages with 1,000 seeds.
-	@OUTRIDER_NEW_EXAMPLES=1 OUTRIDER_PROMISE_SEEDS=1000 $(BIN)/pytest --timeout 3600 $(FAST_WORKERS) \
+properties: SEEDS := 1000
+properties: $(TESTS) ## The property tests with new examples, and the promises about job pages. SEEDS=200
+	@OUTRIDER_NEW_EXAMPLES=1 OUTRIDER_PROMISE_SEEDS=$(SEEDS) $(BIN)/pytest --timeout 3600 $(FAST_WORKERS) \
 		$$(grep -rl --include='test_*.py' hypothesis tests) tests/telemetry/exporting/test_promises.py $(ARGS)
-
-main-job: $(TESTS) tools ## Seven faults on an idle machine bring exactly their notifications, in time.
-	@$(BIN)/pytest tests/integration/test_main_job.py $(ARGS)
 
 rules-test: $(TESTS) tools ## Every case on every promtool, and whether the cases notice wrong forms of each rule. ONLY=RULE
 	@$(BIN)/python -m tests.alert_rules.prove $(ONLY)
 
 rules-gaps: $(TESTS) tools ## No false page and no late one while Prometheus restarts or drops series. ONLY="away 30 s"
 	@$(BIN)/python -m tests.alert_rules.gaps "$(ONLY)"
-
-detection-sim: $(TESTS) tools ## The time from a simulated fault to the notification, over 1,000 phases of scrapes.
-	@$(BIN)/python -m tests.detection.simulation $(ARGS)
-
-replay: $(TESTS) tools ## Recorded faults of a real Nomad bring their alerts. RECORDINGS=folder
-	@$(BIN)/python -m tests.detection.replay $(RECORDINGS)
 
 runbooks: $(TESTS) tools nomad ## The commands of every runbook during its fault, on a real Nomad.
 	@RUNBOOKS=all $(BIN)/pytest -rs tests/integration/test_runbooks.py $(ARGS)
@@ -63,8 +59,8 @@ drill-nomad: tools ## The same on a real Nomad. VERSION=1.11.3 ONLY=kill-leader
 	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/outrider drill $(ONLY) --nomad "$$program" $(ARGS)
 
 drill-random: MINUTES := 30
-drill-random: tools ## Random jobs, operations and faults on a real Nomad, against the promises. SEED=7 MINUTES=10
-	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/outrider drill --random $(SEED) --minutes $(MINUTES) --nomad "$$program" $(ARGS)
+drill-random: newer-tools ## Random jobs, operations and faults on a real Nomad, against the promises. SEED=7 MINUTES=10
+	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/outrider drill --random $(SEED) --minutes $(MINUTES) --nomad "$$program" --tools .outrider/stacks $(ARGS)
 
 drill-incidents: tools needs-root ## Twenty cascades with a known cause, and a working day, on a real Nomad. SEED=7
 	@program=$$(compose/fetch-nomad $(VERSION)) && set -- --random $(SEED) --nomad "$$program" && \
@@ -72,28 +68,19 @@ drill-incidents: tools needs-root ## Twenty cascades with a known cause, and a w
 		$(BIN)/outrider drill "$$@" --plan working-day --minutes 20 --out .outrider/drill/working-day
 
 STACK_FAULTS := kill-majority kill-all kill-leader kill-follower kill-client job-down write-gap write-gap-long
-drill-stacks: $(RUNS) ## Eight faults on VictoriaMetrics, remote write, slow scrapes and a delay; then a random drill.
-	@$(BIN)/python -m compose.lab.drill.stacks.programs .outrider/stacks
+drill-stacks: newer-tools ## Eight faults on VictoriaMetrics, remote write, slow scrapes and a delay; then a random drill.
 	@program=$$(compose/fetch-nomad $(VERSION)) && set -- --nomad "$$program" --tools .outrider/stacks --stack victoriametrics && \
 		$(BIN)/outrider drill $(or $(ONLY),$(STACK_FAULTS)) "$$@" --stack agents --stack slow --stack delayed --servers 3 --clients 3 --repeat 3 --lanes 3 $(ARGS) && \
 		$(BIN)/outrider drill --random $(SEED) "$$@" --stack victoriametrics-resend
 
-churn: tools ## An hour of healthy change, in which no alert may arrive. MINUTES=10
-	@$(BIN)/outrider drill --churn $(MINUTES) $(ARGS)
-
 # --- Metrics and dashboards
 
-catalogue: $(TESTS) tools ## The catalogue of metrics against recorded scrapes and a live cluster.
-	@$(BIN)/python -m tests.telemetry.both_ways $(RECORDINGS) $(ARGS)
-
-families: $(TESTS) ## The families of metrics on our agent and on a real Nomad, after the same requests.
+catalogue: $(TESTS) tools ## The names, labels and values of the metrics on a live cluster, and the families of a real Nomad.
+	@$(BIN)/python -m tests.telemetry.both_ways
 	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/python -m tests.telemetry.families "$$program"
 
-presence: $(TESTS) ## When each of a server's signals is present under a fault, on our agent and on a recorded Nomad.
-	@$(BIN)/python -m tests.detection.presence $(ARGS)
-
-dashboards-live: $(TESTS) tools ## Every query of every dashboard, on a live cluster. Also on recordings: RECORDINGS=folder
-	@$(BIN)/python -m tests.dashboards.live $(RECORDINGS) $(ARGS)
+dashboards-live: $(TESTS) tools ## Every query of every dashboard, on a live cluster.
+	@$(BIN)/python -m tests.dashboards.live
 
 dashboards-grafana: $(TESTS) tools needs-npm ## Every panel through Grafana's own transformations, units and reducers.
 	@$(BIN)/python -m tests.dashboards.grafana_data
@@ -104,18 +91,20 @@ dashboards-grafana: $(TESTS) tools needs-npm ## Every panel through Grafana's ow
 install-existing: $(TESTS) tools ## The README's steps for an existing Prometheus, with ACLs and TLS. ARGS="--source wheel --scrapes-nomad"
 	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/python -m tests.install.existing "$$program" $(ARGS)
 
-install-deploy: $(TESTS) tools $(if $(filter docker,$(DRIVERS)),needs-docker) needs-root ## The README's `outrider deploy`: pages without a quorum, updates, job files. DRIVERS=exec
-	@program=$$(compose/fetch-nomad $(VERSION)) && for driver in $(DRIVERS); do \
-		$(BIN)/python -m tests.install.deployed --driver $$driver --nomad "$$program" $(ARGS) && \
-		$(BIN)/python -m tests.install.deployed --driver $$driver $(ARGS) || exit 1; done
+install-deploy: $(TESTS) tools $(if $(filter docker,$(DRIVERS)),needs-docker) needs-root ## The README's `outrider deploy`: pages without a quorum, updates, job files. DRIVERS=exec AGENTS=nomad
+	@program=$$(compose/fetch-nomad $(VERSION)) && for driver in $(DRIVERS); do for agent in $(AGENTS); do \
+		$(BIN)/python -m tests.install.deployed --driver $$driver $$([ $$agent = outrider ] || echo --nomad "$$program") $(ARGS) || exit 1; done; done
 
 year: $(TESTS) tools needs-root ## Changes, rotations, drains and an upgrade, while jobs break and must page. ONLY=deploy SEED=7
 	@program=$$(compose/fetch-nomad $(VERSION)) && for kind in $(or $(ONLY),deploy existing); do \
 		unshare --net --pid --mount-proc --kill-child bash -c '"$$@"; exit' year \
 		$(BIN)/python -m tests.install.year "$$program" $$kind --seed $(SEED) $(ARGS) || exit 1; done
 
-containers: $(TESTS) needs-docker ## `docker compose up`, and the drill's faults in its containers.
-	@$(BIN)/pytest -rs -m proof $(CONTAINER_TESTS) $(ARGS)
+compose-up: $(TESTS) needs-docker ## `docker compose up`: a lost quorum pages and resolves.
+	@$(BIN)/pytest -rs -m proof tests/compose/test_compose_up.py $(ARGS)
+
+containers: $(TESTS) needs-docker ## The drill's faults in those containers.
+	@$(BIN)/pytest -rs -m proof tests/compose/drill/test_containers.py $(ARGS)
 
 production: $(TESTS) needs-docker ## The production example in containers, while it loses a zone and a Consul.
 	@$(BIN)/python -m tests.compose.production
@@ -144,9 +133,6 @@ histories: $(TESTS) ## Real servers under faults: the histories of all clients a
 
 upgrade: $(TESTS) ## A running cluster of each release is upgraded one agent at a time, under writes. FROM=COMMIT
 	@for release in $(or $(FROM),$(RELEASES)); do $(BIN)/python -m tests.integration.upgrade --from $$release || exit 1; done
-
-corpus: $(TESTS) nomad ## The job files of tests/jobs/corpus, on our agent and on a real Nomad.
-	@$(BIN)/pytest -rs tests/jobs/test_corpus.py
 
 sequences: $(TESTS) needs-root ## 500 generated sequences of jobs and commands, on our agent and on a real Nomad. ARGS="--only 7"
 	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/python -m tests.sequences.compare "$$program" --seed $(SEED) $(ARGS)

@@ -381,7 +381,7 @@ def main():
     with tempfile.TemporaryDirectory(prefix="d", dir="/tmp") as folder:
         Path(folder).chmod(0o755)
         prove(Path(folder), chosen)
-    print(f"passed: {chosen.driver} on {chosen.nomad or 'our agent'}")
+    print(f"passed: {chosen.driver} on {'Nomad' if chosen.nomad else 'our agent'}")
 
 
 if __name__ == "__main__":
