@@ -10,12 +10,12 @@ import tempfile
 from pathlib import Path
 
 from tests.acl.matrix import POLICIES, token, written
-from tests.bench.figures import figure
+from tests.bench.figures import figure, progress, sized
 from tests.bench.servers import cpu_seconds
 from tests.harness.agents import ACL, batch_job, server_agents
 from tests.harness.cluster import running
 
-TURN = 50
+TURN = sized(50, 10)
 REQUESTS = {
     "read_job": (400, "GET", "/v1/job/j1", None),
     "list_100_jobs": (60, "GET", "/v1/jobs", None),
@@ -35,7 +35,7 @@ def _server(stack, config):
         for name in (names := ("everywhere", "agent-read", "node-read")):
             written(agent, f"/v1/acl/policy/{name}", {"Rules": POLICIES[name]})
         headers = {"X-Nomad-Token": token(agent, *names)["SecretID"]}
-    for number in range(100):
+    for number in range(sized(100, 2)):
         written(agent, "/v1/jobs", batch_job(f"j{number}"))
     return agent, http.client.HTTPConnection("127.0.0.1", agent.ports.http), headers
 
@@ -43,7 +43,9 @@ def _server(stack, config):
 def main():
     with contextlib.ExitStack() as stack:
         servers = [_server(stack, config) for config in (ACL, "")]
-        for name, (turns, *request) in REQUESTS.items():
+        for name, (full, *request) in REQUESTS.items():
+            turns = sized(full, 1)
+            progress(f"{name}: sending {turns * TURN} requests to each server")
             before = {agent: cpu_seconds(agent) for agent, *_ in servers}
             for _, connection, headers in servers * turns:
                 for _ in range(TURN):

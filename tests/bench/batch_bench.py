@@ -1,24 +1,27 @@
 """One batch job of 500 allocations on two clients: until all are placed, and until all have finished.
 
 The baselines run in turns with it: the release 6adc53b, which has no process for logs, and a real Nomad if there is one.
+Nomad needs root.
 """
 
 import contextlib
 import re
 import statistics
+import subprocess
 import tempfile
 import time
 from pathlib import Path
 
 from agent.shared.mounts import unmount_below
-from tests.bench.figures import figure
+from tests.bench.figures import figure, progress, sized
 from tests.harness.agents import batch_job, client_of, server_agents
 from tests.harness.cluster import running
 from tests.harness.waiting import wait_until
 from tests.integration.upgrade import code_of
 from tests.tools import newest_nomad
 
-COUNT, ROUNDS = 500, 3
+COUNT, CLIENTS, ROUNDS = sized(500, 2), sized(2, 1), sized(3, 1)
+TASKS = sized({"silent": "/bin/true"}, {}) | {"with_output": "/bin/echo"}
 _ALONE = """
 disable_update_check = true
 consul { auto_advertise = false server_auto_join = false client_auto_join = false }
@@ -35,8 +38,11 @@ client {
 
 def measure(nomad=None, command=None, task="/bin/true"):
     """Return both times in seconds, of *nomad*, of the agent that *command* starts, or of today's."""
+    progress(f"running {COUNT} allocations of {task} on {nomad or ('the release' if command else 'this agent')}")
     with contextlib.ExitStack() as stack:
-        folders = [Path(stack.enter_context(tempfile.TemporaryDirectory(ignore_cleanup_errors=True))) for _ in range(2)]
+        folders = [
+            Path(stack.enter_context(tempfile.TemporaryDirectory(ignore_cleanup_errors=True))) for _ in range(CLIENTS)
+        ]
         for folder in folders:
             stack.callback(unmount_below, folder)
         [server] = server_agents(folders[0], 1)
@@ -51,7 +57,7 @@ def measure(nomad=None, command=None, task="/bin/true"):
                 agent.file.write_text(re.sub(r" raft = \S+", "", agent.file.read_text()))
             stack.enter_context(running(agent))
         wait_until(
-            lambda: [node["Status"] for node in server.get("/v1/nodes").json()] == ["ready"] * 2, 60, "two nodes"
+            lambda: [node["Status"] for node in server.get("/v1/nodes").json()] == ["ready"] * CLIENTS, 60, "the nodes"
         )
         body = batch_job("many", COUNT, task)
         body["Job"]["Type"] = "batch"
@@ -75,11 +81,12 @@ def main():
     """Print the figures."""
     with tempfile.TemporaryDirectory() as folder:
         released = code_of("6adc53b", Path(folder))
-        for name, task in (("silent", "/bin/true"), ("with_output", "/bin/echo")):
+        for name, task in TASKS.items():
             rounds = [[measure(command=each, task=task)[1] for each in (None, released)] for _ in range(ROUNDS)]
             ours, theirs = map(statistics.median, zip(*rounds, strict=True))
             print(figure(f"batch.{name}.against_6adc53b", ours, "s", theirs), flush=True)
-    ours, theirs = measure(), measure(newest_nomad()) if newest_nomad() else (None, None)
+    can_mount = subprocess.run(["unshare", "--mount", "true"], check=False).returncode == 0
+    ours, theirs = measure(), measure(newest_nomad()) if newest_nomad() and can_mount else (None, None)
     for name, seconds, baseline in zip(("placed", "finished"), ours, theirs, strict=True):
         print(figure(f"batch.{name}", seconds, "s", baseline))
 

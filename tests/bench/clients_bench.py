@@ -8,13 +8,13 @@ import re
 import time
 
 from compose.lab.drill.fleet import PROCESSES, Fleet
-from tests.bench.figures import figure
+from tests.bench.figures import figure, progress, sized
 from tests.bench.register_bench import LOOP_SECONDS, processor
 from tests.bench.servers import cpu_seconds, show_health, term, three_servers
 from tests.harness.ports import free_ports
 
 REGISTER_SECONDS_MAX = 400.0
-SCRAPE_SECONDS = 5.0
+SCRAPE_SECONDS = sized(5.0, 0.2)
 PROMISED_SECONDS, PROMISED_SHARE = 60.0, 0.25
 _READY = re.compile(r'^outrider_nodes\{.*status="ready".*\} (\d+)$', re.MULTILINE)
 
@@ -22,8 +22,8 @@ _READY = re.compile(r'^outrider_nodes\{.*status="ready".*\} (\d+)$', re.MULTILIN
 def main():
     """Print the figures."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("counts", type=int, nargs="*", default=(1_000, 5_000, 10_000))
-    parser.add_argument("--seconds", type=float, default=180.0, help="how long the clients are kept")
+    parser.add_argument("counts", type=int, nargs="*", default=sized((1_000, 5_000, 10_000), (1,)))
+    parser.add_argument("--seconds", type=float, default=sized(180.0, 0.2), help="how long the clients are kept")
     options = parser.parse_args()
     for count in options.counts:
         print(figure(f"clients.{count}.processor", processor(), "s", LOOP_SECONDS))
@@ -43,6 +43,7 @@ def ready(agent):
 def measure(agents, fleet, count, seconds):
     """Register the clients, keep them for *seconds* while the leader is scraped, and print what that took."""
     name, leader, first_term = f"clients.{count}", agents[0], term(agents)
+    progress(f"registering {count} clients")
     began = time.monotonic()
     fleet.start()
     while (known := ready(leader)) < count:
@@ -51,6 +52,7 @@ def measure(agents, fleet, count, seconds):
     before, registered = cpu_seconds(leader), time.monotonic()
     print(figure(f"{name}.registered", registered - began, "s", PROMISED_SECONDS))
     print(figure(f"{name}.rate", count / (registered - began), "clients/s"), flush=True)
+    progress(f"keeping {count} clients for {seconds:g} s")
     while time.monotonic() < registered + seconds:
         time.sleep(SCRAPE_SECONDS)
         ready(leader)

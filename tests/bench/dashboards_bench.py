@@ -31,7 +31,7 @@ from dashboards.preview.model import GRID_WIDTH, read_board
 from dashboards.preview.times import Range, steps
 from dashboards.preview.variables import Chosen, in_query
 from dashboards.render import render
-from tests.bench.figures import figure, spread
+from tests.bench.figures import figure, progress, sized, spread
 from tests.bench.history import (
     CLIENTS,
     CLUSTER,
@@ -49,7 +49,7 @@ from tests.tools import Program, find
 
 PAGE_PIXELS = 1_920
 PROMISED_MS = {CLUSTER_OVERVIEW: 300.0, JOBS: 1_000.0, JOB: 1_000.0}
-ROUNDS = 7
+ROUNDS = sized(7, 1)
 ANSWER_SECONDS = 60.0
 
 
@@ -178,7 +178,7 @@ def measure(
 
 def main() -> int:
     """Print the figures for every Prometheus that is found."""
-    clients = int(sys.argv[1]) if len(sys.argv) > 1 else CLIENTS
+    clients = int(sys.argv[1]) if len(sys.argv) > 1 else sized(CLIENTS, 12)
     promtools, prometheuses = find("promtool"), find("prometheus")
     if not promtools or not prometheuses:
         print("neither promtool nor prometheus is found: `make tools` brings them", file=sys.stderr)
@@ -187,9 +187,11 @@ def main() -> int:
     for dashboard in PROMISED_MS:
         with tempfile.TemporaryDirectory() as name:
             folder = Path(name)
+            progress(f"writing the history of {clients} clients for {dashboard.uid}")
             end = write_history(dashboard, clients, time.time(), promtools[0], folder / "blocks")
             asked = questions(dashboard, end)
-            for each in prometheuses:
+            for each in sized(prometheuses, prometheuses[-1:]):
+                progress(f"sending the {len(asked)} queries of {dashboard.uid} to {each}")
                 silent |= {
                     f"{each}: {name}" for name in measure(each, folder / "blocks", folder, asked, end, dashboard)
                 }

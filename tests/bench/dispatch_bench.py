@@ -10,13 +10,13 @@ from pathlib import Path
 import psutil
 
 from agent.shared.mounts import unmount_below
-from tests.bench.figures import figure
+from tests.bench.figures import figure, progress, sized
 from tests.harness.agents import batch_job, client_of, server_agents
 from tests.harness.cluster import running
 from tests.harness.waiting import wait_until
 from tests.integration.upgrade import code_of
 
-ROUNDS, WARM_ROUNDS, DISPATCHES = 70, 40, 100
+ROUNDS, WARM_ROUNDS, DISPATCHES = sized((70, 40, 100), (2, 1, 2))
 """The first rounds take over two minutes, because the client keeps the series of an ended allocation for one."""
 
 
@@ -38,7 +38,8 @@ def measure(command=None):
 
         with running(server, client):
             wait_until(lambda: server.put("/v1/jobs", body).ok, 60, "the job")
-            for _ in range(ROUNDS):
+            for number in range(ROUNDS):
+                progress(f"dispatching on {'the release' if command else 'this agent'}: round {number + 1} of {ROUNDS}")
                 for _ in range(DISPATCHES):
                     server.put("/v1/job/each/dispatch", {}, 60).raise_for_status()
                 wait_until(

@@ -12,26 +12,30 @@ import threading
 import time
 
 import psutil
-import requests
 
 from compose.lab.local.settings import default_agent_command
-from tests.bench.figures import figure
+from tests.bench.figures import figure, progress, sized
+from tests.bench.workload_bench import scrape
 from tests.harness.ports import free_ports
+from tests.harness.waiting import wait_until
 from tests.telemetry.exporting.fake_nomad import LISTS, FakeNomad
 
 SERVERS = 5
-NODES = 1_000
-JOBS = 200
+NODES = sized(1_000, 10)
+JOBS = sized(200, 2)
 AIM_MB = 45.0
 AIM_PERCENT = 3.0
-SCRAPE_SECONDS = 5.0
+SCRAPE_SECONDS = sized(5.0, 0.2)
 CHANGE_SECONDS = 1.0
+ALL_READY = f'status="ready"}} {float(NODES)}'
 
 
 def main() -> None:
     """Print the figures."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--seconds", type=float, default=90.0, help="How long to measure, after 10 s of start.")
+    parser.add_argument(
+        "--seconds", type=float, default=sized(90.0, 0.2), help="How long to measure, after 10 s of start."
+    )
     options = parser.parse_args()
     context = multiprocessing.get_context("spawn")
     addresses = context.Queue()
@@ -67,21 +71,22 @@ def measure(servers: list[str], seconds: float) -> None:
     command = [*default_agent_command(), "exporter", *watched, "-listen", f"127.0.0.1:{port}"]
     process = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     try:
-        time.sleep(10.0)
+        progress(f"scraping the exporter for {seconds:g} s")
+        time.sleep(sized(10.0, 0.0))
+        wait_until(lambda: ALL_READY in scrape(port)[0], 120, "the exporter reads the nodes")
         watched_process = psutil.Process(process.pid)
         began, before, peak, scrapes = time.monotonic(), _cpu(watched_process), 0.0, []
-        while time.monotonic() - began < seconds:
-            scraped = time.perf_counter()
-            body = requests.get(f"http://127.0.0.1:{port}/metrics", timeout=10).text
-            scrapes.append(time.perf_counter() - scraped)
+        while not scrapes or time.monotonic() - began < seconds:
+            body, took = scrape(port)
+            scrapes.append(took)
             peak = max(peak, watched_process.memory_info().rss / 1e6)
             time.sleep(SCRAPE_SECONDS)
         percent = 100 * (_cpu(watched_process) - before) / (time.monotonic() - began)
         series = sum(not line.startswith("#") for line in body.splitlines())
-        assert f'status="ready"}} {float(NODES)}' in body, json.dumps(body[-500:])
+        assert ALL_READY in body, json.dumps(body[-500:])
     finally:
         process.terminate()
-        process.wait(10)
+        process.wait(60)
     print(figure("exporter.resident", peak, "MB", AIM_MB))
     print(figure("exporter.cpu", percent, "%", AIM_PERCENT))
     print(figure("exporter.series", series, "series"))

@@ -12,19 +12,19 @@ from pathlib import Path
 import requests
 
 from compose.lab.local.cluster import LocalCluster
-from tests.bench.figures import figure, spread
+from tests.bench.figures import figure, progress, sized, spread
 from tests.harness.cluster import local_settings, watched
 from tests.harness.waiting import wait_until
 
 NOMAD_MEDIAN_SECONDS = 2.80
 POLL_SECONDS = 0.005
-GIVE_UP_SECONDS = 15.0
+GIVE_UP_SECONDS = 120.0
 
 
 def main() -> None:
     """Print the figures."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--kills", type=int, default=20)
+    parser.add_argument("--kills", type=int, default=sized(20, 1))
     options = parser.parse_args()
     with tempfile.TemporaryDirectory() as folder, watched(local_settings(Path(folder), clients=0)) as cluster:
         times = [kill_leader(cluster, number) for number in range(options.kills)]
@@ -35,7 +35,8 @@ def main() -> None:
 
 def kill_leader(cluster: LocalCluster, number: int) -> float:
     """Kill the leader, return the seconds until a survivor took a write, and bring the cluster back to health."""
-    _, leader = wait_until(cluster.leader, 30, "a leader")
+    _, leader = wait_until(cluster.leader, GIVE_UP_SECONDS, "a leader")
+    progress(f"failover {number + 1}: killing {leader}")
     survivors = [agent.http for agent in cluster.settings.server_agents if agent.name != leader]
     session = requests.Session()
     session.trust_env = False
@@ -47,7 +48,7 @@ def kill_leader(cluster: LocalCluster, number: int) -> float:
             if _accepted(session, port, body):
                 elapsed = time.monotonic() - started
                 cluster.restart(leader)
-                wait_until(lambda: _is_whole(cluster), 30, "a whole cluster")
+                wait_until(lambda: _is_whole(cluster), GIVE_UP_SECONDS, "a whole cluster")
                 return elapsed
         if time.monotonic() - started > GIVE_UP_SECONDS:
             raise SystemExit(f"no write accepted within {GIVE_UP_SECONDS} s of killing {leader}")

@@ -17,11 +17,12 @@ from pathlib import Path
 
 from alert_rules.choices.settings import SHIPPED
 from alert_rules.rule_set import rule_set
-from tests.bench.figures import figure
+from tests.bench.figures import figure, progress, sized
 from tests.harness.monitoring import run_prometheus
 from tests.tools import find
 
-JOBS, PROMISED_SECONDS, EVALUATIONS = 2_500, 0.5, 4
+JOBS, PROMISED_SECONDS, EVALUATIONS = sized(2_500, 5), 0.5, sized(4, 1)
+INTERVAL_MS = sized(5_000, 200)
 _ALERT = 'cluster="demo",region="global",alert="NomadJobDown"'
 _RECORD = 'namespace="default",task_group="g",together="yes",argument="t",cause="Task t failed: exit code 1."'
 
@@ -46,13 +47,15 @@ def cpu_seconds_after(port: int, evaluations: int) -> float:
             return float(re.findall(rf"^{name} (\S+)", answer.read().decode(), re.MULTILINE)[0])
 
     while read("prometheus_rule_group_duration_seconds_count") < evaluations:
-        time.sleep(1)
+        time.sleep(INTERVAL_MS / 5_000)
     return read("process_cpu_seconds_total")
 
 
 def measure(prometheus: str, folder: Path, rule: dict) -> float:
     """Return the CPU seconds of one evaluation. The rule comes with a reload, so that no state of alerts is restored."""
-    (folder / "rule.yml").write_text(json.dumps({"groups": [{"name": "g", "interval": "5s", "rules": [rule]}]}))
+    (folder / "rule.yml").write_text(
+        json.dumps({"groups": [{"name": "g", "interval": f"{INTERVAL_MS}ms", "rules": [rule]}]})
+    )
     (folder / "bench.yml").write_text("{}")
     with run_prometheus(prometheus, folder / "bench.yml", folder / "data") as server:
         (folder / "bench.yml").write_text("rule_files: [rule.yml]")
@@ -64,9 +67,10 @@ def measure(prometheus: str, folder: Path, rule: dict) -> float:
 def main() -> None:
     """Print the figures for each Prometheus that is found."""
     rule = rule_set(SHIPPED).alert("NomadJobDown").document(SHIPPED.links, SHIPPED.dialect)
-    for minutes in map(int, sys.argv[1:] or (10, 60)):
+    for minutes in map(int, sys.argv[1:] or sized((10, 60), (2,))):
         with tempfile.TemporaryDirectory() as name:
             folder = Path(name)
+            progress(f"writing an outage of {JOBS} jobs and {minutes} minutes")
             write_outage(folder, minutes)
             for prometheus in find("prometheus"):
                 for what, each in (
@@ -74,6 +78,7 @@ def main() -> None:
                     ("rule", rule),
                 ):
                     title = f"job_down.{prometheus.version}.{minutes}_minutes.{what}"
+                    progress(f"evaluating the {what} on {prometheus}")
                     print(figure(title, measure(prometheus.path, folder, each), "s", PROMISED_SECONDS), flush=True)
 
 

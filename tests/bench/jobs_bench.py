@@ -14,15 +14,15 @@ import time
 
 import requests
 
-from tests.bench.figures import figure
+from tests.bench.figures import figure, progress, sized
 from tests.bench.register_bench import LOOP_SECONDS, processor, register
 from tests.bench.servers import cpu_seconds, show_health, term, three_servers
 from tests.harness.waiting import wait_until
 
-MEASURED_JOBS = 8_000
+MEASURED_JOBS = sized(8_000, 8)
 """Enough for a snapshot of each server."""
 SCRAPE_SECONDS = 5.0
-STEADY_RATE = 100
+STEADY_RATE = sized(100, 8)
 PROMISED_RATE, PROMISED_P99_MS, PROMISED_SCRAPE_MS, PROMISED_RESTART_SECONDS = 250.0, 100.0, 300.0, 5.0
 
 
@@ -49,20 +49,22 @@ class Scraper(threading.Thread):
 def main():
     """Print the figures."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("sizes", type=int, nargs="*", default=(1_000, 10_000, 50_000))
-    parser.add_argument("--seconds", type=float, default=600.0, help="how long jobs are written, at least")
+    parser.add_argument("sizes", type=int, nargs="*", default=sized((1_000, 10_000, 50_000), (8, 24)))
+    parser.add_argument("--seconds", type=float, default=sized(600.0, 5.0), help="how long jobs are written, at least")
     options = parser.parse_args()
     with three_servers() as agents:
         first_term, scraper, first_cost = term(agents), Scraper(agents[0]), None
         scraper.start()
         end = time.monotonic() + options.seconds
         for known, size in itertools.pairwise((0, *options.sizes)):
+            progress(f"registering jobs {known + 1} to {size}")
             measured = min(MEASURED_JOBS, size - known)
             write(agents[0], "filling", size, size - known - measured)
             cost = measure(agents, scraper, size, measured, first_cost)
             first_cost = first_cost or cost
             show_health(f"jobs.{size}", agents, first_term)
         print(figure(f"jobs.{size}.follower_restart", restart(*agents[:2]), "s", PROMISED_RESTART_SECONDS), flush=True)
+        progress(f"registering {STEADY_RATE} jobs a second for {max(0, end - time.monotonic()):.0f} s")
         while time.monotonic() < end:
             seconds, _ = asyncio.run(register(agents[0].ports.http, "measured", size, STEADY_RATE))
             time.sleep(max(0.0, 1.0 - seconds))
@@ -100,6 +102,7 @@ def measure(agents, scraper, size, jobs, first_cost):
 
 def restart(leader, follower):
     """Kill *follower*; return the seconds from its start until it has applied what the leader had."""
+    progress("restarting a follower")
     index = leader.metric("outrider_raft_applied_index")
     follower.close()
     began = time.monotonic()

@@ -154,7 +154,7 @@ class LargeConsul(FakeNomad):
             common
             | {
                 "Node": f"node-{number % (jobs // JOBS_OF_A_NODE)}",
-                "CheckID": f"_nomad-check-{uuid.uuid5(uuid.namesPACE_OID, str(number)).hex}",
+                "CheckID": f"_nomad-check-{uuid.uuid5(uuid.NAMESPACE_OID, str(number)).hex}",
                 "Name": "alive",
                 "Type": "http",
                 "Output": f"HTTP GET http://10.0.0.1:{20_000 + number}/health: 200 OK Output: " + "healthy " * 10,

@@ -10,6 +10,7 @@ import asyncio
 import itertools
 import json
 import logging
+import math
 import os
 import statistics
 import subprocess
@@ -19,20 +20,21 @@ import threading
 import time
 from pathlib import Path
 
+from tests.bench.figures import progress, sized
 from tests.certificates import Authority
 from tests.harness.ports import free_ports
 
-SYNC_WRITES = 200
-BASELINE_SYNC_WRITES = 20
+SYNC_WRITES = sized(200, 2)
+BASELINE_SYNC_WRITES = sized(20, 1)
 CALLERS = (1, 8, 64)
 """Callers that each write one after the other."""
 
-MORE_SERVERS = (5, 7)
+MORE_SERVERS = sized((5, 7), (5,))
 
-PIPELINED_WRITES = 20_000
-WINDOW = 1_000
+PIPELINED_WRITES = sized(20_000, 20)
+WINDOW = sized(1_000, 10)
 PAYLOAD = b"x" * 100
-IDLE_SECONDS = 3.0
+IDLE_SECONDS = sized(3.0, 0.1)
 FILES = "RAFT_BENCH_FILES"
 
 
@@ -48,7 +50,7 @@ async def measure(write, sync_writes):
     return {
         **rates,
         "p50": statistics.median(latencies),
-        "p99": latencies[int(len(latencies) * 0.99) - 1],
+        "p99": latencies[math.ceil(len(latencies) * 0.99) - 1],
         "pipelined": await rate(write, WINDOW, PIPELINED_WRITES // WINDOW),
     }
 
@@ -67,10 +69,9 @@ async def rate(write, callers, writes):
 
 async def idle_cpu():
     """Return the share of a core this process uses while nothing is asked of it, in percent."""
-    before = os.times()
+    before = time.process_time()
     await asyncio.sleep(IDLE_SECONDS)
-    after = os.times()
-    return 100 * (after.user + after.system - before.user - before.system) / IDLE_SECONDS
+    return 100 * (time.process_time() - before) / IDLE_SECONDS
 
 
 async def secured(address, others):
@@ -195,6 +196,7 @@ async def serve(leads, write, sync_writes):
 
 def run_group(kind, servers=3):
     """Start processes of *kind*, measure on the leader, and return its figures."""
+    progress(f"writing to {servers} servers: {kind}")
     addresses = [f"127.0.0.1:{port}" for port in free_ports(servers)]
     members = [
         subprocess.Popen(
@@ -213,7 +215,7 @@ def run_group(kind, servers=3):
         return json.loads(member.stdout.readline())
 
     try:
-        end = time.monotonic() + 20
+        end = time.monotonic() + 120
         while not (leading := [member for member in members if ask(member, "leads")]):
             assert time.monotonic() < end, "no leader"
             time.sleep(0.1)

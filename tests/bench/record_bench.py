@@ -14,12 +14,14 @@ from telemetry.sinks.choose import senders
 from telemetry.sinks.pushing import PushingRegistry
 from telemetry.sinks.sender import QUEUE_MAX
 from telemetry.stanza import TelemetryConfig
+from tests.bench.figures import progress, sized
 from tests.bench.scrape_bench import cpu_us, line
 
-CALLS = 50_000
+CALLS = sized(50_000, 100)
 
 
 def bench_record():
+    progress("recording metrics")
     registry = Registry(SystemClock())
     client = CollectorRegistry()
     counter, gauge = Counter("c", "c", registry=client), Gauge("g", "g", registry=client)
@@ -60,7 +62,7 @@ def bench_record_with_a_sink():
         ):
             ours = []
             for _ in range(5):
-                ours.append(cpu_us(record, 1, QUEUE_MAX // 4))
+                ours.append(cpu_us(record, 1, sized(QUEUE_MAX // 4, 100)))
                 sink.turn()
             line(f"record.{name}_with_statsd", min(ours) * 1e3, "ns")
 
@@ -69,7 +71,7 @@ def bench_record_with_a_sink():
                 registry.add(raft.APPLY)
             sink.turn()
 
-        line("record.add_and_send_with_statsd", cpu_us(whole, 10, 10), "ns")  # us a thousand are ns each
+        line("record.add_and_send_with_statsd", cpu_us(whole, sized(10, 1), 10), "ns")  # us a thousand are ns each
 
 
 if __name__ == "__main__":

@@ -14,11 +14,13 @@ import json
 import statistics
 import time
 
-from tests.bench.figures import figure
+from tests.bench.figures import figure, progress, sized
 from tests.bench.servers import real_nomad, three_servers
 from tests.harness.agents import Agent, batch_job
 
 CONNECTIONS = 8
+CASES = (("leader", 0), ("follower", 0), ("leader", 2), ("follower", 2))
+"""The server that gets the jobs, and the number of schedulers."""
 
 LOOP_SECONDS = 0.25
 """What `processor` takes on such a machine while its neighbours are quiet; up to 0.45 was seen when they were not."""
@@ -30,21 +32,21 @@ Run = tuple[float, list[float]]
 def main() -> None:
     """Print the figures."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--jobs", type=int, default=2_000)
-    parser.add_argument("--runs", type=int, default=3)
+    parser.add_argument("--jobs", type=int, default=sized(2_000, 8))
+    parser.add_argument("--runs", type=int, default=sized(3, 1))
     options = parser.parse_args()
-    for name, schedulers in (("register.", 0), ("register.evaluated_", 2)):
-        for role in ("leader", "follower"):
-            before = processor()
-            ours, nomad = measure(role, schedulers, options.runs, options.jobs)
-            print(figure(f"{name}{role}_processor", (before + processor()) / 2, "s", LOOP_SECONDS))
-            show(name + role, ours, nomad)
+    for role, schedulers in sized(CASES, CASES[-1:]):
+        progress(f"registering {options.jobs} jobs through the {role}, with {schedulers} schedulers")
+        name, before = f"register.{'evaluated_' if schedulers else ''}{role}", processor()
+        ours, nomad = measure(role, schedulers, options.runs, options.jobs)
+        print(figure(f"{name}_processor", (before + processor()) / 2, "s", LOOP_SECONDS))
+        show(name, ours, nomad)
 
 
 def processor() -> float:
     """Return the seconds that a loop of three million multiplications takes."""
     began, total = time.perf_counter(), 0
-    for number in range(3_000_000):
+    for number in range(sized(3_000_000, 3_000)):
         total += number * number
     return time.perf_counter() - began
 

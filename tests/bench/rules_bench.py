@@ -24,8 +24,9 @@ from alert_rules.recording.slow import SLOW_SECONDS
 from alert_rules.rule_set import SLOW_GROUP
 from compose.install.builder import generate
 from compose.settings.file import parse_settings
-from tests.bench.figures import figure
+from tests.bench.figures import figure, progress, sized
 from tests.harness.monitoring import run_prometheus
+from tests.harness.waiting import wait_until
 from tests.tools import find
 
 GOLDEN = Path(__file__).parent.parent / "golden" / "nomad-2.0.5"
@@ -41,7 +42,7 @@ _OF_A_TASK = {
     b"cpu_allocated": b"100",
     b"cpu_throttled_periods": b"7",
 }
-WARM_UP_SECONDS, MEASURED_SECONDS = 300.0, 600.0
+WARM_UP_SECONDS, MEASURED_SECONDS = sized(300.0, 0.0), sized(600.0, 1.0)
 """A selector decodes five minutes of samples and the start of their chunk, and a chunk fills in ten minutes."""
 INTERVAL_SECONDS = 5.0
 _LOOKS_BACK = re.compile(r"\boffset (30m|1d)\b")
@@ -134,7 +135,8 @@ def configuration(folder: Path, targets: Targets, clients: int) -> None:
     servers = ", ".join(f'{{name: s{number}, address: "127.0.0.1:{number + 1}"}}' for number in range(SERVERS))
     generate.build(parse_settings(f"cluster: bench\nservers: [{servers}]\n"), folder)
     for rules in (folder / "rules").glob("*.yml"):
-        rules.write_text(_LOOKS_BACK.sub("offset 30s", rules.read_text()))
+        text = _LOOKS_BACK.sub("offset 30s", rules.read_text())
+        rules.write_text(sized(text, text.replace("interval: 1m", "interval: 5s")))
         targets.serve(clients, rules.read_text())
     jobs = ""
     for role, count in (("server", SERVERS), ("client", clients), ("exporter", 1)):
@@ -156,24 +158,34 @@ def ask(port: int, path: str) -> dict:
         return json.load(answer)["data"]
 
 
+def is_warm(port: int) -> bool:
+    """Return whether a target is up, and no group still waits for its first evaluation."""
+    time.sleep(1.0)  # Listing the rules is expensive.
+    groups = ask(port, "rules")["groups"]
+    return all(group["evaluationTime"] for group in groups) and bool(ask(port, "query?query=sum(up)>0")["result"])
+
+
 def evaluations(port: int) -> tuple[dict[str, float], dict[str, float]]:
     """Watch Prometheus for a while; return the mean seconds of each group, and of each rule."""
     groups, rules = defaultdict(dict), defaultdict(dict)
     end = time.monotonic() + MEASURED_SECONDS
-    while time.monotonic() < end:
+    while not groups or time.monotonic() < end:
         for group in ask(port, "rules")["groups"]:
             groups[group["name"]][group["lastEvaluation"]] = group["evaluationTime"]
             for rule in group["rules"]:
                 assert not rule.get("lastError"), rule
                 rules[rule["name"]][rule["lastEvaluation"]] = rule["evaluationTime"]
-        time.sleep(INTERVAL_SECONDS)
+        time.sleep(min(INTERVAL_SECONDS, MEASURED_SECONDS))
     return tuple({name: statistics.mean(each.values()) for name, each in found.items()} for found in (groups, rules))
 
 
 def measure(prometheus: str, folder: Path, name: str, clients: int, warm_up: float) -> None:
     """Run a Prometheus, and print what its rules take."""
     with run_prometheus(prometheus, folder / "bench.yml", folder / "data") as server:
+        progress(f"scraping {clients} clients for {warm_up:g} s to warm up")
         time.sleep(warm_up)
+        wait_until(lambda: is_warm(server.port), 120, "a target is up, and every group was evaluated")
+        progress(f"timing the rules of {clients} clients for {MEASURED_SECONDS:g} s")
         groups, rules = evaluations(server.port)
         [up] = ask(server.port, "query?query=sum(up)")["result"]
     print(figure(f"{name}.targets_up", float(up["value"][1]), "count"))
@@ -194,7 +206,7 @@ def measure(prometheus: str, folder: Path, name: str, clients: int, warm_up: flo
 def main() -> None:
     """Print the figures for the newest Prometheus that is found."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("clients", type=int, nargs="*", default=PROMISED_SECONDS)
+    parser.add_argument("clients", type=int, nargs="*", default=sized(PROMISED_SECONDS, (4,)))
     parser.add_argument("--warm-up", type=float, default=WARM_UP_SECONDS, help="seconds before the measurement")
     options = parser.parse_args()
     prometheus, targets = find("prometheus")[-1], Targets()

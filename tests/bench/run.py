@@ -1,8 +1,13 @@
 """Runs the benchmarks, all or one: `python -m tests.bench.run [NAME]`; what each printed as figures comes last."""
 
+import contextlib
+import queue
 import re
+import signal
 import subprocess
 import sys
+import threading
+import time
 from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
@@ -28,7 +33,44 @@ BENCHES = {
     "why": "tests.bench.why_bench",
 }
 TIMEOUT_SECONDS = 3_600
-_FIGURE = re.compile(r"\S+ [-+0-9.einfa]+ \S+( [-+0-9.einfa]+ [-+0-9.einfa]+)?\Z")
+SILENT_SECONDS_MAX = 30
+_FIGURE = re.compile(r"\w\S* [-+0-9.einfa]+ \S+( [-+0-9.einfa]+ [-+0-9.einfa]+)?\Z")
+
+
+def run(name: str, timeout: float = TIMEOUT_SECONDS) -> tuple[bool, list[str]]:
+    """Run one benchmark, and print its output as it comes. Return whether it succeeded, and its figures."""
+    process = subprocess.Popen([sys.executable, "-u", "-m", BENCHES[name]], cwd=ROOT, text=True, stdout=subprocess.PIPE)
+    lines, figures, step, began = queue.SimpleQueue(), [], "# starting", time.monotonic()
+
+    def read() -> None:
+        with process.stdout:
+            for line in process.stdout:
+                lines.put(line.rstrip())
+        lines.put(None)
+
+    threading.Thread(target=read, daemon=True).start()
+    try:
+        while time.monotonic() - began < timeout:
+            try:
+                line = lines.get(timeout=SILENT_SECONDS_MAX)
+            except queue.Empty:
+                print(f"{step} ({name} has run for {time.monotonic() - began:.0f} s)", flush=True)
+                continue
+            if line is None:
+                return process.wait() == 0, figures
+            print(line, flush=True)
+            if line.startswith("#"):
+                step = line
+            elif _FIGURE.match(line):
+                figures.append(line)
+        print(f"{name} timed out after {timeout} s", file=sys.stderr)
+        process.send_signal(signal.SIGINT)
+        return False, figures
+    finally:
+        # An interrupted benchmark needs time to stop its servers.
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            process.wait(30)
+        process.kill()
 
 
 def main() -> int:
@@ -42,17 +84,9 @@ def main() -> int:
     failed = False
     for name in wanted:
         print(f"== {name}", flush=True)
-        finished = subprocess.run(
-            [sys.executable, "-m", BENCHES[name]],
-            cwd=ROOT,
-            text=True,
-            stdout=subprocess.PIPE,
-            check=False,
-            timeout=TIMEOUT_SECONDS,
-        )
-        print(finished.stdout, end="", flush=True)
-        failed |= finished.returncode != 0
-        figures += [line for line in finished.stdout.splitlines() if _FIGURE.match(line)]
+        succeeded, found = run(name)
+        failed |= not succeeded
+        figures += found
     print("\n# name value unit [baseline ratio]")
     print("\n".join(figures))
     return int(failed)

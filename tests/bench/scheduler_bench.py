@@ -21,10 +21,10 @@ from agent.model.node import DriverInfo, Node, NodeCpu, NodeDisk, NodeMemory, No
 from agent.scheduler import process
 from agent.state.fsm import apply
 from agent.state.store import State
-from tests.bench.figures import figure
+from tests.bench.figures import figure, progress, sized
 from tests.bench.register_bench import LOOP_SECONDS, processor
 
-ROUNDS = 15
+ROUNDS = sized(15, 1)
 
 CASES = {
     (JobType.SERVICE, 1000, 300): 5045.0,
@@ -89,15 +89,18 @@ def seconds_of(state: State, kind: str, allocs: int, seed: int, **blocks: object
 
 def main() -> None:
     """Print one figure for each case, the median of the rounds."""
-    states = {nodes: cluster(nodes) for nodes in {nodes for _, nodes, _ in CASES}}
+    progress("registering the nodes")
+    states = {nodes: cluster(sized(nodes, 10)) for nodes in {nodes for _, nodes, _ in CASES}}
     print(figure("scheduler.processor", processor(), "s", LOOP_SECONDS))
     for (kind, nodes, allocs), plain in CASES.items():
+        placed = sized(allocs, 5)
+        progress(f"placing {placed} allocations of a {kind} job")
         variants = [("", {}, plain)]
         if kind == JobType.SERVICE:
             variants += [("_ports", PORTS, plain), ("_spread_ports", SPREAD | PORTS, WITH_SPREAD[nodes, allocs])]
         for suffix, blocks, baseline in variants:
-            times = [seconds_of(states[nodes], kind, allocs, seed, **blocks) for seed in range(ROUNDS)]
-            rate = allocs / statistics.median(times)
+            times = [seconds_of(states[nodes], kind, placed, seed, **blocks) for seed in range(ROUNDS)]
+            rate = placed / statistics.median(times)
             name = f"scheduler.{kind}{suffix}.{nodes}x{allocs}"
             sys.stdout.write(f"{name} {rate:.0f} placements/s {baseline:.0f} {rate / baseline:.2f}\n")
 

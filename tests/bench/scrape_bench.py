@@ -1,7 +1,7 @@
 """What a scrape costs: our registry and encoder against prometheus_client, in the same run.
 
 The series are those of a recorded scrape of a real Nomad's leader. CPU time, the best of many rounds, so that a busy
-machine disturbs little. Run: `python tests/bench/scrape_bench.py`; prints `name value unit [baseline ratio]` lines.
+machine disturbs little. Run: `python -m tests.bench.scrape_bench`; prints `name value unit [baseline ratio]` lines.
 Of the cases with 10,000 lines the baseline is what is wanted at most, and a ratio below 1 misses it.
 """
 
@@ -10,7 +10,6 @@ import json
 import logging
 import math
 import random
-import sys
 import time
 import timeit
 from dataclasses import replace
@@ -36,19 +35,20 @@ from telemetry.metrics import exposition, process
 from telemetry.metrics.recorder import NullRecorder
 from telemetry.metrics.registry import Registry
 from telemetry.shared.clock import ManualClock, SystemClock
+from tests.bench.figures import progress, sized
 
 GOLDEN = Path(__file__).parent.parent / "golden" / "nomad-2.0.5" / "leader.prom"
-ROUNDS = 40
+ROUNDS = sized(40, 2)
 NOMAD_SCRAPE_MS = 2.8  # a real Nomad with these series, measured on a machine like this one
-CARDINALITY = 10_000
-COPIES = 15
+CARDINALITY = sized(10_000, 100)
+COPIES = sized(15, 2)
 """So often the recorded leader has 10,000 lines, three quarters of them of summaries."""
 SCRAPE_INTERVAL_SECONDS = 5
 LEADER_MS_MAX = 20.0
 LEADER_SHARE_MAX = 1 / 6
 """Of what prometheus_client takes for the same lines."""
 GAUGE_US_MAX = 0.6
-CLIENTS = 1_000
+CLIENTS = sized(1_000, 10)
 
 
 def families():
@@ -236,8 +236,8 @@ def bench_gauges():
 
 
 if __name__ == "__main__":
+    progress("encoding scrapes")
     bench_scrape()
     bench_sampler()
     bench_large_leader()
     bench_gauges()
-    sys.stdout.flush()

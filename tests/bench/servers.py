@@ -13,7 +13,7 @@ from tests.harness.agents import server_agents
 from tests.harness.cluster import running
 
 _OFFLINE = """disable_update_check = true
-client { options { "fingerprint.denylist" = "env_aws,env_gce,env_azure,env_digitalocean,consul,vault" } }
+client { options { "fingerprint.denylist" = "env_aws,env_gce,env_azure,env_digitalocean,consul,vault" "driver.allowlist" = "raw_exec" } }
 consul { auto_advertise = false server_auto_join = false client_auto_join = false }
 """
 

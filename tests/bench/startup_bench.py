@@ -14,53 +14,39 @@ import urllib.request
 from pathlib import Path
 
 from compose.lab.local.settings import default_agent_command
-from tests.bench.figures import spread
+from tests.bench.figures import progress, sized, spread
 from tests.bench.servers import for_nomad, real_nomad
+from tests.harness.agents import Ports
 
-GIVE_UP_SECONDS = 20.0
+GIVE_UP_SECONDS = 120.0
 
 
 def main() -> None:
     """Print the figures."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--starts", type=int, default=11)
-    parser.add_argument("--port", type=int, default=25_300)
+    parser.add_argument("--starts", type=int, default=sized(11, 1))
     options = parser.parse_args()
     nomad = real_nomad()
-    ours, theirs = zip(*((start(options.port), start(options.port, nomad)) for _ in range(options.starts)), strict=True)
+    ours, theirs = zip(*((start(), start(nomad)) for _ in range(options.starts)), strict=True)
     print("\n".join(spread("startup.nomad_dev_leader", list(theirs), "s")))
     print("\n".join(spread("startup.dev_leader", list(ours), "s", statistics.median(theirs))))
 
 
-def write_config(folder: str, port: int, *, server: bool) -> Path:
-    """Write the file of one agent with four ports from *port*."""
-    path = Path(folder) / "agent.hcl"
-    names = ("http", "rpc", "serf", "raft")
-    ports = "\n".join(f"  {name} = {port + offset}" for offset, name in enumerate(names))
-    text = f"ports {{\n{ports}\n}}\n"
-    if server:
-        advertised = "\n".join(f'  {name} = "127.0.0.1"' for name in names)
-        text += f'data_dir = "{folder}/data"\nbind_addr = "127.0.0.1"\nadvertise {{\n{advertised}\n}}\n'
-        text += "server {\n  enabled = true\n  bootstrap_expect = 1\n}\n"
-    path.write_text(text)
-    return path
-
-
-def start(port: int, nomad: str = "") -> float:
+def start(nomad: str = "") -> float:
     """Return the seconds from exec to the first answer that names a leader. With *nomad*, run that program."""
+    progress(f"starting {nomad or 'this agent'}")
     with tempfile.TemporaryDirectory() as folder:
-        config = write_config(folder, port, server=False)
-        if nomad:
-            config.write_text(for_nomad(config.read_text()))
+        config, ports = Path(folder) / "agent.hcl", Ports.free()
+        config.write_text(for_nomad(str(ports)) if nomad else str(ports))
         command = [*([nomad] if nomad else default_agent_command()), "agent", "-dev", "-config", str(config)]
         began = time.monotonic()
         process = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         try:
-            wait_leader(process, port, began)
+            wait_leader(process, ports.http, began)
             return time.monotonic() - began
         finally:
             process.terminate()
-            process.wait(10)
+            process.wait(GIVE_UP_SECONDS)
 
 
 def wait_leader(process: "subprocess.Popen[bytes]", port: int, began: float) -> None:

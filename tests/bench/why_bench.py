@@ -12,26 +12,40 @@ import subprocess
 import sys
 import tempfile
 import time
+from dataclasses import replace
 from pathlib import Path
 
 from compose.lab.drill.jobs import job, with_job
 from compose.lab.drill.pause import Pause
+from compose.lab.drill.ports import BLOCK
 from compose.lab.drill.randomized.stage import StageSettings
 from compose.lab.local.settings import default_agent_command
 from compose.tools import TOOLS_FOLDER
 from telemetry.apis.nomad_api import NomadApi
 from telemetry.shared.clock import SystemClock
-from tests.bench.figures import figure
-from tests.why.proof import PORTS, OneServer
+from tests.bench.figures import figure, progress, sized
+from tests.bench.servers import real_nomad
+from tests.bench.workload_bench import scrape
+from tests.harness.ports import free_ports
+from tests.why.proof import OneServer
 
-JOBS, RUNS, AIM_SECONDS = 5_000, 9, 2.0
+JOBS, RUNS, AIM_SECONDS = sized(5_000, 4), sized(9, 1), 2.0
+PORTS = free_ports(BLOCK)[0]
 CRASHES = ("/bin/sh", "-c", "echo no database >&2; sleep 2; exit 3")
+
+
+class OneClient(OneServer):
+    """One client is enough, because only one job runs."""
+
+    def _local_settings(self):
+        return replace(super()._local_settings(), clients=1)
 
 
 def measure(name, server, words, expected):
     """Print the median and the longest time of the command, and the median of its CPU time."""
     environment = {"NOMAD_ADDR": server.address, "NOMAD_TOKEN": server.token, "PATH": os.environ["PATH"]}
     command = [*default_agent_command(), "why", "--history", f"http://127.0.0.1:{PORTS + 7}", *words]
+    progress(f"timing `outrider why`: {name}")
     seconds, cpu = [], []
     for _ in range(RUNS):
         began, used = time.perf_counter(), sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2])
@@ -47,17 +61,18 @@ def measure(name, server, words, expected):
 
 def main():
     """Print the figures."""
-    fetch = ["compose/fetch-nomad", "1.11.3"]
-    nomad = Path(sys.argv[1] if sys.argv[1:] else subprocess.check_output(fetch, text=True).strip()).absolute()
+    nomad = Path(sys.argv[1] if sys.argv[1:] else real_nomad()).absolute()
     with tempfile.TemporaryDirectory(prefix="why-") as folder:
         settings = StageSettings(directory=Path(folder), ports=PORTS, tools=TOOLS_FOLDER.absolute(), nomad=nomad)
         pause = Pause(SystemClock())
-        stage = OneServer(settings, pause, SystemClock())
+        stage = OneClient(settings, pause, SystemClock())
         try:
+            progress("starting the cluster")
             stage.open()
-            for name in ("prometheus", "alertmanager", "receiver", "client-2", "client-3"):
+            for name in ("prometheus", "alertmanager", "receiver"):
                 stage.send(name, signal.SIGINT)
             [server] = stage.servers.values()
+            progress(f"registering and scheduling {JOBS} jobs")
             with NomadApi(server) as api:
                 for number in range(JOBS - 1):
                     api.put("/v1/jobs", with_job(job(f"job-{number}", memory_mb=4_000_000), Datacenters=["*"]))
@@ -65,9 +80,10 @@ def main():
                 pending = {"status": "pending", "per_page": 1}
                 assert pause.until(lambda: not api.get("/v1/evaluations", pending).value, 600)
                 assert pause.until(lambda: "Restarting" in api.get_text("/v1/job/crashes/allocations"), 600)
-            pause(10)
+            assert pause.until(lambda: 'job="crashes"' in scrape(PORTS + 7)[0], 600)
+            pause(sized(10, 0))
             measure("crash", server, ["crashes"], "no database")
-            measure("no_room", server, ["job-2500"], "No room")
+            measure("no_room", server, [f"job-{JOBS // 2}"], "No room")
             measure("cluster", server, [], "no room")
         finally:
             stage.close()

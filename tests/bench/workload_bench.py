@@ -19,34 +19,44 @@ import requests
 
 from compose.lab.local.settings import default_agent_command
 from telemetry.history.store import Store
-from tests.bench.figures import figure
+from tests.bench.figures import figure, progress, sized
 from tests.bench.large_cluster import ALLOCATIONS_EACH, CHECKS, FAILS, LISTS, serve
 from tests.harness.ports import free_ports
+from tests.harness.waiting import wait_until
 
-JOBS = 20_000
-SCRAPE_SECONDS = 5.0
+JOBS = sized((2_000, 20_000), (8,))
+"""The first size is the baseline of the last."""
+SCRAPE_SECONDS = sized(5.0, 0.5)
 WAIT_SECONDS_MAX = 900.0
 
 
 def measure(jobs: int, process: subprocess.Popen, port: int, counts) -> dict[tuple[str, str], float]:
     """Let the exporter read everything; return the figures of one cycle by name and unit."""
     began = time.monotonic()
-    while "outrider_job_running{" not in _scraped(port)[0]:
+    while "outrider_job_running{" not in scrape(port)[0]:
+        assert process.poll() is None, "the exporter exited"
         assert time.monotonic() - began < WAIT_SECONDS_MAX, "the exporter does not read the jobs"
         time.sleep(1.0)
     start = time.monotonic() - began
+    progress("waiting for a comparison with the lists")
     # The pause after a comparison grows with its duration, and the first one also reads every job. Start with a second.
     process.send_signal(signal.SIGHUP)
     _until_compared(port, counts)
+    progress("measuring until the next comparison, for up to ten minutes")
     watched = psutil.Process(process.pid)
     used, since, checks = sum(watched.cpu_times()[:2]), time.monotonic(), counts[CHECKS]
+    if sized(full=False, tiny=True):
+        process.send_signal(signal.SIGHUP)  # Otherwise the next comparison is at least 30 s away.
     body, scrapes = _until_compared(port, counts)
+    wait_until(lambda: counts[CHECKS] > checks, WAIT_SECONDS_MAX, "a check is read")
     seconds = time.monotonic() - since
     peak = re.search(r"VmHWM:\s+(\d+) kB", Path(f"/proc/{process.pid}/status").read_text())
-    assert [ALLOCATIONS_EACH] * jobs == _values(body, "outrider_job_running")
-    assert counts[CHECKS] > checks, "no check was read"
-    for trouble in ("jobs_blind", "jobs_partial", "jobs_skipped", "services_unwatched", "job_down", "job_missing"):
-        assert [] == _values(body, f"outrider_{trouble}"), trouble
+    # A tiny run has just reloaded, and may still be reading the jobs.
+    deadline = time.monotonic() + sized(0, 120)
+    while troubles := _troubles(body, jobs):
+        assert time.monotonic() < deadline, troubles
+        time.sleep(SCRAPE_SECONDS)
+        body, _ = scrape(port)
     return {
         ("start", "s"): start,
         ("cpu", "%"): 100 * (sum(watched.cpu_times()[:2]) - used) / seconds,
@@ -59,8 +69,9 @@ def measure(jobs: int, process: subprocess.Popen, port: int, counts) -> dict[tup
 
 def _seconds_to_alert(port: int, counts) -> float:
     """Let a check fail on all allocations of a job. Scrape, evaluation and `group_wait` come on top."""
+    progress("waiting for the alert of a failing check")
     began, counts[FAILS] = time.monotonic(), 1
-    while 'outrider_alert{alert="NomadJobDown"' not in _scraped(port)[0]:
+    while 'outrider_alert{alert="NomadJobDown"' not in scrape(port)[0]:
         assert time.monotonic() - began < WAIT_SECONDS_MAX, "the failing check raises no alert"
         time.sleep(1.0)
     return time.monotonic() - began
@@ -73,50 +84,61 @@ def _until_compared(port: int, counts) -> tuple[str, list[float]]:
         assert time.monotonic() < deadline, "the exporter does not compare the lists"
         is_last = counts[LISTS] > lists
         time.sleep(SCRAPE_SECONDS - min(scrapes[-1] if scrapes else 0.0, SCRAPE_SECONDS))
-        body, seconds = _scraped(port)
+        body, seconds = scrape(port)
         scrapes.append(seconds)
     return body, scrapes
+
+
+def _troubles(body: str, jobs: int) -> list[str]:
+    """Return the metrics that differ from those of a healthy cluster."""
+    absent = ("jobs_blind", "jobs_partial", "jobs_skipped", "services_unwatched", "job_down", "job_missing")
+    healthy = {"job_running": [ALLOCATIONS_EACH] * jobs} | {name: [] for name in absent}
+    return [name for name, values in healthy.items() if values != _values(body, f"outrider_{name}")]
 
 
 def _values(body: str, name: str) -> list[float]:
     return [float(value) for value in re.findall(rf"^{name}(?:{{.*}})? (\S+)$", body, re.MULTILINE)]
 
 
-def _scraped(port: int) -> tuple[str, float]:
+def scrape(port: int) -> tuple[str, float]:
+    """Return the metrics, which are empty until the port is open, and the seconds that the scrape took."""
     began, body = time.perf_counter(), ""
     with contextlib.suppress(requests.ConnectionError):
         body = requests.get(f"http://127.0.0.1:{port}/metrics", timeout=30).text
     return body, time.perf_counter() - began
 
 
-def run(provider: str, jobs: int, folder: Path) -> dict[tuple[str, str], float]:
+def run(provider: str, jobs: int) -> dict[tuple[str, str], float]:
     """Return the figures of a cluster whose checks *provider* runs."""
+    progress(f"reading {jobs} jobs with checks in {provider}")
     context = multiprocessing.get_context("spawn")
     addresses, counts = context.Queue(), context.Array("q", 3)
     with contextlib.ExitStack() as stack:
+        folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         cluster = context.Process(target=serve, args=(provider, jobs, addresses, counts), daemon=True)
         cluster.start()
         stack.callback(cluster.terminate)
         nomad, consul = addresses.get(timeout=60)
         file, [port] = folder / "outrider.yaml", free_ports(1)
         lines = ["cluster: bench", f'servers: [{{name: s1, address: "{nomad}"}}]']
+        lines += sized([], ["jobs: [{down_after: 1s}]"])
         file.write_text("\n".join(lines + [f'consul_checks: {{server: "{consul}"}}'] * (provider == "consul")))
         options = ["-f", str(file), "-listen", f"127.0.0.1:{port}", "-log-level", "WARNING"]
         options += ["-state-dir", str(folder)]
         process = stack.enter_context(subprocess.Popen([*default_agent_command(), "serve", *options]))
         stack.callback(process.terminate)
         found = measure(jobs, process, port, counts)
-        assert Store(folder / "history@bench@global.sqlite").read("default", "purged-1", time.time()).allocations
+        history = Store(folder / "history@bench@global.sqlite")
+        wait_until(lambda: history.read("default", "purged-1", time.time()).allocations, 120, "a failure is saved")
         return found | ({("check_to_alert", "s"): _seconds_to_alert(port, counts)} if provider == "nomad" else {})
 
 
 def main() -> None:
     """Print the figures."""
     for provider in sys.argv[1:] or ("nomad", "consul"):
-        with tempfile.TemporaryDirectory() as first, tempfile.TemporaryDirectory() as second:
-            tenth = run(provider, JOBS // 10, Path(first))
-            for (name, unit), value in run(provider, JOBS, Path(second)).items():
-                print(figure(f"workload.{provider}.{name}", value, unit, tenth[name, unit]))
+        runs = [run(provider, jobs) for jobs in JOBS]
+        for (name, unit), value in runs[-1].items():
+            print(figure(f"workload.{provider}.{name}", value, unit, runs[0][name, unit]))
 
 
 if __name__ == "__main__":

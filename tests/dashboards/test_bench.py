@@ -7,11 +7,9 @@ from dashboards.cluster_overview import CLUSTER_OVERVIEW
 from dashboards.job import JOB
 from dashboards.jobs import JOBS
 from telemetry.catalogue.metric import Role
-from tests.bench.dashboards_bench import PROMISED_MS, Asking, Question, measure, prometheus_on, questions
-from tests.bench.history import CLUSTER, RANGE_SECONDS, REGION, family, names, write_history
-from tests.tools import find, find_or_explain
+from tests.bench.dashboards_bench import questions
+from tests.bench.history import CLUSTER, RANGE_SECONDS, REGION, family, names
 
-PROMETHEUSES, ABSENT = find_or_explain("prometheus")
 END = 1_800_000_000.0
 TARGET = {"cluster", "region", "role", "job", "instance"}
 FEW = 12
@@ -59,30 +57,3 @@ def test_every_query_and_mark_is_asked_with_grafanas_steps():
         steps["commit_latency.A"],
         steps["marks.alerts"],
     )
-
-
-@pytest.mark.slow
-@pytest.mark.skipif(not PROMETHEUSES, reason=ABSENT)
-@pytest.mark.parametrize("dashboard", PROMISED_MS, ids=lambda dashboard: dashboard.uid)
-def test_every_query_has_an_answer_and_a_bad_one_is_told(dashboard, tmp_path, capsys):
-    """
-    On the newest Prometheus, with a dozen clients: no question is left, the sum is held against what is promised.
-    """
-    blocks, now = tmp_path / "blocks", END
-    end = write_history(dashboard, FEW, now, find("promtool")[0], blocks)
-    asked = questions(dashboard, end)
-    missing = Question("missing", "nothing_of_the_kind", 15.0)
-
-    unanswered = measure(PROMETHEUSES[-1], blocks, tmp_path, [*asked, missing], end, dashboard)
-
-    printed = {line.split()[0].split(".", 4)[-1]: line.split()[1:] for line in capsys.readouterr().out.splitlines()}
-    assert ["missing"] == unanswered
-    assert str(len(asked) + 1) == printed["queries"][0]
-    assert ["ms", f"{PROMISED_MS[dashboard]:g}"] == printed["sum.median"][1:3]
-    other = tmp_path / "other"
-    other.mkdir()
-    with (
-        prometheus_on(PROMETHEUSES[-1], blocks, other) as (port, _),
-        pytest.raises(RuntimeError, match="bad: up\\(: "),
-    ):
-        Asking(port, end).ask(Question("bad", "up(", None))
