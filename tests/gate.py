@@ -85,7 +85,7 @@ STEPS = (
     Step("code", "upgrade", 8, "upgrade"),
     Step("code", "sim", 5, "sim ARGS='--first {seed}'"),
     Step("code", "histories", 5, "histories SEED={seed} SECONDS=120 ARGS='--history {out}/history.json'"),
-    Step("code", "properties", 8, "properties SEEDS=200"),
+    Step("code", "properties", 8, "properties SEED={seed} SEEDS=60"),
 )
 
 

@@ -34,8 +34,8 @@ long-tests: $(TESTS) programs ## The tests marked `proof`: more faults, interval
 	@$(BIN)/pytest -rs -m proof $(if $(ARGS),$(ARGS),$(addprefix --ignore=,$(CONTAINER_TESTS)) $(WORKERS))
 
 properties: SEEDS := 1000
-properties: $(TESTS) ## The property tests with new examples, and the promises about job pages. SEEDS=200
-	@OUTRIDER_NEW_EXAMPLES=1 OUTRIDER_PROMISE_SEEDS=$(SEEDS) $(BIN)/pytest --timeout 3600 $(FAST_WORKERS) \
+properties: $(TESTS) ## The property tests with new examples, and the promises about job pages. SEED=7 SEEDS=200
+	@OUTRIDER_NEW_EXAMPLES=1 OUTRIDER_FIRST_SEED=$(SEED) OUTRIDER_PROMISE_SEEDS=$(SEEDS) $(BIN)/pytest --timeout 3600 $(FAST_WORKERS) \
 		$$(grep -rl --include='test_*.py' hypothesis tests) tests/telemetry/exporting/test_promises.py $(ARGS)
 
 rules-test: $(TESTS) tools ## Every case on every promtool, and whether the cases notice wrong forms of each rule. ONLY=RULE

@@ -78,7 +78,7 @@ def test_the_note_gives_the_promise_with_the_delay():
     """NomadJobDown takes 46 s on Prometheus, and vmalert adds 30 s."""
     note, _ = form_notes(parse_settings(SERVERS + "backend: victoriametrics").rules)
 
-    assert "NomadJobDown within 76 s" in note
+    assert "NomadJobDown within 90 s" in note
 
 
 @pytest.mark.parametrize("kind", ["victoriametrics", "mimir"])

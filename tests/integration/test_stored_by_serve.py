@@ -13,6 +13,7 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
+from prometheus_client.parser import text_string_to_metric_families
 
 from tests.harness.waiting import wait_until
 from tests.releases.stored_by_serve import AGENT_HOST, NAMESPACE, watching
@@ -45,7 +46,9 @@ def restarted(release, program, folder, failing=()):
         nomad.answers = {path: (status, body.encode()) for path, (status, body) in recorded["answers"].items()}
         nomad.answers |= dict.fromkeys(failing, (500, b"No cluster leader"))
         with watching(command, program, nomad.target.address, folder) as watcher:
-            yield SimpleNamespace(watcher=watcher, nomad=nomad, command=command, pages=recorded["pages"][program])
+            yield SimpleNamespace(
+                release=release, watcher=watcher, nomad=nomad, command=command, pages=recorded["pages"][program]
+            )
 
 
 @pytest.fixture(scope="module", params=RELEASES, ids=lambda path: path.name)
@@ -78,6 +81,30 @@ def test_the_open_pages_of_the_exporter_stay_open_with_the_same_start(release, t
     """The same with `-state-file`."""
     with restarted(release, "exporter", tmp_path) as running:
         assert_pages_go_on(running)
+
+
+_COLLECTED = pytest.mark.xfail(reason="a restart ends the record of a failed run that Nomad has collected")
+
+
+@pytest.mark.parametrize("alert", ["NomadJobDown", pytest.param("NomadBatchJobFailed", marks=_COLLECTED)])
+def test_the_stored_records_keep_their_labels(serve, alert):
+    """Other labels would page again."""
+    state = json.loads(next(serve.release.glob("serve/checks@*")).read_text())
+    if "records" not in state:
+        pytest.skip("this release stores no records")
+    assert_pages_go_on(serve)
+
+    families = text_string_to_metric_families(serve.watcher.get("/metrics").text)
+    served = [each.labels for family in families for each in family.samples if each.name == "outrider_alert"]
+
+    stored = {
+        (each["subject"][1], each.get("incident", ""), each["about"])
+        for each in state["records"]
+        if each["alert"] == alert
+    }
+    assert stored == {
+        (each["job"], each.get("incident", ""), each["about"]) for each in served if each["alert"] == alert
+    }
 
 
 @pytest.mark.parametrize(

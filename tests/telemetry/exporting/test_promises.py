@@ -1,6 +1,6 @@
 """The promises about jobs, held against the exporter's state machine under seeded operations and faults.
 
-A failure names its seed. More seeds: OUTRIDER_PROMISE_SEEDS=5000 pytest tests/telemetry/exporting/test_promises.py
+A failure names its seed. `make properties SEED=7000 SEEDS=500` tries 500 seeds, beginning with 7000.
 """
 
 import os
@@ -18,7 +18,8 @@ from telemetry.jobs.workload import Workload
 from telemetry.judging.ledger import Ledger
 from tests.telemetry.exporting.simulated_group import DEADLINE, NEVER, START, SimulatedGroup
 
-SEEDS = int(os.environ.get("OUTRIDER_PROMISE_SEEDS", "60"))
+FIRST = int(os.environ.get("OUTRIDER_FIRST_SEED", "0"))
+SEEDS = range(FIRST, FIRST + int(os.environ.get("OUTRIDER_PROMISE_SEEDS", "60")))
 SECONDS = 1_200
 KEY = ("default", "web", "g")
 KINDS = [
@@ -271,9 +272,9 @@ def live_through(seed):
 @pytest.mark.parametrize("part", [0, pytest.param(1, marks=pytest.mark.slow), pytest.param(2, marks=pytest.mark.slow)])
 def test_every_page_is_true(part):
     """None is missed, false or resolved too early, and the seeds have enough outages to show it."""
-    judged = sum((live_through(seed) for seed in range(part, SEEDS, 3)), Counter())
+    judged = sum((live_through(seed) for seed in SEEDS[part::3]), Counter())
 
-    assert min(judged["pages"], judged["ends"]) >= SEEDS // 6
+    assert min(judged["pages"], judged["ends"]) >= len(SEEDS) // 6
 
 
 @pytest.mark.slow
@@ -298,7 +299,7 @@ def verdict(said):
 def test_an_exporter_that_keeps_restarting_has_the_same_verdicts_and_records():
     """With its state, compared with one that never restarts, until Nomad drops the first task event."""
     compared = Counter()
-    for seed in range(SEEDS):
+    for seed in SEEDS:
         random = Random(seed)
         nomad = SimulatedGroup(random)
         nomad.has_check = False
