@@ -119,6 +119,7 @@ def run(step, seed, minutes):
         result.faults = [_fault(each) for each in board.runs]
         storage = "" if "--stack" in command else f"Prometheus {board.versions.prometheus}, "
         result.details = f"Nomad {board.runs[0].nomad}, {storage}Alertmanager {board.versions.alertmanager}"
+        result.details += f"; {last}" * (said == "Error")
     if code is None:
         result.details = f"stopped after {minutes:.0f} minutes"
     outcomes = {said, *(outcome for _, outcome, _ in result.faults)}
@@ -227,7 +228,7 @@ def main(arguments, steps=STEPS, minutes=MINUTES):
     if all(each.outcome != NOT_RUN for each in results.values()):
         PAGE.write_text(f"{_HEAD}\n{table(results)}\n", "utf-8")
     if failed := [step.name for step in chosen if results[step].outcome not in {OK, LIMIT}]:
-        print(f'The logs are in {FOLDER}. To run the other steps again: make gate ONLY="{" ".join(failed)}"')
+        print(f'The logs are in {FOLDER}. To repeat the steps that did not pass: make gate ONLY="{" ".join(failed)}"')
     return int(bool(failed))
 
 

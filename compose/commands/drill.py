@@ -357,6 +357,7 @@ def _run(
         lanes=options["lanes"],
         nomad=options["version"],
         stacks=tuple(stack.name for stack in options["stacks"]),
+        progress=_printer(to_stderr=True),
     )
 
     def finished(run: Run) -> None:
@@ -499,7 +500,7 @@ def _explained() -> Iterator[None]:
     except (LocalError, ToolError, SettingsError, NoPorts, Unquiet, ApiFailure) as error:
         raise click.ClickException(str(error)) from error
     except OSError as error:
-        raise click.ClickException(f"no cluster can be started: {error}") from error
+        raise click.ClickException(f"no cluster can be started: {str(error) or repr(error)}") from error
 
 
 class _Stages:

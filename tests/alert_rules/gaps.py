@@ -137,6 +137,7 @@ def problems(promtool: Program, gaps: Sequence[Gap]) -> Iterator[str]:
     """Yield what is wrong in *gaps*, each with its name."""
     for alike in ([gap for gap in gaps if gap.away], [gap for gap in gaps if not gap.away]):
         for first in range(0, len(alike), _BATCH):
+            print(f"testing {alike[first]}, and similar gaps", file=sys.stderr)
             for course in courses(promtool, alike[first : first + _BATCH]):
                 yield from (f"{course.gap}: {problem}" for problem in course.problems())
 

@@ -419,6 +419,8 @@ def try_seeds(simulate, options, replay):
             print(f"seed {run.seed}: {run.finding}\n  again: {replay} --seed {run.seed}", flush=True)
         elif options.seed is not None:
             print(f"seed {run.seed}: digest {run.digest}")
+        elif (done := run.seed - options.first + 1) % 25 == 0:
+            print(f"{done} of {len(seeds)} seeds done", file=sys.stderr)
     print(
         f"seeds {len(seeds)}  failed {failed}  " + "  ".join(f"{name} {many}" for name, many in sorted(total.items()))
     )

@@ -28,6 +28,7 @@ from compose.lab.local.cluster import LocalError
 from telemetry.shared.clock import Clock
 
 _ASK_TIMEOUT_SECONDS = 5.0
+_PROGRESS_SECONDS = 60.0
 _UNKNOWN = "unknown"
 WITHOUT_SERVE = "without-serve"
 """The scoreboard's name for the stack of a fault that runs without `outrider serve`."""
@@ -63,6 +64,8 @@ class DrillSettings:
     """The version of the real Nomad that runs as every agent; empty for the agent of this suite."""
     stacks: tuple[str, ...] = ()
     """The names of the stacks that watch every stage."""
+    progress: Callable[[str], None] = lambda _line: None
+    """Gets one line every minute."""
 
 
 def jobs_of(faults: Sequence[Fault], sizes: Sequence[int], repeat: int) -> tuple[Job, ...]:
@@ -122,13 +125,22 @@ class Drill:
         with ThreadPoolExecutor(self.settings.lanes, thread_name_prefix="drill-lane") as pool:
             lanes = [pool.submit(_Lane(self).run, queue) for _ in range(min(self.settings.lanes, len(jobs)))]
             try:
-                wait(lanes, return_when=FIRST_EXCEPTION)
+                while True:
+                    done, running = wait(lanes, _PROGRESS_SECONDS, FIRST_EXCEPTION)
+                    if not running or any(lane.exception() for lane in done):
+                        break
+                    self._report_progress(len(jobs), began)
             finally:
                 # After an interrupt or the failure of one lane, stop the lanes that are still running.
                 if not all(lane.done() for lane in lanes):
                     self._pause.stop()
         self.failure = next((lane.exception() for lane in lanes if lane.exception() is not None), None)
         return self._board(jobs, waiting, began)
+
+    def _report_progress(self, jobs: int, began: float) -> None:
+        with self._lock:
+            finished, minutes = len({key for _, key in self._runs}), (self.clock.wall() - began) / 60
+            self.settings.progress(f"{finished} of {jobs} faults done after {minutes:.0f} min")
 
     def keep(self, job: Job, run: Run) -> None:
         """Record the run of *job*."""

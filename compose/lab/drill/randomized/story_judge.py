@@ -5,7 +5,8 @@ from collections.abc import Iterator
 from itertools import pairwise
 from typing import NamedTuple
 
-from compose.lab.drill.randomized.pages import UPDATE, incident_of, names, words
+from alert_rules.promised import PROMISES
+from compose.lab.drill.randomized.pages import JOB_DOWN, UPDATE, incident_of, names, words
 from compose.lab.drill.randomized.record import (
     OPERATORS,
     OWNERS,
@@ -24,8 +25,8 @@ SHARE = 19 / 20
 """The share of cascades that must open exactly one incident that names the cause."""
 _DOWN = 45.0
 """A job counts as down if it runs nowhere for this long."""
-_PAGED_WITHIN = 70.0
 _SLACK = 10.0
+_PAGED_WITHIN = PROMISES[JOB_DOWN].seconds + _SLACK
 _BEFORE_STEPS = {Kind.REGISTER, Kind.OLD_BROKEN_JOB, Kind.OLD_DEAD_CLIENT, Kind.CLIENT_TERMINATED}
 _CAUSES = [each for each in Cascade if each is not Cascade.WAVE]
 
