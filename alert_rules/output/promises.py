@@ -14,11 +14,11 @@ With `outrider serve`, the default settings, and a Prometheus that scrapes every
 | NomadNoLeader | Most servers run, but elect no leader. | {{NomadNoLeader:g}} s | There is a leader. |
 | NomadTwoLeaders | Two servers lead at once. | {{NomadTwoLeaders:g}} s | Only one leads. |
 | NomadZoneDown | All servers and clients of a datacenter are gone. | {{NomadZoneDown:g}} s | One is back. |
-| NomadManyClientsDown | Nomad lost at least two clients and 20 % in one outage. Drained and replaced clients do not count. | {AFTER_MARKED_SECONDS:g} s after Nomad marks them | Enough are back, replaced or purged. |
+| NomadManyClientsDown | One outage took down at least two clients, and at least 20 % of all clients. Drained and replaced clients do not count. | {AFTER_MARKED_SECONDS:g} s after Nomad marks them | Enough are back, replaced or purged. |
 | NomadKeyringBroken | A server is missing a root key. | {{NomadKeyringBroken:g}} s | It has the key. |
 | NomadJobDown | A service or system group had served for 10 s, and has now been down for 30 s. | {{NomadJobDown:g}} s, plus a failing check's interval | It has served for 30 s, or is stopped, removed or scaled to zero. |
 | NomadCertificateAlmostExpired | A certificate is about to expire. | {{NomadCertificateAlmostExpired:g}} s | It is renewed. |
-| OutriderBlind | Outrider cannot read the jobs. | {{OutriderBlind:g}} s; a warning in {{OutriderJobsUnwatched:g}} s | It can read them. |
+| OutriderBlind | Outrider cannot read the jobs. | {{OutriderBlind:g}} s. OutriderJobsUnwatched warns within {{OutriderJobsUnwatched:g}} s. | It can read them. |
 
 A group serves while one allocation runs all its main tasks, and each service passes its checks on some allocation.
 Checks that never passed are ignored. When a deployment or drain replaces a healthy group, the 30 s start at the replacement's first failure or
@@ -30,8 +30,8 @@ take five minutes longer.
 
 ### Limits
 
-1. **A page waits while Prometheus or Alertmanager is down,** and up to 65 s longer. A page about a job also waits while
-   `serve`, its token or a leader is missing, and 15 s longer. Only the dead man's switch reports a dead Prometheus or Alertmanager.
+1. **A page waits while Prometheus or Alertmanager is down,** and up to 65 s longer. Pages about jobs also need
+   `serve`, its token and a leader, and resume 15 s after all are back. Only the dead man's switch reports a dead Prometheus or Alertmanager.
 2. **Alertmanager keeps alerts only in memory.** It can resolve a page after 3 minutes without Prometheus, and for a minute after a restart
    without `{START_DELAY}`. If Prometheus starts during or after that delay, its alerts can be missing when the
    delay ends. Prometheus before 3.12 sends them a minute after its start. A newer one sends nearly all within 5 s.

@@ -326,6 +326,7 @@ def crash_points(steps, seed, every=1):
         for number in range(steps):
             life.step()
             if number % (steps // 4) == steps // 4 - 1:
+                print(f"{number + 1} of {steps} steps done", file=sys.stderr)
                 _damage(disk, life, tally, every)
     return tally
 
