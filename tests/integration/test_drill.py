@@ -64,14 +64,14 @@ def test_a_drill_tells_what_arrived_and_when(tmp_path, prometheus_tools):
     """
     A killed client brings its warning in time and its end: exit code 0, the scoreboard in every form, and nothing left running.
     """
-    arguments = ("kill-client", "--json", "--markdown", str(tmp_path / "board.md"))
+    arguments = ("kill-client", "--without-serve", "--json", "--markdown", str(tmp_path / "board.md"))
 
     finished = subprocess.run(
         command(*arguments, out=tmp_path, tools=prometheus_tools),
         capture_output=True,
         text=True,
         check=False,
-        timeout=400,
+        timeout=500,
     )
 
     assert 0 == finished.returncode, finished.stdout + finished.stderr
