@@ -16,9 +16,9 @@ from alert_rules.model.spec import Number, Special, decided
 from alert_rules.texts.views import JOBS, Also
 from telemetry.catalogue.metric import Unit
 from telemetry.jobs.owner import DOWN_AFTER_SECONDS
+from telemetry.jobs.warnings import GENERAL
 from telemetry.judging import alerts
 from telemetry.judging.alerts import MEMORY_SECONDS
-from telemetry.judging.jobs import GENERAL
 
 EVENT_SECONDS = 1.0
 """Delay from a change on a client to the exporter. Clients report to the servers within 0.2 s."""

@@ -73,13 +73,25 @@ CLIENT_REPLACED = _verdict(
 
 # The records of alerts.
 
-SUBJECTS = ("namespace", "job", "task_group", "agent", "zone", "server", "client", "node_id", "driver", "plugin")
+SUBJECTS = (
+    "namespace",
+    "job",
+    "task_group",
+    "agent",
+    "zone",
+    "server",
+    "client",
+    "node_id",
+    "driver",
+    "plugin",
+    "reason",
+)
 """The labels that say what a record is about. The rules rename `agent` to `instance`, and `zone` to `datacenter`."""
 
 ALERT = exporter_gauge(
     "outrider_alert",
-    "One series for each alert that `outrider serve` has opened. The value is the last time at which the alert's"
-    " condition was true. The labels are fixed when the alert opens. `cause` explains the alert, and `about` is the"
+    "One series for each alert that `outrider serve` has opened. The value is the last time at which the alert"
+    " was judged and stayed open. The labels are fixed when the alert opens, but `cause` notes an expiry. `cause` explains the alert, and `about` is the"
     " title of its incident. `argument` is the task, run or client for the command that the notification suggests. In"
     " a shared incident, `cause` ends with a tab character and the affected jobs.",
     Unit.UNIX_SECONDS,

@@ -85,7 +85,7 @@ class RegionExporter:
 
     def state(self, query: Mapping[str, str]) -> tuple[bytes, str]:
         """Return the answer to another process's request for `/state`, and its type."""
-        return state_for_peer(self.board, query, self._clock.wall()), "application/json"
+        return state_for_peer(self.board, query), "application/json"
 
     def status(self) -> Status:
         """Return the state of the servers and clients."""

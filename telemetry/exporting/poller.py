@@ -14,7 +14,7 @@ from telemetry.exporting.polling.credentials import CredentialsReader
 from telemetry.exporting.polling.job_reader import JobsReader
 from telemetry.exporting.polling.judges import ClusterJudge, JobsJudge
 from telemetry.exporting.polling.peers import PeerReader
-from telemetry.exporting.polling.probes import ClientsProbe, ElectionProbe, ServerProbe, ZonesProbe
+from telemetry.exporting.polling.probes import ClientsProbe, ElectionProbe, RecoveryProbe, ServerProbe, ZonesProbe
 from telemetry.exporting.polling.readers import AutopilotReader, ListsReader, Reading, ServerReader
 from telemetry.exporting.polling.state_file import StateWriter
 from telemetry.exporting.polling.synthetic_job import TOPICS, SyntheticJobRunner
@@ -58,6 +58,20 @@ class Poller:
         self._stop = threading.Event()
         self._board.watch(settings, self._clock.monotonic())
         reading = Reading(self._board, self._journal, self._clock, self._stop)
+        self._board.sight.is_consul_lost = self._board.sight.awaits_consul = False
+        if settings.synthetic_job is None:
+            for topic in TOPICS:
+                self._board.show(topic, [])
+        self._threads = [
+            threading.Thread(target=self._run, args=(reader, self._stop), name=name, daemon=True)
+            for name, reader in self.readers(settings, reading)
+        ]
+        for thread in self._threads:
+            thread.start()
+
+    @staticmethod
+    def readers(settings: ExporterSettings, reading: Reading) -> list[tuple[str, _Reader]]:
+        """Return the work of each thread, with the thread's name."""
         named: list[tuple[str, _Reader]] = [
             *((f"server {server.name}", ServerReader(server, settings, reading)) for server in settings.servers),
             *((f"probe {server.name}", ServerProbe(server, settings, reading)) for server in settings.servers),
@@ -65,6 +79,7 @@ class Poller:
             ("autopilot", AutopilotReader(settings, reading)),
             ("probe of zones", ZonesProbe(settings, reading)),
             ("probe after elections", ElectionProbe(settings, reading)),
+            ("probe of recoveries", RecoveryProbe(settings, reading)),
             ("nodes", ListsReader(settings, reading, [Source.NODES])),
             ("lists", ListsReader(settings, reading, [each for each in LISTS if each is not Source.NODES])),
             ("jobs", JobsReader(settings, reading)),
@@ -78,22 +93,13 @@ class Poller:
             ("judge of the jobs", JobsJudge(reading)),
             *(("peer", PeerReader(url, reading)) for url in settings.peers),
         ]
-        self._board.sight.is_consul_lost = False
         if settings.consul is not None:
             named.append(("consul", ConsulChecksReader(settings.consul, reading)))
         if settings.state_file is not None:
             named.append((StateWriter.task, StateWriter(settings.state_file, reading)))
         if settings.synthetic_job is not None:
             named.append(("test job", SyntheticJobRunner(settings.synthetic_job, settings, reading)))
-        else:
-            for topic in TOPICS:
-                self._board.show(topic, [])
-        self._threads = [
-            threading.Thread(target=self._run, args=(reader, self._stop), name=name, daemon=True)
-            for name, reader in named
-        ]
-        for thread in self._threads:
-            thread.start()
+        return named
 
     def stop(self) -> None:
         """Stop every reader after its current read. Wait only for the state file, because a server may hang."""

@@ -4,10 +4,11 @@ import warnings
 from collections.abc import Iterable, Mapping
 
 from telemetry.jobs.attempts import Attempt, FailedRun, Run, Stage
-from telemetry.jobs.groups import Group, Streak
+from telemetry.jobs.groups import Group
 from telemetry.jobs.members import Member, Standing
 from telemetry.jobs.outages import GroupState, Verdict
 from telemetry.jobs.spans import OPEN, Span
+from telemetry.jobs.streaks import Streak
 from telemetry.nomad.job_bodies import DeploymentGroup
 
 

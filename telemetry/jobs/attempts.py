@@ -65,6 +65,9 @@ class Attempt(NamedTuple):
     failure: str
     unstarted: Mapping[str, str] | None
     """The last event of each task that has not started; None until the client reports any task."""
+    failures: int = 0
+    """How often its most-failed task has failed."""
+    last_failure: str = ""
 
 
 @dataclass(slots=True)
@@ -162,6 +165,21 @@ class Run:
             max(each.ended_at for each in attempts), attempts[0].created_at, tuple(failed[:1]), self.is_stopped
         )
 
+    def retries(self) -> tuple[int, FailedRun]:
+        """Return how often the tasks of one slot have failed in the run that is under way, and the last failure."""
+        if not (self.attempts and self.is_active):
+            return 0, FailedRun()
+        earlier: dict[str, tuple[int, FailedRun]] = {}
+        found = [(0, FailedRun())]
+        for name, each in sorted(self.attempts.items(), key=lambda item: item[1].created_at):
+            count, last = earlier.get(name, found[0])
+            chain = count + each.failures, FailedRun(self.job, each.group, each.last_failure) if each.failures else last
+            if each.successor:
+                earlier[each.successor] = chain
+            elif each.stage is not Stage.ENDED:
+                found.append(chain)
+        return max(found)
+
     def never_placed(self, group: str) -> Result:
         """Return the result of a run that ended without an allocation, as sysbatch runs do when no client matches."""
         group = min(self._reasons, default=group)
@@ -215,6 +233,13 @@ def _attempt(allocation: Allocation, now: float) -> Attempt:
         ended_at = max(created_at, min(allocation.ended_at, reported_at))
     states = allocation.TaskStates or {}
     unstarted = {task: _last_event(state) for task, state in states.items() if _has_not_started(state)}
+    failed = (
+        sorted(failures(allocation))
+        if any(state.Restarts for state in states.values()) or stage is not Stage.LIVE
+        else []
+    )
+    # A client keeps ten events for each task, but counts all restarts.
+    restarts = max((states[each.task].Restarts for each in failed), default=0)
     return Attempt(
         modified=allocation.ModifyIndex,
         group=allocation.TaskGroup,
@@ -225,6 +250,8 @@ def _attempt(allocation: Allocation, now: float) -> Attempt:
         successor=allocation.NextAllocation or "",
         failure="" if allocation.NextAllocation else _failure(allocation),
         unstarted=unstarted if states else None,
+        failures=restarts + (allocation.ClientStatus == "failed"),
+        last_failure=failed[-1].reason if failed else "failed",
     )
 
 
@@ -243,4 +270,18 @@ def _failure(allocation: Allocation) -> str:
     if allocation.ClientStatus == "failed":
         last = max(failures(allocation), default=None)
         return "failed" if last is None else last.reason
-    return "lost" if allocation.ClientStatus == "lost" else ""
+    if allocation.was_lost:
+        return "lost"
+    # Nomad marks a killed allocation as complete, like one that has finished its work.
+    if allocation.DesiredStatus == "evict":
+        return "killed for a job with a higher priority"
+    is_drained = allocation.DesiredTransition is not None and allocation.DesiredTransition.Migrate
+    return "killed by a drain or on request" if is_drained and _was_killed(allocation) else ""
+
+
+def _was_killed(allocation: Allocation) -> bool:
+    """Return whether Nomad stopped the allocation before its tasks had ended by themselves."""
+    states = (allocation.TaskStates or {}).values()
+    has_ended = allocation.ClientStatus == "complete"
+    is_killed = any(event.Type in {"Killing", "Killed"} for state in states for event in state.Events or ())
+    return allocation.DesiredStatus == "stop" and (is_killed or not has_ended)

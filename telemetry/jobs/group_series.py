@@ -1,6 +1,5 @@
 """The series of a changing or unhealthy task group, and the text that explains the cause. Pure."""
 
-from collections import Counter
 from collections.abc import Iterator
 
 from telemetry.catalogue import workload as series
@@ -47,12 +46,10 @@ def _task_samples(key: GroupKey, group: Group, owner: Owner) -> Iterator[Sampled
     if loop := group.loop:
         labels = (*key, loop.task, templates_of(group, loop.task), *owner.labels)
         yield Sampled(series.TEMPLATE_LOOP_SECONDS, loop.last_at - loop.first_at, labels)
-    sidecars = Counter(task for each in group.members.values() if each.serves for task in each.dead_sidecars)
-    for task, count in sorted(sidecars.items())[:NAMES_MAX]:
+    for task, count in sorted(group.dead_sidecars.items())[:NAMES_MAX]:
         yield Sampled(series.SIDECARS_DOWN, float(count), (*key, task, *owner.labels))
-    for service, count in sorted(group.checks.failing(group.members).items())[:NAMES_MAX]:
-        if service not in group.checks.passed:
-            yield Sampled(series.SERVICE_FAILING, float(count), (*key, service[:LETTERS_MAX], *owner.labels))
+    for service, count in sorted(group.never_passed.items())[:NAMES_MAX]:
+        yield Sampled(series.SERVICE_FAILING, float(count), (*key, service[:LETTERS_MAX], *owner.labels))
     if streak := group.worst_streak():
         yield Sampled(
             series.FAILURES, float(streak.failed), (*key, streak.last.task, streak.last.reason, *owner.labels)
@@ -81,16 +78,20 @@ def cause_of(group: Group) -> str:
     waiting = sorted(each.waiting for each in group.members.values() if each.is_wanted and each.waiting)
     if group.is_stopped_by_revert:
         sentences.append("The job is stopped, because Nomad reverted it to a stopped version.")
+    elif failing and group.checks.are_absent(group.members):
+        sentences.append(f"Consul has no instance of service {', '.join(failing[:NAMES_MAX])}.")
     elif failing:
         sentences.append(f"The checks of service {', '.join(failing[:NAMES_MAX])} fail on every allocation.")
     elif blocked := group.blocked:
         sentences.append(f"Nomad cannot place the group: {blocked[1]}.")
     elif group.unknown:
         sentences.append("Its client is disconnected.")
-    elif waiting and not group.running:
+    elif waiting and not group.serving:
         sentences.append(waiting[0])
-    elif group.running and group.verdict.state is not GroupState.STARTING:
+    elif group.serving and group.verdict.state is not GroupState.STARTING:
         sentences.append("The group has been running again for less than 30 s.")
+    if not group.unknown:
+        sentences += sorted({each.barrier.value for each in group.members.values() if each.barrier and each.runs})
     return " ".join(filter(None, sentences))[:LETTERS_MAX] or "No allocation runs."
 
 

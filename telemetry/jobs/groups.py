@@ -3,18 +3,20 @@
 Times are Unix seconds. Most come from the clocks of Nomad's agents, which must agree within seconds.
 """
 
-from collections import Counter, defaultdict
-from collections.abc import Mapping, Sequence
+from collections import Counter
+from collections.abc import Collection, Container, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass, field, replace
 
 import msgspec
 
-from telemetry.jobs.members import LOOP_SECONDS, RECOVERED_SECONDS, Loop, Member, Standing
+from telemetry.jobs.members import LOOP_SECONDS, RECOVERED_SECONDS, Barrier, Loop, Member, Standing
 from telemetry.jobs.outages import REPLACED_SECONDS, GroupState, History, Verdict, advance, may_page
 from telemetry.jobs.owner import DOWN_AFTER_SECONDS
 from telemetry.jobs.service_checks import Checks, Passes
-from telemetry.jobs.spans import OPEN, Span, union, without
-from telemetry.nomad.diagnosis import Failure
+from telemetry.jobs.spans import OPEN, union, without
+from telemetry.jobs.streaks import Streak, streaks_of
+from telemetry.jobs.uptime import recovered_since, wanted_since
+from telemetry.judging.causes import Signs
 from telemetry.nomad.job_bodies import (
     NANOSECONDS,
     Allocation,
@@ -28,29 +30,20 @@ from telemetry.nomad.job_bodies import (
     TaskGroup,
 )
 
-WELL_SECONDS = 300.0
-"""How long an allocation must run without a failure before its failure count resets."""
 FIRST_PROGRESS_SECONDS = 600.0
 """Nomad's default `progress_deadline`, used for a deployment that has not placed anything yet."""
-SIDECAR_SECONDS = 45.0
-"""How much longer failing sidecars can keep a page open."""
 OOM_SECONDS = 3_600.0
 REMEMBERED_MAX = 200
 """Maximum garbage-collected allocations that an unhealthy group remembers."""
 
-UNREGISTERED = "A service is missing from Nomad's catalog."
+UNREGISTERED = Barrier.CATALOG.value
+CATALOG = "/catalog"
+"""Stands for Nomad's catalog among the services that a record rests on. No service has a slash in its name."""
+NO_SIGNS = Signs()
 _NO_CLIENT = "no ready and eligible client matches its datacenters, node pool and constraints"
 
 GroupKey = tuple[str, str, str]
 """Namespace, job and group."""
-
-
-@dataclass(slots=True)
-class Streak:
-    """Consecutive failures in one slot of a group, across replacement allocations."""
-
-    failed: int
-    last: Failure
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,6 +69,8 @@ class StoredGroup(msgspec.Struct, frozen=True, omit_defaults=True):
     """Stored because Nomad keeps only six job versions: it can forget a stop but keep an older failed allocation."""
     failed: tuple[Deployment, float] | None = None
     """The job's failed deployment, and when it failed."""
+    failed_on: tuple[str, ...] = ()
+    reported_at: float = 0.0
 
 
 @dataclass(slots=True)
@@ -112,8 +107,20 @@ class Group:
     is_stopped_by_revert: bool = False
     is_elastic: bool = False
     """Whether its node pool may be empty. A system job may then run nowhere."""
+    is_promoted: bool = False
+    """Whether the newest deployment has promoted its canaries."""
+    failed_on: frozenset[str] = frozenset()
+    """The clients on which a system job has failed. Nomad does not run it there again, and collects the allocation."""
+    reported_at: float = 0.0
+    """The last out-of-memory kill or failed deployment that an alert has reported."""
+    followed_at: float = 0.0
+    """When the record opened that `follow` was last called for."""
+    _proof_from: float = 0.0
+    _catalog_read_at: float = 0.0
     _unusable: dict[tuple[str, str], str] = field(default_factory=dict)
     """Why a running allocation gets no traffic, keyed by allocation and reporting source."""
+    _unregistered: Mapping[str, tuple[float, float]] | None = None
+    """The first and the last read in which the catalog lacked each allocation."""
     _rechecked_at: float = 0.0
     """Allocations marked healthy up to this time were not tested against the group's current checks."""
     _index: int = 0
@@ -147,18 +154,60 @@ class Group:
     def unusable(self) -> dict[str, str]:
         """The running allocations that get no traffic, each with the reason."""
         return {
-            name: why for (name, _), why in self._unusable.items() if name in self.members and self.members[name].serves
+            name: why for (name, _), why in self._unusable.items() if name in self.members and self.members[name].runs
         }
+
+    @property
+    def dead_sidecars(self) -> Counter[str]:
+        """The number of running allocations in which each sidecar is down."""
+        return Counter(task for each in self.members.values() if each.runs for task in each.dead_sidecars)
+
+    @property
+    def never_passed(self) -> dict[str, int]:
+        """The services that fail on every allocation and were never seen to pass, each with its allocations."""
+        return {
+            name: count for name, count in self.checks.failing(self.members).items() if name not in self.checks.passed
+        }
+
+    @property
+    def broken_services(self) -> set[str]:
+        """The services that have passed and now fail on an allocation, and `CATALOG` if it lacks an allocation."""
+        failing = self.checks.failing(self.members).keys() & self.checks.passed
+        return failing | (
+            {CATALOG} if any(each.barrier is Barrier.CATALOG for each in self.members.values()) else set()
+        )
+
+    @property
+    def shortfall(self) -> int:
+        """How many of the wanted allocations do not serve or are unusable, whatever the reason."""
+        return self.asked - self.serving + sum(self.members[name].serves for name in self.unusable)
+
+    def is_renewed(self, now: float) -> bool:
+        """Return whether the current job version has replaced every allocation, and they all serve steadily."""
+        wanted = (each for each in self.members.values() if each.is_wanted)
+        return self.shortfall <= 0 and all(
+            each.created_index > self._index and now - each.standing.started_at >= RECOVERED_SECONDS for each in wanted
+        )
+
+    def proves(self, services: Collection[str]) -> bool:
+        """Return whether the group has been seen to serve each of *services*, which may include `CATALOG`."""
+        is_listed = CATALOG not in services or not self.spec.registrations or bool(self._catalog_read_at)
+        return is_listed and self.checks.prove([each for each in services if each != CATALOG], self.members)
 
     def _system_slots(self) -> int:
         # Nomad does not replace a system job's failed allocation, so it counts until it is garbage-collected.
         placed = (each for each in self.members.values() if each.desired == "run" and not each.is_collected)
         slots = {each.standing.slot for each in placed if each.is_wanted or each.client_status == "failed"}
-        return len(slots) + self.queued
+        return len(slots | self.failed_on) + self.queued
 
     @property
     def running(self) -> int:
-        """The number of serving allocations."""
+        """The number of allocations whose main tasks run."""
+        return sum(each.runs for each in self.members.values())
+
+    @property
+    def serving(self) -> int:
+        """The number of running allocations that users can reach."""
         return sum(each.serves for each in self.members.values())
 
     @property
@@ -187,7 +236,7 @@ class Group:
             (self.verdict.state is GroupState.SERVING or not self.asked)
             and not self.verdict.state.is_paged
             and not self.blocked
-            and self.running >= self.asked
+            and self.serving >= self.asked
             and not any(
                 each.is_wanted and (each.dead_sidecars or not (each.serves or each.is_paused))
                 for each in self.members.values()
@@ -198,15 +247,21 @@ class Group:
     @property
     def is_tried(self) -> bool:
         """Whether the group is serving again after an outage, but too briefly to count as recovered."""
-        return self.verdict.state in {GroupState.INTERRUPTED, GroupState.RECOVERING} and self.running > 0
+        return self.verdict.state in {GroupState.INTERRUPTED, GroupState.RECOVERING} and self.serving > 0
 
     @property
     def lost_client(self) -> bool:
         """Whether an allocation is missing because it was lost with its client."""
+        return bool(self.lost_on)
+
+    @property
+    def lost_on(self) -> set[str]:
+        """The clients with which the missing allocations were lost."""
         served = {each.standing.slot for each in self.members.values() if each.serves}
         ended = sorted((each for each in self.counted() if not each.is_wanted), key=lambda each: each.since)
         last = {each.standing.slot: each for each in ended if each.standing.slot not in served}
-        return any(each.client_status == "lost" for each in last.values())
+        unreached = (each for each in self.members.values() if each.runs and each.barrier is Barrier.CLIENT)
+        return {each.node for each in (*unreached, *last.values()) if each.is_lost}
 
     def counted(self) -> list[Member]:
         """Return the allocations that are still wanted or were created at or after `floor`."""
@@ -221,6 +276,8 @@ class Group:
             self._rechecked_at = max(healthy, default=0.0)
         if (spec.checked_services, spec.registrations) != (self.spec.checked_services, self.spec.registrations):
             self._unusable = {}
+        if index != self._index:
+            self.failed_on = frozenset()  # Nomad tries every client again, unless the new version excludes it.
         self.spec, self.wanted, self._index = spec, spec.Count, index
         self.roles = {name: role for name, role in self.roles.items() if name not in spec.main_tasks} | spec.roles
         self.checks.specify(spec.checked_services)
@@ -240,7 +297,8 @@ class Group:
         """Return the state to keep across a restart."""
         spans = sorted((*place, since) for place, since in self.checks.failing_since(self.members).items())
         passed, unusable = sorted(self.checks.passed), ((*place, why) for place, why in self._unusable.items())
-        return StoredGroup(key, self._judged_index, self.verdict, (*passed,), (*spans,), (*unusable,), self.floor)
+        checks, more = ((*passed,), (*spans,), (*unusable,)), (None, (*sorted(self.failed_on),), self.reported_at)
+        return StoredGroup(key, self._judged_index, self.verdict, *checks, self.floor, *more)
 
     def restore(self, stored: StoredGroup) -> None:
         """Restore the saved state, unless the job has been recreated."""
@@ -248,7 +306,19 @@ class Group:
             self.verdict, self._judged_index, self.checks.passed = stored.verdict, stored.index, set(stored.passed)
             self.checks.failing_before = {each[:2]: each[2] for each in stored.failing}
             self._unusable = {each[:2]: each[2] for each in stored.unusable}
-            self.floor = max(self.floor, stored.floor)
+            self.floor, self.reported_at = max(self.floor, stored.floor), stored.reported_at
+            self.failed_on = frozenset(stored.failed_on if stored.index == self._index else ())
+            if stored.verdict.state.is_paged:
+                since = stored.verdict.since
+                self._unregistered = {each[0]: (since, OPEN) for each in stored.unusable if each[1] == "catalog"}
+
+    def follow(self, opened_at: float, services: Collection[str], now: float) -> None:
+        """Take over a page that a peer or an earlier process has opened. The group must then recover to end it."""
+        self.followed_at, verdict = opened_at, self.verdict
+        self.checks.passed.update(each for each in services if each != CATALOG)
+        if not verdict.state.is_paged and verdict.recovered_at <= opened_at - RECOVERED_SECONDS:
+            self.verdict = Verdict(GroupState.DOWN, opened_at - self.down_after_seconds, opened_at)
+            self._proof_from = now
 
     def versions(self, versions: Sequence[Job]) -> None:
         """Apply the job's version history, oldest first."""
@@ -325,12 +395,37 @@ class Group:
         is_judged = self.spec.is_judged_by_checks and self.checks.decides_health(service)
         return is_judged and (self.spec.is_deployed or self.members[allocation].was_healthy)
 
-    def registered(self, catalog: Sequence[Registration], now: float) -> bool:
-        """Record the job's entries in Nomad's catalog, and return whether anything changed."""
+    def in_consul(self, results: Mapping[str, Passes], clients: set[str], now: float) -> bool:
+        """Record a complete answer of Consul, and return whether anything changed.
+
+        *clients* collects the clients whose services this Consul has listed. Others may belong to another datacenter.
+        """
+        if not self.checks.uses("consul"):
+            return False
+        required = {each.Name for each in self.spec.main_services if each.Checks and each.provider == "consul"}
+        found: dict[str, Passes | None] = {}
+        for name, member in self.members.items():
+            found[name] = passes = results.get(name)
+            if passes:
+                clients.add(member.node)
+            if member.serves and member.node in clients:
+                found[name] = self.checks.with_absent(name, member, passes or {}, required, now)
+        return self.checked("consul", found, now)
+
+    def registered(self, catalog: Sequence[Registration], now: float, *, is_deployed: bool = True) -> bool:
+        """Record the job's entries in Nomad's catalog, and return whether anything changed.
+
+        Unless the job *is_deployed*, an earlier version with fewer services may still run, so no new gap is noted.
+        """
         counts, wanted, is_news = Counter(each.AllocID for each in catalog), self.spec.registrations, False
+        before, absent = self._unregistered or {}, {}
         for name, each in self.members.items():
-            is_due = each.serves and now - each.standing.started_at >= RECOVERED_SECONDS
-            is_news |= self._note((name, "catalog"), UNREGISTERED * (is_due and counts[name] < wanted))
+            is_due = each.runs and now - each.standing.started_at >= RECOVERED_SECONDS
+            if is_due and counts[name] < wanted and (is_deployed or (name, "catalog") in self._unusable):
+                absent[name] = before.get(name, (now,))[0], now
+            is_news |= self._note((name, "catalog"), UNREGISTERED * (name in absent))
+        self._unregistered = absent or None
+        self._catalog_read_at = now * any(each.runs and counts[name] >= wanted for name, each in self.members.items())
         return is_news
 
     def _note(self, place: tuple[str, str], why: str) -> bool:
@@ -339,9 +434,14 @@ class Group:
             self._unusable[place] = why
         return why != before
 
-    def look(self, now: float) -> None:
+    def look(self, now: float, signs: Signs = NO_SIGNS) -> None:
         """Judge the group as it is at *now*."""
         members = self.counted()
+        for name, member in self.members.items():
+            if member.barrier or member.is_canary or self._unregistered or signs.unreachable:
+                member.bar(*self._barrier(name, member, signs), now)
+        if self.is_system:
+            self._note_failed_clients(members, signs.expected)
         for member in members:
             member.is_stopped_by_revert |= self.is_stopped_by_revert and member.desired == "stop"
             if member.replacement in self.members:
@@ -351,7 +451,7 @@ class Group:
         if self._is_emptied_on_purpose(members):
             self.begin(max(each.created_index for each in members) + 1)
         elif self.wanted:
-            self._judge(members, now)
+            self._judge(members, signs.silent, now)
         loops = (each.loop for each in members if each.is_wanted and each.loop)
         self.loop = min(
             (each for each in loops if each.first_at < each.last_at and now - each.last_at <= LOOP_SECONDS),
@@ -359,7 +459,7 @@ class Group:
             default=None,
         )
         self._judged_index = self._index
-        self.streaks = _streaks(members, self.verdict.recovered_at, now) if self.wanted else {}
+        self.streaks = streaks_of(members, self.verdict.recovered_at, now) if self.wanted else {}
         self.ooms = [
             at
             for each in self.members.values()
@@ -397,7 +497,7 @@ class Group:
         if change is not None and change.kind == "deployment":
             return 0
         starting = len(self._starting()) if change else 0
-        return max(0, self.asked - self.running - self.unknown - starting + len(self.unusable))
+        return max(0, self.shortfall - self.unknown - starting)
 
     def pending_seconds(self, now: float) -> float:
         """Return the age of the oldest allocation whose main tasks never started, or 0."""
@@ -407,6 +507,26 @@ class Group:
     def worst_streak(self) -> Streak | None:
         """Return the longest streak of failures."""
         return max(self.streaks.values(), key=lambda streak: (streak.failed, streak.last), default=None)
+
+    def _barrier(self, name: str, member: Member, signs: Signs) -> tuple[Barrier | None, float]:
+        """Return what keeps users from an allocation, and since when."""
+        if member.is_canary and not self.is_promoted and self.spec.hides_canaries:
+            return Barrier.CANARY, -OPEN
+        if member.node in signs.unreachable:
+            return Barrier.DISCONNECTED if self.spec.may_disconnect else Barrier.CLIENT, signs.unreachable[member.node]
+        # One read can come from a server that lags.
+        first, last = (self._unregistered or {}).get(name, (0.0, 0.0))
+        return Barrier.CATALOG if first < last and (name, "catalog") in self._unusable else None, first
+
+    def _note_failed_clients(self, members: list[Member], expected: Container[str] | None) -> None:
+        newest = {each.node: each for each in sorted(members, key=lambda each: each.created_index)}
+        failed = {
+            node
+            for node, each in newest.items()
+            if each.client_status == "failed" and each.desired == "run" and each.standing.modified >= self._index
+        }
+        failed |= self.failed_on - {node for node, each in newest.items() if each.serves}
+        self.failed_on = frozenset(node for node in failed if expected is None or node in expected)
 
     def _pending(self) -> list[Member]:
         return [each for each in self.members.values() if each.is_wanted and each.standing.status == "pending"]
@@ -422,8 +542,10 @@ class Group:
         last = max(members, key=lambda each: each.spans[-1].end if each.spans else 0.0)
         return self.is_elastic or last.is_migrated
 
-    def _judge(self, members: list[Member], now: float) -> None:
-        served = union(span for each in members for span in each.spans)
+    def _judge(self, members: list[Member], silent: Container[str], now: float) -> None:
+        served = union(span for each in members for span in each.served)
+        # Nomad needs up to 30 s to notice a dead client, and shows its tasks as running meanwhile.
+        answering = [each for each in members if each.node not in silent]
         if dark := self.checks.dark(self.members):
             served = without(served, union(span for spans in dark.values() for span in spans))
         if self.verdict.state.is_paged or any(spans[-1].end == OPEN for spans in dark.values()):
@@ -440,8 +562,8 @@ class Group:
             began_at=min(now, min(signs, default=self.unplaced_at)),
             down_after_seconds=self.down_after_seconds,
             broken_at=self.checks.broken_at,
-            wanted_since=max(_wanted_since(members, now), self.checks.proven_from),
-            recovered_since=-OPEN if self.checks.services else _recovered_since(members),
+            wanted_since=max(wanted_since(answering, now), self.checks.proven_from, self._proof_from),
+            recovered_since=-OPEN if self.checks.services else recovered_since(members),
             update_deadline_seconds=_deadline(self.spec.Update),
             migrate_deadline_seconds=_deadline(self.spec.Migrate),
         )
@@ -469,61 +591,5 @@ def _health_tests(spec: TaskGroup) -> set[str]:
     return {each.Name for each in spec.checked_services if each.decides_health and spec.is_judged_by_checks}
 
 
-def _wanted_since(members: Sequence[Member], now: float) -> float:
-    """Return when the current uptime starts to count towards resolving a page, or `OPEN` if nothing serves.
-
-    A sidecar that keeps failing usually fails its allocation, after about 35 s with Nomad's defaults.
-    """
-    # Trust a failed allocation even if Nomad stopped it to replace it: the client reported its times before the stop.
-    trusted = (each for each in members if each.desired == "run" or each.client_status == "failed")
-    wanted = union(span for each in trusted for span in each.spans)
-    if not wanted or wanted[-1].end <= now:
-        return OPEN
-    failures = (_last_sidecar_failure(each) for each in members if each.serves)
-    return max(wanted[-1].start, min([*failures, wanted[-1].start + SIDECAR_SECONDS]))
-
-
-def _last_sidecar_failure(member: Member) -> float:
-    """Return when a sidecar last failed during the current run of the main tasks, or 0."""
-    failed_at = member.failures[-1].at / NANOSECONDS if member.failures else 0.0
-    return failed_at if member.dead_sidecars or failed_at >= member.standing.started_at else 0.0
-
-
-def _recovered_since(members: Sequence[Member]) -> float:
-    """Return the start of the last allocation that served for 30 s before Nomad stopped and replaced it.
-
-    Run time reported after the stop is ignored, because the client may have been dead.
-    """
-    ends = (
-        (span.start, min(span.end, each.stopped_at))
-        for each in members
-        for span in each.spans[-1:]
-        if each.replacement and each.was_stopped_at(span.end)
-    )
-    return max((start for start, end in ends if end - start >= RECOVERED_SECONDS), default=-OPEN)
-
-
 def _deadline(strategy: Strategy | None) -> float:
     return (strategy.HealthyDeadline / NANOSECONDS if strategy is not None else 0.0) or REPLACED_SECONDS
-
-
-def _streaks(members: Sequence[Member], forgiven_at: float, now: float) -> dict[str, Streak]:
-    """Return each slot's failures after its last healthy run. Skip slots that Nomad no longer fills."""
-    if not any(each.failures for each in members):
-        return {}
-    slots: dict[str, list[Member]] = defaultdict(list)
-    for member in members:
-        slots[member.standing.slot].append(member)
-    found = {}
-    for slot, taken in slots.items():
-        newest = max(taken, key=lambda each: each.standing.created_at)
-        if not newest.replacement and not any(each.desired == "run" and not each.is_collected for each in taken):
-            continue
-        failed = sorted(failure for each in taken for failure in each.failures)
-        # A sidecar may fail while the main tasks keep running, so any task failure interrupts a healthy run.
-        moments = [Span(at, at) for failure in failed if (at := failure.at / NANOSECONDS)]
-        runs = without((Span(start, min(end, now)) for each in taken for start, end in each.spans), moments)
-        well_at = max((start + WELL_SECONDS for start, end in runs if end - start >= WELL_SECONDS), default=0.0)
-        if recent := [failure for failure in failed if failure.at / NANOSECONDS >= max(well_at, forgiven_at)]:
-            found[slot] = Streak(len(recent), recent[-1])
-    return found

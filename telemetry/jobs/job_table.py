@@ -5,16 +5,19 @@ import threading
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 
+from msgspec.structs import replace
+
 from telemetry.jobs import skipped
 from telemetry.jobs.deployments import as_intended, versions_as_intended
 from telemetry.jobs.groups import Group, GroupKey, StoredGroup
 from telemetry.jobs.jobs import JobKey, Known
 from telemetry.jobs.outages import GroupState
 from telemetry.jobs.owner import Default, Owner, owner_of
-from telemetry.jobs.runs import Runs, lineage
+from telemetry.jobs.runs import Runs, StoredRuns, lineage
 from telemetry.jobs.skipped import GROUPS_MAX, Skip
 from telemetry.jobs.vanished import VanishedGroup
 from telemetry.judging import alerts
+from telemetry.judging.records import Ending
 from telemetry.nomad.job_bodies import (
     Allocation,
     Deployment,
@@ -48,12 +51,19 @@ class JobTable:
         defaults: tuple[Default, ...] = (),
         stored: Iterable[StoredGroup] = (),
         vanished: Iterable[VanishedGroup] = (),
+        runs: Iterable[StoredRuns] = (),
     ) -> None:
         self._defaults = defaults
         self._stored = {each.key: each for each in stored}
         """The stored groups of namespaces that have not been read yet."""
         self._vanished = {each.key: each for each in vanished}
-        self.index = max((each.index for each in self._stored.values()), default=0)
+        self._stored_runs = {each.key: each for each in runs}
+        """The stored batch jobs that have not been read yet, and the periodic jobs that Nomad has lost."""
+        self._ends: dict[JobKey, Ending] = {}
+        """The stops and purges that events have reported since the last evaluation."""
+        self._listed_at = self._lost_data_at = 0.0
+        indexes = (each.index for each in self._stored_runs.values() if not each.vanished_at)
+        self.index = max((*(each.index for each in self._stored.values()), *indexes), default=0)
         """The highest known Raft index of the list of jobs."""
         self.needs_lists = False
         """Whether the lists must be re-read, because a skipped job is watched again and its allocations are unknown."""
@@ -104,14 +114,26 @@ class JobTable:
                 found += job.saved
             return found
 
+    def stored_runs(self) -> list[StoredRuns]:
+        """Return the state of the batch jobs to keep across a restart."""
+        with self._lock:
+            jobs = ((key, self._jobs[key]) for key in self._restless)
+            return [*self._stored_runs.values(), *(job.runs.stored(key, job.owner) for key, job in jobs if job.runs)]
+
     # Updates from Nomad.
 
     def indexed(self, index: int, stubs: Iterable[JobStub], now: float) -> None:
         """Record the job list and its Raft index, before `load`. If the index decreased, Nomad has lost data."""
-        groups = self.stored() if 0 < index < self.index else []
-        listed = {(stub.Namespace, stub.ID): stub for stub in stubs} if groups or self._vanished else {}
+        has_lost_data = 0 < index < self.index
+        groups, runs = (self.stored(), self.stored_runs()) if has_lost_data else ([], [])
+        is_needed = has_lost_data or self._vanished or self._stored_runs
+        listed = {(stub.Namespace, stub.ID): stub for stub in stubs} if is_needed else {}
         with self._lock:
             self.index = index
+            if has_lost_data:
+                self._lost_data_at = now
+                lost = (each for each in runs if each.owner and each.key not in listed)
+                self._stored_runs = {each.key: replace(each, vanished_at=each.vanished_at or now) for each in lost}
             for each in groups:
                 key = each.key[:2]
                 owner = self._jobs[key].owner if key in self._jobs else owner_of(*key, {}, self._defaults)
@@ -123,6 +145,11 @@ class JobTable:
                 key: each
                 for key, each in self._vanished.items()
                 if key[:2] not in stopped and now - each.since < alerts.MEMORY_SECONDS
+            }
+            self._stored_runs = {
+                key: each
+                for key, each in self._stored_runs.items()
+                if key not in stopped and not 0 < each.vanished_at <= now - alerts.MEMORY_SECONDS
             }
 
     def unreadable(self, key: JobKey, now: float) -> None:
@@ -218,6 +245,12 @@ class JobTable:
             self._stored = {
                 key: each for key, each in self._stored.items() if not is_listed(key[0]) or key[:2] in self._left_out
             }
+            self._stored_runs = {
+                key: each
+                for key, each in self._stored_runs.items()
+                if each.vanished_at or not is_listed(key[0]) or key in self._left_out
+            }
+            self._listed_at = now
         return news - streamed
 
     def without_versions(self, now: float) -> list[JobKey]:
@@ -263,6 +296,8 @@ class JobTable:
                             runs.deregistered(payload.job.ID, event.Index)
                         elif key not in self._jobs or self._jobs[key].modified <= event.Index:
                             self._forget(key)
+                            if event.Type == "JobDeregistered":
+                                self._ends[key] = Ending.STOPPED if payload.job.Stop else Ending.PURGED
                     case payload if payload.allocation is not None:
                         self._allocated(payload.allocation, now, is_forced=True)
                     case payload if payload.deployment is not None:
@@ -303,6 +338,8 @@ class JobTable:
             return
         if job.Stop or is_new:
             self._forget(key)
+        if job.Stop and is_followed:
+            self._ends[key] = Ending.STOPPED
         if reason:
             self._skip(key, Skip(reason, job.JobModifyIndex, now))
         elif not job.Stop:
@@ -321,6 +358,13 @@ class JobTable:
         known.choose(key, self._defaults, self._elastic_pools)
         self._jobs[key] = known
         self._sizes[key[0]] += known.size
+        if (
+            (saved := self._stored_runs.pop(key, None))
+            and known.runs
+            and saved.index >= known.created
+            and not saved.vanished_at
+        ):
+            known.runs.restore(saved, now)
         for name, group in known.groups.items():
             if stored := self._stored.pop((*key, name), None):
                 known.restore(stored)
@@ -337,6 +381,8 @@ class JobTable:
         """Stop watching a job. Its verdicts and open alerts stay as they are."""
         for each in self._jobs[key].stored(key) if key in self._jobs else ():
             self._stored[each.key] = each
+        if (known := self._jobs.get(key)) and known.runs:
+            self._stored_runs[key] = known.runs.stored(key, known.owner)
         self._forget(key)
         self._left_out[key] = skip
 
@@ -409,6 +455,8 @@ class JobTable:
         # Nomad 1.6 sends no event about a job that is purged, only this evaluation.
         is_stop = evaluation.TriggeredBy == "job-deregister"
         if is_stop and key in self._jobs and evaluation.CreateIndex >= self._jobs[key].modified:
+            if not self._jobs[key].may_vanish:  # The garbage collection of some versions makes the same evaluation.
+                self._ends[key] = Ending.PURGED
             self._forget(key)
         elif runs := self._runs_of(*key):
             runs.evaluation(evaluation)

@@ -10,11 +10,12 @@ from telemetry.catalogue import workload as series
 from telemetry.catalogue.metric import Metric
 from telemetry.jobs.deployments import ENDED, ROLLED_BACK_SECONDS, UNFINISHED, Progress, progressed_at, steps_of
 from telemetry.jobs.group_series import group_samples, lacks_secrets
-from telemetry.jobs.groups import Group, StoredGroup
+from telemetry.jobs.groups import NO_SIGNS, Group, StoredGroup
 from telemetry.jobs.owner import PREFIX, Default, Owner, owner_of, problems
 from telemetry.jobs.runs import Runs
 from telemetry.jobs.skipped import is_long, size_of
 from telemetry.judging.causes import JobKey as JobKey  # noqa: PLC0414
+from telemetry.judging.causes import Signs
 from telemetry.metrics import exposition
 from telemetry.metrics.registry import Sampled
 from telemetry.nomad.job_bodies import NANOSECONDS, Deployment, DeploymentGroup, Job
@@ -65,6 +66,24 @@ class Known:
             and all(group.is_calm for group in self.groups.values())
         )
 
+    @property
+    def may_vanish(self) -> bool:
+        """Whether Nomad's garbage collection may remove the job although no person has stopped it."""
+        if self.runs is not None:
+            return self.runs.may_vanish
+        return any(group.is_stopped_by_revert for group in self.groups.values())
+
+    @property
+    def unsettled(self) -> Progress | None:
+        """The deployment that has failed or is under way. A recent automatic revert comes first."""
+        found = (each for each in (self.rolled_back, self.progress) if each is not None)
+        return next((each for each in found if each.status in {*UNFINISHED, "promotion", "failed"}), None)
+
+    @property
+    def lacks_secrets(self) -> bool:
+        """Whether a task waits for Vault, or has failed because of Vault."""
+        return any(map(lacks_secrets, self.groups.values())) or (self.runs is not None and self.runs.lacks_secrets)
+
     def register(self, job: Job, now: float, *, is_followed: bool) -> None:
         """Apply a version of the job. *is_followed* means that no earlier version was missed."""
         self.modified, self.created, self.submitted = job.JobModifyIndex, job.CreateIndex, job.SubmitTime
@@ -108,6 +127,7 @@ class Known:
             state = (deployment.TaskGroups or {}).get(name, DeploymentGroup())
             is_under_way = deployment.Status in UNFINISHED and state.HealthyAllocs < state.DesiredTotal
             group.deployment, group.deployed_at = state if is_under_way else None, at
+            group.is_promoted = state.Promoted
         return True
 
     def deployment_collected(self, now: float) -> None:
@@ -135,11 +155,11 @@ class Known:
         if stored.failed and stored.index >= self.created:
             self.progress = Progress(*stored.failed)
 
-    def look(self, now: float) -> None:
+    def look(self, now: float, signs: Signs | None = None) -> None:
         """Evaluate the job's groups at *now*."""
         self.saved = None
         for group in self.groups.values():
-            group.look(now)
+            group.look(now, signs or NO_SIGNS)
         if self.rolled_back is not None and now - self.rolled_back.at > ROLLED_BACK_SECONDS:
             self.rolled_back = None
 
@@ -166,13 +186,11 @@ class Known:
             yield Sampled(series.SETTING_REFUSED, 1.0, (*key, self.problems))
         if self.runs is not None:
             yield from self.runs.samples(key, self.owner, now)
-        if any(map(lacks_secrets, self.groups.values())) or (self.runs is not None and self.runs.lacks_secrets):
+        if self.lacks_secrets:
             yield Sampled(series.WITHOUT_SECRETS, 1.0, key)
-        for progress in (self.rolled_back, self.progress):
-            if progress is not None and progress.status in {*UNFINISHED, "promotion", "failed"} and self.owner.alerts:
-                labels = (*key, progress.status, progress.reverted_to, *self.owner.labels)
-                yield Sampled(series.DEPLOYMENT_SECONDS, max(0.0, now - progress.at), labels)
-                return
+        if (progress := self.unsettled) is not None and self.owner.alerts:
+            labels = (*key, progress.status, progress.reverted_to, *self.owner.labels)
+            yield Sampled(series.DEPLOYMENT_SECONDS, max(0.0, now - progress.at), labels)
 
 
 def text_of(samples: Iterable[Sampled]) -> str:

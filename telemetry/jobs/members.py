@@ -6,11 +6,12 @@ client keeps ten events per task; the exporter remembers older events that it ha
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from enum import Enum
 from functools import reduce
 from sys import intern
 from typing import NamedTuple
 
-from telemetry.jobs.spans import OPEN, Span, overlap, union
+from telemetry.jobs.spans import OPEN, Span, overlap, union, without
 from telemetry.judging.causes import Cause, cause_in
 from telemetry.nomad.diagnosis import BY_TEMPLATE, Failure, Kind, diagnose, waiting
 from telemetry.nomad.job_bodies import (
@@ -32,6 +33,15 @@ HISTORY_MAX = 30
 
 _ENDS = frozenset({"Terminated", "Killed", "Restarting", "Not Restarting", "Failed Restoring Task"})
 _OVER = frozenset({"complete", "failed", "lost"})
+
+
+class Barrier(Enum):
+    """Why users cannot reach an allocation whose tasks run. The value says so in an alert."""
+
+    CANARY = "A canary runs, but lacks the tags of the service."
+    CATALOG = "A service is missing from Nomad's catalog."
+    CLIENT = "Its client does not answer, although Nomad still lists the client as ready."
+    DISCONNECTED = "Its client is disconnected."
 
 
 @dataclass(slots=True)
@@ -89,6 +99,11 @@ class Member:
     dead_sidecars: tuple[str, ...] = ()
     origin: Cause | None = None
     """The last cause in its events that other jobs can share."""
+    is_canary: bool = False
+    barrier: Barrier | None = None
+    promoted_at: float = 0.0
+    _barred: tuple[Span, ...] = ()
+    """The periods with a barrier."""
     _is_loss_undated: bool = False
     """Whether the time of the loss is unknown, because the client returned before the exporter noticed the loss."""
     _runs: dict[str, list[Span]] = field(default_factory=dict)
@@ -99,9 +114,24 @@ class Member:
         return self.desired == "run" and self.client_status not in _OVER
 
     @property
-    def serves(self) -> bool:
+    def runs(self) -> bool:
         """Whether it is wanted and all its main tasks run."""
         return self.desired == "run" and self.standing.status == "running"
+
+    @property
+    def serves(self) -> bool:
+        """Whether it runs and users can reach it."""
+        return self.desired == "run" and self.standing.status == "running" and self.barrier is None
+
+    @property
+    def served(self) -> list[Span]:
+        """The periods in which it served."""
+        return without(self.spans, list(self._barred)) if self._barred else self.spans
+
+    @property
+    def is_lost(self) -> bool:
+        """Whether its client is or was gone."""
+        return self.client_status in {"lost", "unknown"} or self.barrier in {Barrier.CLIENT, Barrier.DISCONNECTED}
 
     @property
     def is_paused(self) -> bool:
@@ -116,13 +146,19 @@ class Member:
     @property
     def is_unknown(self) -> bool:
         """Whether the allocation should run but its client is disconnected."""
-        return self.desired == "run" and self.client_status == "unknown"
+        return self.desired == "run" and (
+            self.client_status == "unknown" or (self.barrier is Barrier.DISCONNECTED and self.runs)
+        )
 
     @property
     def failed_at(self) -> float:
         """When it first failed, or was lost or found unhealthy; `OPEN` if it never was."""
         ended = self.since if self.client_status in {"failed", "lost"} else OPEN
         return min(self.failures[0].at / NANOSECONDS if self.failures else OPEN, self.unhealthy_at, ended)
+
+    def ran_until(self, moment: float) -> bool:
+        """Return whether it is still wanted, or was lost with its client after *moment*."""
+        return self.is_wanted or (self.client_status == "lost" and self.since >= moment)
 
     def was_stopped_at(self, moment: float) -> bool:
         """Return whether the allocation stopped serving at *moment* only because Nomad stopped it on purpose."""
@@ -153,6 +189,7 @@ class Member:
         self.node, self.created_index = intern(allocation.NodeID), allocation.CreateIndex or allocation.ModifyIndex
         self.is_rescheduled = allocation.RescheduleTracker is not None
         self.is_migrated = allocation.DesiredTransition is not None and bool(allocation.DesiredTransition.Migrate)
+        self.is_canary = allocation.DeploymentStatus is not None and allocation.DeploymentStatus.Canary
         if (health := allocation.DeploymentStatus) is not None and health.Healthy is not None:
             judged_at = seconds_of(health.Timestamp) or self.since
             self.healthy_at = min(self.healthy_at, judged_at if health.Healthy else OPEN)
@@ -178,6 +215,19 @@ class Member:
             # Skip a task that finished successfully: it was not a sidecar in this allocation's job version.
             if state.State != "dead" or any(each.task == name for each in self.failures)
         )
+
+    def bar(self, barrier: Barrier | None, since: float, now: float) -> None:
+        """Record the present barrier, which began at *since*."""
+        if barrier is self.barrier:
+            return
+        if self.barrier is Barrier.CANARY:
+            # A promotion has no timestamp. If it is noticed late, the canary may have served all along.
+            self._barred, self.promoted_at = (), now
+        elif self.barrier is not None:
+            self._barred = (*self._barred[-HISTORY_MAX:-1], Span(self._barred[-1].start, now))
+        if barrier is not None:
+            self._barred = tuple(union([*self._barred, Span(since, OPEN)]))
+        self.barrier = barrier
 
     def replaced_at(self, moment: float) -> None:
         """Record when the replacement was placed. Any loss happened before that, whatever the client reports later."""

@@ -28,7 +28,7 @@ def last_break(group: Group) -> Break | None:
         ended = [each for each in members if any(abs(span.end - at) <= SKEW_SECONDS for span in each.spans)]
         return Break(at, ended or [each for each in members if each.is_wanted])
     latest = max(members, key=_broke_at, default=None)
-    is_troubled = group.streaks or group.running < group.asked
+    is_troubled = group.streaks or group.serving < group.asked
     return Break(_broke_at(latest), [latest]) if is_troubled and latest and _broke_at(latest) else None
 
 
@@ -36,8 +36,8 @@ def origin_of(job: JobKey, group: Group, signs: Signs) -> Cause | None:
     """Return the cause of the group's last failure. Causes that Nomad reports outrank correlation in time or place."""
     if (broken := last_break(group)) is None:
         return None
-    if lost := [each for each in broken.members if each.client_status in {"lost", "unknown"}]:
-        return signs.lost.get(lost[0].node) or Cause(CauseKind.CLIENTS, since=lost[0].since)
+    if lost := [each for each in broken.members if each.is_lost]:
+        return signs.lost.get(lost[0].node) or Cause(CauseKind.CLIENTS, since=max(lost[0].since, broken.at))
     failed = [each for each in group.counted() if each.failures and _broke_at(each) >= broken.at - SKEW_SECONDS]
     # An allocation that was stopped for an update says nothing about its client.
     nodes = {each.node for each in (*failed, *broken.members) if not each.was_stopped_at(broken.at)}

@@ -28,6 +28,8 @@ class Owner:
     runbook: str = ""
     down_after_seconds: float = DOWN_AFTER_SECONDS
     alerts: bool = True
+    max_runtime_seconds: float = 0.0
+    """How long a batch run may take. With 0, the limit follows from the usual duration."""
 
     @property
     def labels(self) -> tuple[str, str, str]:
@@ -104,6 +106,10 @@ def _understood(name: str, value: str) -> dict[str, Any]:
             if not 0 < seconds <= DOWN_AFTER_SECONDS_MAX:
                 raise ValueError('write a duration up to a day, such as "2m"')
             return {"down_after_seconds": seconds}
+        case "max_runtime":
+            if (seconds := parse_duration(value)) <= 0:
+                raise ValueError('write a duration, such as "2h"')
+            return {"max_runtime_seconds": seconds}
         case "alerts":
             if value.lower() not in {"on", "off"}:
                 raise ValueError('write "on" or "off"')

@@ -1,11 +1,15 @@
 """The runs of a batch job, including the children of a periodic or parameterized job. Pure.
 
 Verdicts and ages come from Nomad's timestamps, so a restarted exporter gets the same results for every run that Nomad
-still has. A restart loses only the results of garbage-collected runs.
+still has. The last results are also stored, because Nomad collects finished runs.
 """
 
+import re
 from collections.abc import Container, Iterator
 from dataclasses import dataclass, field
+from typing import NamedTuple
+
+import msgspec
 
 from telemetry.catalogue import workload as series
 from telemetry.jobs.attempts import SETTLED_SECONDS, FailedRun, Result, Run, Wait
@@ -31,6 +35,33 @@ ENDED_MAX = 1_000
 _WAIT_SECONDS_MIN = 5.0
 """Shorter waits are not exported: every run waits briefly, and each would create a new series."""
 _LAST_INDEX = 2**64
+STEADY_RUNS = 3
+"""A periodic job that fails again within this many runs is flapping, and must then succeed this often in a row."""
+_RELAPSE = re.compile(rf"Fs{{1,{STEADY_RUNS - 1}}}F+s{{0,{STEADY_RUNS - 1}}}$")
+_RESTORED = ""
+"""The job ID under which stored results are kept."""
+
+
+class StoredRuns(msgspec.Struct, frozen=True, omit_defaults=True):
+    """A batch job's saved state. *index* is the Raft index of its version, and *owner* has team, severity and runbook."""
+
+    key: tuple[str, str]
+    index: int
+    results: tuple[Result, ...] = ()
+    started_at: float = 0.0
+    children: int = 0
+    owner: tuple[str, str, str] | None = None
+    """Set for a periodic job with alerts, whose loss is reported."""
+    vanished_at: float = 0.0
+
+
+class Timing(NamedTuple):
+    """How long the present runs have waited or taken, in seconds, and how overdue the next one is."""
+
+    wait: Wait | None = None
+    running: float = 0.0
+    late: float = 0.0
+    blocked: float = 0.0
 
 
 def lineage(job: str) -> Iterator[str]:
@@ -60,6 +91,17 @@ class Runs:
     name: str = ""
     problem: str = ""
     """Why the schedule cannot be read."""
+    failed_at: float = 0.0
+    succeeded_at: float = 0.0
+    """When the last failed run and the last successful run ended."""
+    is_flapping: bool = False
+    timing: Timing = field(default_factory=Timing)
+    _kept: tuple[Result, ...] = ()
+    _children: int = 0
+    """How many children the job has ever had, as far as they are accounted for."""
+    _listed_children: int = 0
+    _unseen_at: float = 0.0
+    """When it turned out that Nomad has collected a run that this process never saw."""
     _runs: dict[str, Run] = field(default_factory=dict)
     _launchers: set[str] = field(default_factory=set)
     """Dispatched children of a job that is also periodic: they do not run, but start runs."""
@@ -69,9 +111,35 @@ class Runs:
     _modified: int = -1
     _is_parameterized: bool = False
     """Nomad starts a parameterized job only when it is dispatched, regardless of its schedule."""
-    _has_finished_children: bool = True
+    _is_summarised: bool = False
     _dequeued_at: float = 0.0
     _due: tuple[float, float] | None = None
+
+    @property
+    def is_scheduled(self) -> bool:
+        """Whether Nomad starts the job by itself, so that a later run can succeed."""
+        return bool(self.cron or self.problem) and not self._is_parameterized
+
+    @property
+    def is_dispatched(self) -> bool:
+        """Whether each run has its own input, so that a success does not make up for a failure."""
+        return self._is_parameterized
+
+    @property
+    def may_vanish(self) -> bool:
+        """Whether Nomad collects the job itself once it has finished."""
+        return not (self.is_scheduled or self._is_parameterized)
+
+    def stored(self, key: tuple[str, str], owner: Owner) -> StoredRuns:
+        """Return the state to keep across a restart."""
+        labels = owner.labels if owner.alerts and self.is_scheduled else None
+        return StoredRuns(key, self._modified, self._kept, self.started_at, self._children, labels)
+
+    def restore(self, stored: StoredRuns, now: float) -> None:
+        """Restore the saved state. Call it before the children are applied."""
+        self._results[_RESTORED], self._children = list(stored.results), stored.children
+        self.begun(stored.started_at)
+        self._digest(now)
 
     def has(self, job: str) -> bool:
         """Return whether *job* is this job, or descends from it by `ParentID`."""
@@ -103,12 +171,13 @@ class Runs:
     def listed(self, job: Job | JobStub) -> None:
         """Apply the status of this job or of a descendant."""
         if self.name == job.ID:
-            if isinstance(job, JobStub) and job.JobSummary is not None and job.JobSummary.Children is not None:
-                self._has_finished_children = job.JobSummary.Children.Dead > 0
+            if isinstance(job, JobStub) and job.JobSummary is not None and (counts := job.JobSummary.Children):
+                self._listed_children, self._is_summarised = counts.Dead + counts.Running + counts.Pending, True
         elif job.Periodic:
             self._launchers.add(job.ID)
         elif job.ID not in self._runs:
             self.open[job.ID] = self._runs[job.ID] = Run(job.ID, job.SubmitTime / NANOSECONDS, is_child=True)
+            self._children += job.SubmitTime / NANOSECONDS > self.started_at
             self.begun(job.SubmitTime / NANOSECONDS)
         run = self._runs.get(job.ID)
         if run is not None and run.status(job):
@@ -147,7 +216,7 @@ class Runs:
                 run.attempts = {name: each for name, each in run.attempts.items() if name in allocation_ids}
 
     def look(self, now: float) -> None:
-        """Close the runs that are over."""
+        """Close the runs that are over, and measure the others."""
         has_changed = False
         for job, run in list(self.open.items()):
             has_changed |= self._judge(run, now)
@@ -156,6 +225,13 @@ class Runs:
         if has_changed:
             self._digest(now)
         self.failed = [at for at in self.failed if now - at < FAILED_SECONDS]
+        if self._listed_children > self._children:
+            # Nomad collects finished runs, oldest first. If it has none left, the last start is not known.
+            has_finished = any(job not in self.open for job in self._runs)
+            self._children, self._unseen_at = self._listed_children, self._unseen_at if has_finished else now
+        self.timing = Timing(
+            self.longest_wait(), self.running_seconds(now), self.late_seconds(now), self.blocked_seconds(now)
+        )
 
     @property
     def failures(self) -> int:
@@ -197,9 +273,16 @@ class Runs:
             if any(run.attempts or not run.is_active for run in self.open.values()):
                 return 0.0
             since = max(since, self.ended_at)
-        # Nomad collects finished runs, oldest first. If it has none left, the last start is not known.
-        is_last_start_known = self.ended_at or not self._has_finished_children or (self.open and not self.may_overlap)
-        return self._overdue_seconds(since if is_last_start_known else max(since, self.known_at), now)
+        unseen_at = self._unseen_at if self._is_summarised or self.ended_at else self.known_at
+        return self._overdue_seconds(since if self.open and not self.may_overlap else max(since, unseen_at), now)
+
+    def retries(self) -> tuple[int, FailedRun]:
+        """Return the most failures within a run that Nomad keeps retrying, and the last of them."""
+        return max((run.retries() for run in self.open.values()), default=(0, FailedRun()))
+
+    def is_busy_since(self, moment: float) -> bool:
+        """Return whether a run that was placed before *moment* has not finished."""
+        return any((at := run.placed_at()) is not None and at <= moment for run in self.open.values())
 
     def blocked_seconds(self, now: float) -> float:
         """Return the time since Nomad first skipped a launch to avoid overlapping a placed run that is still active."""
@@ -223,12 +306,12 @@ class Runs:
             yield Sampled(series.SETTING_REFUSED, 1.0, (*key, self.problem))
         if self.failures:
             yield Sampled(series.RUNS_FAILED, float(self.failures), (*key, *self.last_failure, *owner.labels))
-        if (wait := self.longest_wait()) is not None and now - wait.since >= _WAIT_SECONDS_MIN:
+        if (wait := self.timing.wait) is not None and now - wait.since >= _WAIT_SECONDS_MIN:
             yield Sampled(series.RUN_WAITING_SECONDS, now - wait.since, (*key, *wait[1:], *owner.labels))
         for metric, seconds in (
-            (series.RUN_SECONDS, self.running_seconds(now)),
-            (series.LATE_SECONDS, self.late_seconds(now)),
-            (series.BLOCKED_SECONDS, self.blocked_seconds(now)),
+            (series.RUN_SECONDS, self.timing.running),
+            (series.LATE_SECONDS, self.timing.late),
+            (series.BLOCKED_SECONDS, self.timing.blocked),
         ):
             if seconds > 0:
                 yield Sampled(metric, seconds, (*key, *owner.labels))
@@ -256,17 +339,25 @@ class Runs:
 
     def _digest(self, now: float) -> None:
         """Sum up the results, and drop those that no longer count."""
-        results = sorted((result, job) for job, own in self._results.items() for result in own)
+        by_start = sorted((job, result) for job, own in self._results.items() for result in own)
+        seen = {result.started_at for job, result in by_start if job != _RESTORED}
+        results = sorted((each, job) for job, each in by_start if job != _RESTORED or each.started_at not in seen)
+        # A run that a person has stopped is neither a success nor a failure.
+        decided = [each for each in results if each[0].failures or not each[0].was_stopped][-2 * STEADY_RUNS - 1 :]
         good = [each for each in results if not each[0].failures and not each[0].was_stopped][-USUAL_MAX:]
         failed = [each for each in results if each[0].failures]
         recent = [each for each in failed if now - each[0].ended_at < FAILED_SECONDS][-ENDED_MAX:]
         self._results = {}
-        for result, job in sorted({*good, *recent, *results[-1:]}):
+        self._kept = tuple(result for result, _ in sorted({*good, *decided, *failed[-1:], *results[-1:]}))
+        for result, job in sorted({*good, *recent, *decided, *failed[-1:], *results[-1:]}):
             self._results.setdefault(job, []).append(result)
         last = results[-1][0] if results else None
         self.ended_at = max(self.ended_at, last.ended_at if last else 0.0)
         self.duration = last.ended_at - last.started_at if last else None
-        self.last_failed = last is not None and bool(last.failures)
+        outcomes = "".join("F" if result.failures else "s" for result, _ in decided)
+        self.last_failed, self.is_flapping = outcomes.endswith("F"), _RELAPSE.search(outcomes) is not None
+        self.failed_at = failed[-1][0].ended_at if failed else 0.0
+        self.succeeded_at = good[-1][0].ended_at if good else 0.0
         self.last_failure = failed[-1][0].failures[0] if failed else FailedRun()
         self.failed = [result.ended_at for result, _ in recent]
         self.usual = [result.ended_at - result.started_at for result, _ in good]

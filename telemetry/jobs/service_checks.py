@@ -36,6 +36,8 @@ class _Results:
     failing: dict[str, list[Span]] = field(default_factory=dict)
     asked_at: float = -math.inf
     unreadable_since: float = OPEN
+    absent_since: float = OPEN
+    """When Consul first lacked one of its services."""
 
 
 @dataclass(slots=True)
@@ -124,6 +126,56 @@ class Checks:
         results.passes = {name: bool(each) for name, each in passes.items()}
         return True
 
+    def with_absent(
+        self, name: str, member: Member, passes: Passes, required: Collection[str], now: float
+    ) -> Passes | None:
+        """Return an allocation's results in a complete answer of Consul. A *required* service that is absent fails.
+
+        The first such answer counts as unreadable, because Nomad's event about a stop may still be under way.
+        """
+        results = self._results.setdefault((name, "consul"), _Results())
+        has_templates = any("${" in each for each in required)
+        absent = [
+            each
+            for each in self.passed
+            if each not in passes
+            if each in required or (has_templates and (each in results.passes or (name, each) in self.failing_before))
+        ]
+        if not absent or results.absent_since < member.standing.started_at:
+            results.absent_since = OPEN
+        if not absent:
+            return passes
+        results.absent_since = min(results.absent_since, now)
+        return {**passes, **dict.fromkeys(absent, False)} if now - results.absent_since >= READ_SECONDS else None
+
+    def are_absent(self, members: Mapping[str, Member]) -> bool:
+        """Return whether Consul lacks a service of every serving allocation."""
+        serving = [self._results.get((name, "consul")) for name, each in members.items() if each.serves]
+        return bool(serving) and all(each is not None and each.absent_since != OPEN for each in serving)
+
+    def prove(self, services: Collection[str], members: Mapping[str, Member]) -> bool:
+        """Return whether each of *services* passes on a serving allocation, or is no longer checked."""
+        if not services or not self.services or not self.first_read_at:
+            return True
+        read = [each.passes for (name, _), each in self._results.items() if each.passes and members[name].serves]
+        names = {each.Name for each in self.services}
+        return bool(read) and all(
+            any(each.get(service) for each in read) or not (service in names or any(service in each for each in read))
+            for service in services
+        )
+
+    def are_read(self, members: Mapping[str, Member]) -> bool:
+        """Return whether every serving allocation has results."""
+        serving = (name for name, each in members.items() if each.serves)
+        is_watched = bool(self.services and self.first_read_at)
+        return not is_watched or all(any(each.passes for each in self._of(name)) for name in serving)
+
+    def is_unread(self, members: Mapping[str, Member]) -> bool:
+        """Return whether allocations serve, and the last read gave results for none of them."""
+        serving = [name for name, each in members.items() if each.serves]
+        read = (each.unreadable_since == OPEN for name in serving for each in self._of(name))
+        return bool(serving and self.first_read_at) and not any(read)
+
     def vouch(self, healthy: Collection[str], members: Mapping[str, Member], now: float) -> bool:
         """Record that Nomad marked the allocations *healthy* based on checks, and return whether anything changed.
 
@@ -152,7 +204,7 @@ class Checks:
                 spans = [span for each in known for span in each.failing.get(service, ())]
                 failing += [Span(span.start, min(span.end, _end(member))) for span in spans]
                 if any(service in each.passes for each in known) or not known:
-                    passing += without(member.spans, spans)
+                    passing += without(member.served, spans)
             if dark := without(union(failing), union(passing)):
                 found[service] = dark
         return found
@@ -202,8 +254,12 @@ class Checks:
         return min(due, key=asked_at.__getitem__, default=None)
 
     def is_in_trouble(self, members: Mapping[str, Member]) -> bool:
-        """Return whether a service fails everywhere, or its checks cannot be read."""
-        return bool(self.failing(members)) or any(self.unwatched(members, OPEN, has_consul=True))
+        """Return whether a service fails everywhere, is leaving Consul, or its checks cannot be read."""
+        is_leaving = any(
+            max(each.absent_since, each.unreadable_since) != OPEN and members[name].serves
+            for (name, _), each in self._results.items()
+        )
+        return is_leaving or bool(self.failing(members)) or any(self.unwatched(members, OPEN, has_consul=True))
 
     def unwatched(self, members: Mapping[str, Member], now: float, *, has_consul: bool) -> Iterator[tuple[str, str]]:
         """Yield each service whose results are missing, and why."""

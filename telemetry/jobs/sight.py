@@ -53,6 +53,10 @@ class Sight:
     denied: frozenset[str] = frozenset()
     is_partial: bool = False
     is_consul_lost: bool = False
+    awaits_consul: bool = False
+    """Whether a Consul is configured and has not been read yet."""
+    is_catalog_read: bool = False
+    """Whether the catalog has been asked about every job."""
     checks_round_seconds: float | None = None
     behind: Mapping[str, int] = field(default_factory=dict)
     """For each namespace, the number of jobs whose checks are overdue."""

@@ -3,10 +3,8 @@
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
-from telemetry.catalogue import workload as series
 from telemetry.jobs.sight import Sight
 from telemetry.judging.causes import JobKey
-from telemetry.metrics.registry import Sampled
 from telemetry.nomad.job_bodies import Job, JobStub
 
 GROUPS_MAX = 25_000
@@ -63,15 +61,24 @@ def size_of(job: Job) -> int:
     return sum(1 + len((job.ID + group.Name).encode()) // _GROUP_BYTES for group in job.TaskGroups or ()) or 1
 
 
-def skipped_samples(skipped: Mapping[JobKey, Skip], sight: Sight) -> Iterator[Sampled]:
-    """Yield the series of each namespace."""
+class Neglect(NamedTuple):
+    """Jobs of a namespace that are not fully watched. *reason* is "skipped", "behind" or "catalog"."""
+
+    namespace: str
+    reason: str
+    text: str
+    jobs: int
+
+
+def neglected(skipped: Mapping[JobKey, Skip], sight: Sight) -> Iterator[Neglect]:
+    """Yield what is not fully watched in each namespace."""
     found: dict[str, list[tuple[float, str, str]]] = {}
     for (namespace, job), each in skipped.items():
         found.setdefault(namespace, []).append((-each.modified, job[:60], each.reason))
     for namespace, jobs in found.items():
         text = " ".join(f"Job {job!r:.70} is skipped, because {why}." for _, job, why in sorted(jobs)[:NAMED_MAX])
-        yield Sampled(series.SKIPPED, float(len(jobs)), (namespace, "skipped", text))
+        yield Neglect(namespace, "skipped", text, len(jobs))
     for namespace, count in sight.behind.items():
-        yield Sampled(series.SKIPPED, float(count), (namespace, "behind", "Health checks are read too late."))
+        yield Neglect(namespace, "behind", "Health checks are read too late.", count)
     for namespace, count in sight.catalog_unread.items():
-        yield Sampled(series.SKIPPED, float(count), (namespace, "catalog", "Nomad's service catalog cannot be read."))
+        yield Neglect(namespace, "catalog", "Nomad's service catalog cannot be read.", count)

@@ -1,4 +1,4 @@
-"""Groups that had served and then disappeared because Nomad lost data. Pure.
+"""Groups that had served, and periodic jobs, that disappeared because Nomad lost data. Pure.
 
 A purge increases the Raft index of the job list. If a job disappears and that index decreases, it was not purged.
 """
@@ -10,9 +10,10 @@ import msgspec
 from telemetry.jobs.groups import Group, GroupKey
 from telemetry.jobs.outages import GroupState, Verdict
 from telemetry.jobs.owner import DOWN_AFTER_SECONDS
+from telemetry.jobs.runs import StoredRuns
 from telemetry.judging.alerts import MEMORY_SECONDS
 from telemetry.judging.causes import Cause, CauseKind
-from telemetry.judging.records import Finding
+from telemetry.judging.records import Basis, Finding
 
 _CAUSE = "The job is gone from Nomad, but nobody purged it. The servers lost their data, or got an older snapshot."
 
@@ -31,8 +32,16 @@ class VanishedGroup(msgspec.Struct, frozen=True):
 
 
 def vanished_findings(groups: Iterable[VanishedGroup], now: float) -> Iterator[Finding]:
-    """Yield the findings of NomadJobDown. A job that nobody submits again within a day counts as unwanted."""
-    for each in groups:
-        if now - each.since < MEMORY_SECONDS:
-            origin, age = Cause(CauseKind.DATA, since=each.since), now - each.since
-            yield Finding(each.key, _CAUSE, "", each.owner, origin, age, wait_seconds=DOWN_AFTER_SECONDS)
+    """Yield the findings of NomadJobDown."""
+    return (_finding(each.key, each.owner, each.since, now) for each in groups)
+
+
+def vanished_schedules(jobs: Iterable[StoredRuns], now: float) -> Iterator[Finding]:
+    """Yield the findings of NomadPeriodicJobMissed."""
+    return (_finding(each.key, each.owner, each.vanished_at, now) for each in jobs if each.owner and each.vanished_at)
+
+
+def _finding(subject: tuple[str, ...], owner: tuple[str, str, str], since: float, now: float) -> Finding:
+    """Return a finding that expires if nobody submits the job again within a day."""
+    origin, basis = Cause(CauseKind.DATA, since=since), Basis(at=since, expires_at=since + MEMORY_SECONDS)
+    return Finding(subject, _CAUSE, "", owner, origin, now - since, wait_seconds=DOWN_AFTER_SECONDS, basis=basis)

@@ -7,29 +7,32 @@ import logging
 import math
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from functools import partial
+from functools import cache, partial
 from operator import itemgetter
 
 from telemetry.catalogue import workload as series
 from telemetry.jobs import skipped
+from telemetry.jobs.blindness import View
+from telemetry.jobs.cases import JobCase, Moment
 from telemetry.jobs.deployments import ROLLED_BACK_SECONDS, Progress
+from telemetry.jobs.endings import Register
 from telemetry.jobs.groups import UNREGISTERED, GroupKey, StoredGroup
 from telemetry.jobs.job_table import JobTable
 from telemetry.jobs.jobs import COUNTS, PROBLEM_LETTERS_MAX, JobKey, Known, text_of
 from telemetry.jobs.origins import last_break
 from telemetry.jobs.outages import GroupState
 from telemetry.jobs.owner import Default
-from telemetry.jobs.pages import judge_jobs, page_samples
+from telemetry.jobs.pages import follow_pages, judge_pages, page_samples
+from telemetry.jobs.runs import StoredRuns
 from telemetry.jobs.service_checks import UNREADABLE, Passes
 from telemetry.jobs.sight import Blindness, Sight
 from telemetry.jobs.skipped import GROUPS_MAX, Skip
-from telemetry.jobs.vanished import VanishedGroup, vanished_findings
-from telemetry.judging import alerts
+from telemetry.jobs.vanished import VanishedGroup, vanished_findings, vanished_schedules
+from telemetry.jobs.warnings import judge_warnings
+from telemetry.judging import alerts, figures
 from telemetry.judging.causes import Signs
-from telemetry.judging.definition import Alert
 from telemetry.judging.incidents import WAVE_SECONDS
 from telemetry.judging.ledger import Ledger
-from telemetry.judging.records import Subject
 from telemetry.metrics import exposition
 from telemetry.metrics.registry import Sampled
 from telemetry.nomad.job_bodies import (
@@ -55,8 +58,12 @@ class Workload(JobTable):
         stored: Iterable[StoredGroup] = (),
         ledger: Ledger | None = None,
         vanished: Iterable[VanishedGroup] = (),
+        runs: Iterable[StoredRuns] = (),
+        consul_clients: Iterable[str] = (),
     ) -> None:
-        super().__init__(defaults, stored, vanished)
+        super().__init__(defaults, stored, vanished, runs)
+        self._consul_clients = set(consul_clients)
+        self._unreachable: Mapping[str, float] = {}
         self.ledger = ledger or Ledger()
         self._warm_up_seconds = 0.0 if any(each.verdict.since for each in self._stored.values()) else WARM_UP_SECONDS
         self._first_judged_at = math.inf
@@ -101,8 +108,13 @@ class Workload(JobTable):
             jobs, self._touched = self._touched | self._restless, set()
             for key, group in self._checked.items():
                 is_same = key[:2] not in jobs and changed.isdisjoint(group.members)
-                if not is_same and group.checked("consul", {name: results.get(name) for name in group.members}, now):
+                if not is_same and group.in_consul(results, self._consul_clients, now):
                     self._restless.add(key[:2])
+
+    def consul_clients(self) -> list[str]:
+        """Return the clients whose services Consul has listed."""
+        with self._lock:
+            return sorted(self._consul_clients)
 
     def registering(self) -> tuple[list[JobKey], set[JobKey]]:
         """Return the jobs with services in Nomad's catalog, and those of them that are missing an entry."""
@@ -113,14 +125,13 @@ class Workload(JobTable):
             return list(self._registering), {key for key, each in groups if UNREGISTERED in each.unusable.values()}
 
     def registered(self, key: JobKey, catalog: Sequence[Registration], now: float) -> None:
-        """Record a job's catalog entries.
-
-        Do nothing while an earlier job version may still run, because that version may have fewer services.
-        """
+        """Record a job's catalog entries."""
         with self._lock:
             known = self._jobs.get(key)
-            for group in known.groups.values() if known and known.is_deployed else ():
-                if group.registered(catalog, now):
+            if known is None:
+                return
+            for group in known.groups.values():
+                if group.registered(catalog, now, is_deployed=known.is_deployed):
                     self._restless.add(key)
 
     def breaks(self, since: float) -> list[tuple[float, JobKey, set[str]]]:
@@ -145,15 +156,31 @@ class Workload(JobTable):
             for key, known in self._jobs.items():
                 groups = known.groups.values() if known.kind == "service" and known.owner.alerts else ()
                 for each in (each for group in groups for each in group.members.values() if each.node in nodes):
-                    if each.is_wanted or (each.client_status == "lost" and each.since >= lost_at - WAVE_SECONDS):
+                    if each.ran_until(lost_at - WAVE_SECONDS):
                         found.add(key)
         return found
+
+    def occupied(self, lost: Mapping[str, float]) -> set[str]:
+        """Return the clients that still ran a service when they were *lost*."""
+        with self._lock:
+            groups = (
+                group for known in self._jobs.values() if known.kind == "service" for group in known.groups.values()
+            )
+            members = (each for group in groups for each in group.members.values() if each.node in lost)
+            return {each.node for each in members if each.ran_until(lost[each.node] - WAVE_SECONDS)}
+
+    def recovering_clients(self) -> set[str]:
+        """Return the clients of the allocations that are about to end a page."""
+        with self._lock:
+            groups = (group for key in self._restless for group in self._jobs[key].groups.values())
+            recovering = (group for group in groups if group.verdict.state is GroupState.RECOVERING)
+            return {each.node for group in recovering for each in group.members.values() if each.serves}
 
     def serving(self, key: JobKey) -> tuple[int, int]:
         """Return how many allocations of a job serve, and how many should."""
         with self._lock:
             groups = self._jobs[key].groups.values() if key in self._jobs else ()
-            return sum(each.running for each in groups), sum(each.asked for each in groups)
+            return sum(each.serving for each in groups), sum(each.asked for each in groups)
 
     def submitted(self, since: float = 0.0) -> dict[JobKey, float]:
         """Return when each job was last submitted, in Unix seconds, if that was after *since*."""
@@ -170,21 +197,22 @@ class Workload(JobTable):
             return math.inf
         with self._lock:
             self._first_judged_at = min(self._first_judged_at, now)
+            moment, register = self._moment(now, signs or Signs()), self._register_of(sight)
+            self._take_signs(moment.signs)
+            self._restless.update(follow_pages(register, moment, self.ledger))
             seen = {key: self._jobs[key] for key in self._restless if sight is None or key[0] in sight.watched}
             for key, known in seen.items():
-                self._look(key, known, now)
+                self._look(key, known, moment)
             self._troubles = {key: samples for key, samples in self._troubles.items() if key in self._restless}
-            troubled = {key: (known, self._troubles[key]) for key, known in seen.items() if key in self._restless}
+            troubled = [
+                JobCase(key, job, moment) for key, job in seen.items() if key in self._restless and job.owner.alerts
+            ]
             is_warm = now - self._first_judged_at >= self._warm_up_seconds
-            judge_jobs(
-                troubled,
-                partial(self._is_unseen, sight, now),
-                self.ledger,
-                now,
-                is_complete=is_warm,
-                signs=signs or Signs(),
-                vanished=vanished_findings(self._vanished.values(), now),
-            )
+            lost = vanished_findings(self._vanished.values(), now)
+            down = judge_pages(troubled, register, moment, self.ledger, is_complete=is_warm, lost=lost)
+            lost = vanished_schedules(self._stored_runs.values(), now)
+            judge_warnings(troubled, register, moment, self.ledger, down=down, lost=lost)
+            self._ends = {}
             namespaces = sight.watched - {key[0] for key in self._left_out} if sight and is_warm else ()
             self._pages = list(
                 page_samples({key: self._jobs[key] for key in self._restless}, namespaces, self.ledger, now)
@@ -193,27 +221,48 @@ class Workload(JobTable):
             due = (each.due_at for each in verdicts if each.state is GroupState.INTERRUPTED and each.due_at > now)
             return min(due, default=math.inf)
 
-    def _look(self, key: JobKey, known: Known, now: float) -> None:
+    def _moment(self, now: float, signs: Signs) -> Moment:
+        notified = self.ledger.notified
+        reports_clients = bool(notified(alerts.CLIENT_DOWN, alerts.MANY_CLIENTS_DOWN, alerts.ZONE_DOWN))
+        schedules = not notified(alerts.KEYRING_BROKEN, figures.BROKER_PAUSED)
+        return Moment(now, self.ledger.thresholds, signs, reports_clients, schedules)
+
+    def _register_of(self, sight: Sight | None) -> Register:
+        return Register(
+            jobs=self._jobs,
+            is_seen=partial(self._is_seen, sight),
+            ends=self._ends,
+            stopped=cache(lambda: {each[:2] for each in self._stopped}),
+            listed_at=self._listed_at,
+            lost_data_at=self._lost_data_at,
+        )
+
+    def _is_seen(self, sight: Sight | None, key: JobKey) -> bool:
+        """Return whether the lists would show the job. A token for all namespaces also shows that one is deleted."""
+        is_listed = sight is None or key[0] in sight.watched or not (sight.is_partial or key[0] in sight.denied)
+        return is_listed and key not in self._left_out
+
+    def _take_signs(self, signs: Signs) -> None:
+        """Wake the jobs on the clients that have become unreachable, and forget the clients that Nomad has dropped."""
+        if new := signs.unreachable.keys() - self._unreachable.keys():
+            for key, known in self._jobs.items():
+                if any(each.node in new for group in known.groups.values() for each in group.members.values()):
+                    self._touch(key)
+        self._unreachable = signs.unreachable
+        if len(self._consul_clients) > len(signs.names) > 0:
+            self._consul_clients.intersection_update(signs.names)
+
+    def _look(self, key: JobKey, known: Known, moment: Moment) -> None:
         try:
-            known.look(now)
+            known.look(moment.now, moment.signs)
             if known.is_calm:
                 self._restless.discard(key)
             else:
-                self._troubles[key] = list(known.troubles(key, now))
+                self._troubles[key] = list(known.troubles(key, moment.now))
         except Exception:
             # One bad job must not stop the evaluation of the others.
             log.exception("cannot judge a job namespace=%s job=%.100r", *key)
-            self._skip(key, Skip(skipped.UNREADABLE, 0, now))
-
-    def _is_unseen(self, sight: Sight | None, now: float, alert: Alert, subject: Subject) -> bool:
-        """Return whether the data for this record is missing, although other jobs can be read."""
-        namespace, job = subject[:2]
-        if sight is not None and namespace not in sight.watched:
-            is_hidden = sight.is_partial and now - self._first_judged_at < alerts.MEMORY_SECONDS
-            return is_hidden or namespace in sight.denied
-        group = self._checked.get((namespace, job, subject[-1])) if alert is alerts.SERVICE_FAILING else None
-        is_unread = group is not None and group.running > 0 and group.checks.first_read_at > now
-        return is_unread or (namespace, job) in self._left_out
+            self._skip(key, Skip(skipped.UNREADABLE, 0, moment.now))
 
     # The series.
 
@@ -246,6 +295,22 @@ class Workload(JobTable):
         with self._lock:
             return self._blindness(now, sight, list(self._unwatched(now)))
 
+    def view(self, now: float, sight: Sight) -> View:
+        """Return what is watched and what is not."""
+        is_warned = self.ledger.open(alerts.JOBS_UNWATCHED) or self.ledger.open(alerts.JOBS_SKIPPED)
+        with self._lock:
+            unread = {
+                key[0]
+                for key, group in (self._checked.items() if is_warned else ())
+                if self._jobs[key[:2]].owner.alerts and group.checks.is_unread(group.members)
+            }
+            return View(
+                reasons=self._blindness(now, sight, list(self._unwatched(now, restless_only=True))),
+                neglected=list(skipped.neglected(self._left_out, sight)),
+                unread=unread,
+                is_current=sight.blindness(now) is None,
+            )
+
     def _samples(self, now: float, sight: Sight | None) -> Iterator[Sampled]:
         for samples in self._troubles.values():
             yield from samples
@@ -254,7 +319,8 @@ class Workload(JobTable):
         yield from (Sampled(series.NAME, 1.0, (*key, known.name)) for key, known in self._jobs.items() if known.name)
         if sight is None or self._first_judged_at != math.inf:
             yield Sampled(series.LEFT_OUT, float(len(self._left_out)))
-        yield from skipped.skipped_samples(self._left_out, sight or Sight())
+        for each in skipped.neglected(self._left_out, sight or Sight()):
+            yield Sampled(series.SKIPPED, float(each.jobs), each[:3])
         if sight is not None:
             yield from self._sight_samples(now, sight)
 
@@ -282,10 +348,11 @@ class Workload(JobTable):
         }
         return [reason for reason, holds in reasons.items() if holds]
 
-    def _unwatched(self, now: float) -> Iterator[tuple[str, ...]]:
+    def _unwatched(self, now: float, *, restless_only: bool = False) -> Iterator[tuple[str, ...]]:
+        """Yield each service without results. Those of calm jobs can only lack a configured Consul."""
         has_consul = "consul" in self._providers
-        for key, group in self._checked.items():
-            if key[:2] in self._restless or (not has_consul and group.checks.uses("consul")):
-                for service in group.checks.unwatched(group.members, now, has_consul=has_consul):
-                    if self._jobs[key[:2]].owner.alerts:
-                        yield (*key, *service)
+        restless = ((*key, name) for key in self._restless for name in self._jobs[key].groups)
+        for key in filter(self._checked.__contains__, restless) if restless_only or has_consul else self._checked:
+            group = self._checked[key]
+            if (key[:2] in self._restless or group.checks.uses("consul")) and self._jobs[key[:2]].owner.alerts:
+                yield from ((*key, *each) for each in group.checks.unwatched(group.members, now, has_consul=has_consul))

@@ -14,6 +14,10 @@ from telemetry.judging.figures import FIGURES
 
 MEMORY_SECONDS = 86_400.0
 """How long an alert stays open while no process can judge it. OutriderBlind pages long before that."""
+GONE_SECONDS = 3_600.0
+"""How long an alert stays open after its subject has disappeared from Nomad."""
+STEADY = {"steady": 300.0}
+"""A record that begins this soon after a recovery is flapping, and ends only after this much health."""
 
 JOB = ("namespace", "job")
 GROUP = (*JOB, "task_group")
@@ -71,12 +75,12 @@ SECRETS_UNAVAILABLE = Alert(
 )
 
 _of_job = partial(Alert, series=workload.FAILURES)
-JOB_DOWN = _of_job("NomadJobDown", GROUP, phrase="is down", is_critical=True, series=workload.DOWN)
-SIDECAR_DOWN = _of_job("NomadJobSidecarDown", GROUP, 60.0, {"failures": 3.0}, phrase="has a dead sidecar")
+JOB_DOWN = _of_job("NomadJobDown", GROUP, 0.0, STEADY, phrase="is down", is_critical=True, series=workload.DOWN)
+SIDECAR_DOWN = _of_job("NomadJobSidecarDown", GROUP, 60.0, {"failures": 3.0, **STEADY}, phrase="has a dead sidecar")
 SERVICE_FAILING = _of_job(
     "NomadJobServiceFailing", GROUP, 300.0, phrase="fails its checks", series=workload.SERVICE_FAILING
 )
-ALLOCATIONS_UNKNOWN = _of_job("NomadJobAllocationsUnknown", GROUP, 60.0, phrase="is on disconnected clients")
+ALLOCATIONS_UNKNOWN = _of_job("NomadJobAllocationsUnknown", GROUP, 60.0, STEADY, phrase="is on disconnected clients")
 CRASH_LOOPING = _of_job("NomadJobCrashLooping", GROUP, 0.0, {"failures": 3.0}, phrase="keeps failing")
 OUT_OF_MEMORY = _of_job("NomadJobOutOfMemory", GROUP, has_fallback=True, phrase="ran out of memory")
 DEPLOYMENT_FAILED = _of_job("NomadDeploymentFailed", JOB, phrase="has a failed deployment")
@@ -84,15 +88,21 @@ DEPLOYMENT_STUCK = _of_job(
     "NomadDeploymentStuck", JOB, 0.0, {"patience": 900.0, "promotion": 3_600.0}, phrase="has a stuck deployment"
 )
 NOT_STARTING = _of_job("NomadAllocationNotStarting", GROUP, 0.0, {"patience": 240.0}, phrase="does not start")
-ALLOCATIONS_MISSING = _of_job("NomadJobAllocationsMissing", GROUP, 120.0, phrase="is missing allocations")
-SYSTEM_MISSING = _of_job("NomadSystemJobMissing", GROUP, 60.0, phrase="does not run everywhere it should")
+ALLOCATIONS_MISSING = _of_job("NomadJobAllocationsMissing", GROUP, 120.0, STEADY, phrase="is missing allocations")
+SYSTEM_MISSING = _of_job("NomadSystemJobMissing", GROUP, 60.0, STEADY, phrase="does not run everywhere it should")
 AT_MAXIMUM = _of_job("NomadJobAtMaximum", GROUP, 0.0, {"patience": 3_600.0}, phrase="is at its maximum count")
 
-RUN_FAILED = _of_job("NomadBatchJobFailed", JOB, phrase="has a failed run")
+RUN_FAILED = _of_job("NomadBatchJobFailed", JOB, 0.0, {"failures": 10.0}, phrase="has a failed run")
 RUN_MISSED = _of_job("NomadPeriodicJobMissed", JOB, 0.0, {"patience": 120.0}, phrase="missed a run")
 RUN_SLOW = _of_job("NomadBatchJobSlow", JOB, 0.0, {"times": 3.0, "least": 600.0}, phrase="has a slow run")
 RUN_NOT_STARTING = _of_job("NomadBatchJobNotStarting", JOB, 0.0, {"patience": 600.0}, phrase="cannot start its run")
 RUN_BLOCKING = _of_job("NomadPeriodicJobBlocked", JOB, 0.0, {"patience": 3_600.0}, phrase="skips its runs")
+
+_own = partial(Alert, hold_seconds=60.0, is_own=True, names_any_job=True)
+JOBS_UNWATCHED = _own("OutriderJobsUnwatched", has_fallback=True)
+NAMESPACES_UNWATCHED = _own("OutriderNamespacesUnwatched")
+EXPORTER_DENIED = _own("OutriderExporterDenied")
+JOBS_SKIPPED = _own("OutriderJobsSkipped", ("namespace", "reason"))
 
 BY_NAME: Mapping[str, Alert] = {
     each.name: each for each in (*globals().values(), *(figure.alert for figure in FIGURES)) if isinstance(each, Alert)
@@ -112,6 +122,10 @@ class Thresholds:
     def number(self, alert: Alert, name: str) -> float:
         """Return a threshold of *alert*."""
         return self.chosen.get((alert.name, name), alert.numbers[name])
+
+    def steady(self, alert: Alert) -> float:
+        """Return how long a flapping subject must be good, or 0 if *alert* knows no flapping."""
+        return self.number(alert, "steady") if "steady" in alert.numbers else 0.0
 
     def is_enabled(self, alert: Alert) -> bool:
         """Return whether *alert* is enabled in the rules."""

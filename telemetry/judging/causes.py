@@ -90,6 +90,18 @@ class Signs:
     full_disks: Collection[str] = ()
     variables: Mapping[JobKey, Cause] = field(default_factory=dict)
     """For each job, the Nomad variable that changed just before the job failed and that its templates read."""
+    expected: Collection[str] | None = None
+    """The eligible clients, except lost ones that have been replaced. None until the node list has been read."""
+    missing: Collection[str] = ()
+    """The lost clients that an alert about clients can report."""
+    unreachable: Mapping[str, float] = field(default_factory=dict)
+    """The clients that Nomad lists as ready but that nobody reaches after an election, each with the time of its loss."""
+    silent: Collection[str] = ()
+    """The clients of recovering groups that did not answer the last probe."""
+    cordoned: Mapping[str, float] = field(default_factory=dict)
+    """The ineligible clients that have just been lost, each with the time. `LossReader` looks for their allocations."""
+    occupied: Collection[str] = ()
+    """The clients of `cordoned` that still ran allocations."""
 
 
 def cause_in(fault: Fault) -> Cause | None:

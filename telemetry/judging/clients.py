@@ -6,18 +6,19 @@ unconfirmed (`doubted`) until it responds to a server or to this process.
 
 import logging
 from bisect import bisect_left
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterator, Mapping
 
 import msgspec
 from msgspec.structs import replace
 
 from telemetry.judging import alerts
+from telemetry.judging.book import GAP_SECONDS
 from telemetry.judging.causes import Cause, CauseKind, Signs, Visit, counted
 from telemetry.judging.incidents import CAUSE_SECONDS
-from telemetry.judging.ledger import GAP_SECONDS, Ledger
-from telemetry.judging.records import Finding, Subject, listed
+from telemetry.judging.ledger import Ledger
+from telemetry.judging.records import Basis, Clear, Ending, Finding, Gone, Judgement, Record, Subject, listed
 from telemetry.judging.servers import Servers
-from telemetry.nomad.bodies import ListedClient, NodeCounts
+from telemetry.nomad.bodies import GONE, ListedClient, NodeCounts
 
 log = logging.getLogger(__name__)
 
@@ -58,6 +59,8 @@ class KnownClient(msgspec.Struct, frozen=True, omit_defaults=True):
     replaced_by: str = ""
     is_unreachable: bool = False
     """Whether it counts as lost although Nomad lists it as ready."""
+    is_cordoned: bool = False
+    """Whether it was lost while it was ineligible, but still ran allocations."""
 
 
 class Clients:
@@ -73,8 +76,14 @@ class Clients:
         self.doubted = {node_id: 0.0 for node_id, each in self.known.items() if each.is_unreachable}
         """Maps each client that has not responded since an election to the time of that election."""
         self._unreachable = set(self.doubted)
-        self.signs = Signs()
-        self._term = 0
+        self.signs = Signs(unreachable=self._unreachable_since())
+        self._term = servers.term
+        self._occupied: Collection[str] = ()
+        self._alive = 0
+        self._reported: set[str] = set()
+        self._seen_lost: set[str] = set()
+        """The clients that were lost in the node list before the present one."""
+        self._first_listed_at = 0.0
         self._dark_since: dict[str, float] = {}
         self._ledger = ledger
         self._servers = servers
@@ -108,12 +117,13 @@ class Clients:
         if self._term not in {0, self._servers.term}:
             self.doubted |= dict.fromkeys(nodes.ready[:DOUBTED_MAX], now)
         self._term = self._servers.term
-        if nodes is not self._nodes:
+        if nodes is not self._nodes or self._occupied != self.signs.occupied:
             self._take(nodes, now)
+        self._doubt_reported(now)
         zones = self._zones(now)
         self._sign(zones, now)
         # The servers' zones are unknown if the token may not read the agents.
-        self._ledger.judge({alerts.ZONE_DOWN: zones if self._servers.known else None}, now)
+        self._ledger.judge({alerts.ZONE_DOWN: [*self._zones_back(), *zones] if self._servers.known else None}, now)
         # A zone's page covers its clients, and an agent that is also a server is reported as a server.
         covered = self._ledger.notified(alerts.ZONE_DOWN)
         if self._ledger.thresholds.is_enabled(alerts.ZONE_DOWN):
@@ -121,33 +131,56 @@ class Clients:
         known, gone = self._servers.known, self._servers.tally.gone
         servers = {known[name].member.rpartition(".")[0] for name in gone & known.keys()}
         alone = [each for each in self.missing if (each.zone,) not in covered and each.name not in servers]
-        alive = nodes.in_service - len(nodes.down) - len(self._unreachable)
-        self._ledger.judge({alerts.MANY_CLIENTS_DOWN: self._many(alone, alive, now)}, now)
-        self._ledger.judge({alerts.CLIENT_DOWN: self._single(alone, now)}, now)
+        self._ledger.judge({alerts.MANY_CLIENTS_DOWN: self._many(alone, now)}, now)
+        self._ledger.judge({alerts.CLIENT_DOWN: [*self._back(nodes), *self._single(alone, now)]}, now)
 
     def _take(self, nodes: NodeCounts, now: float) -> None:
-        working = {each.node_id for each in nodes.clients if each.takes_work}
+        working = {each.node_id for each in nodes.clients if each.status == "ready"}
         self.doubted = {node_id: since for node_id, since in self.doubted.items() if node_id in working}
         self._unreachable &= self.doubted.keys()
-        down, before = {node_id for _, node_id in nodes.down} | self._unreachable, self.known
-        joined_at = now if before or self._nodes else now - FIRST_AGE_SECONDS
-        self._nodes, self.known, self._ready = nodes, {}, {}
+        is_first = not (self.known or self._first_listed_at)
+        joined_at, self._first_listed_at = (now - FIRST_AGE_SECONDS, now) if is_first else (now, self._first_listed_at)
+        before, cordoned, self._occupied = self.known, {}, self.signs.occupied
+        self._seen_lost = {node for node, each in before.items() if each.lost_at is not None}
+        self._nodes, self.known, self._ready, self._alive, lost = nodes, {}, {}, 0, []
         for client in nodes.clients:
-            known = before.get(client.node_id) or KnownClient(joined_at, lost_at=0.0)
-            if client.node_id not in down:
-                known = KnownClient(known.joined_at)
-            elif known.lost_at is None:
-                known = replace(known, lost_at=now)
-            self.known[client.node_id] = replace(known, is_unreachable=client.node_id in self._unreachable)
-            if client.takes_work and client.node_id not in down:
-                self._ready.setdefault(client.zone, []).append(client.node_id)
-        lost = sorted((each for each in nodes.clients if each.node_id in down), key=self._lost_at, reverse=True)
+            node, is_unreachable = client.node_id, client.node_id in self._unreachable
+            known = before.get(node) or KnownClient(joined_at, lost_at=0.0)
+            if client.status not in GONE and not is_unreachable:
+                self.known[node], self._alive = KnownClient(known.joined_at), self._alive + 1
+                if client.takes_work:
+                    self._ready.setdefault(client.zone, []).append(node)
+                continue
+            lost_at = now if known.lost_at is None else known.lost_at
+            if not client.is_eligible and (known.lost_at is None or node in self.signs.cordoned):
+                cordoned[node] = lost_at
+            is_cordoned = not client.is_eligible and (known.is_cordoned or node in self._occupied)
+            self.known[node] = replace(known, lost_at=lost_at, is_unreachable=is_unreachable, is_cordoned=is_cordoned)
+            # Without the time of a loss, only a newer client of the same name shows that the client was replaced.
+            if is_cordoned or (client.is_eligible and (lost_at or (client.name, node) in nodes.down)):
+                lost.append(client)
+        lost.sort(key=self._lost_at, reverse=True)
         self._find_replacements(lost, nodes.clients)
         self.missing = [each for each in lost if not self.known[each.node_id].replaced_by]
         self.replaced = {self._subject(each) for each in lost[:CLIENTS_MAX] if self.known[each.node_id].replaced_by}
         self.signs.ready = nodes.ready
+        self.signs.missing = {each.node_id for each in self.missing if each.pool not in self.elastic_pools}
+        self.signs.expected = {*self.signs.missing, *(node for zone in self._ready.values() for node in zone)}
+        self.signs.cordoned = {node: at for node, at in cordoned.items() if now - at <= CAUSE_SECONDS}
+        self.signs.unreachable = self._unreachable_since()
         self.signs.names = {each.node_id: each.name for each in nodes.clients}
         self.signs.drivers = {each[1:3] for each in nodes.unhealthy_drivers}
+
+    def _doubt_reported(self, now: float) -> None:
+        """Probe the clients of a peer's record that Nomad lists as ready. The peer may have seen an election."""
+        reported = {each.argument for each in self._ledger.open(alerts.CLIENT_DOWN).values()}
+        reported.update(*(each.basis.names for each in self._ledger.open(alerts.MANY_CLIENTS_DOWN).values()))
+        new = [node for node in reported - self._reported if node in self.known and self.known[node].lost_at is None]
+        self.doubted |= dict.fromkeys(set(new) - self._seen_lost - self.doubted.keys(), now)
+        self._reported = reported
+
+    def _unreachable_since(self) -> dict[str, float]:
+        return {node: (self.known[node].lost_at or 0.0) - HEARTBEAT_SECONDS for node in self._unreachable}
 
     def _sign(self, zones: list[Finding], now: float) -> None:
         """Assign a cause to each lost client. A zone outage remains the cause even after the zone's servers return."""
@@ -175,17 +208,22 @@ class Clients:
         ]
 
     def _find_replacements(self, lost: list[ListedClient], clients: Collection[ListedClient]) -> None:
-        """A new client replaces one lost client of its node pool. *lost* has the latest loss first."""
+        """A new client replaces one lost client of its name or its node pool. *lost* has the latest loss first."""
         pools: dict[str, list[tuple[float, str]]] = {}
+        names: dict[str, list[tuple[float, str]]] = {}
         for each in sorted(clients, key=lambda each: self.known[each.node_id].joined_at):
+            if self.known[each.node_id].lost_at is None:
+                names.setdefault(each.name, []).append((self.known[each.node_id].joined_at, each.node_id))
             if each.takes_work and each.node_id not in self._unreachable:
                 pools.setdefault(each.pool, []).append((self.known[each.node_id].joined_at, each.node_id))
         used_at = {self.known[each.node_id].replaced_by: self._lost_at(each) for each in reversed(lost)}
         for client in lost:
-            known, lost_at, pool = self.known[client.node_id], self._lost_at(client), pools.get(client.pool, [])
-            first = bisect_left(pool, (max(known.joined_at + YOUNGER_SECONDS, lost_at - AHEAD_SECONDS), ""))
+            known, lost_at = self.known[client.node_id], self._lost_at(client)
+            earliest = max(known.joined_at + YOUNGER_SECONDS, lost_at - AHEAD_SECONDS), ""
+            kin = names.get(client.name, []), pools.get(client.pool, [])
+            younger = (new for each in kin for _, new in each[bisect_left(each, earliest) :])
             # A new client can count as a replacement again if the last client that it replaced was lost much earlier.
-            free = (new for _, new in pool[first:] if new not in used_at or used_at[new] < lost_at - OUTAGE_SECONDS)
+            free = (new for new in younger if new not in used_at or used_at[new] < lost_at - OUTAGE_SECONDS)
             if not known.replaced_by and (found := next(free, "")):
                 self.known[client.node_id], used_at[found] = replace(known, replaced_by=found), lost_at
                 log.info("a lost client counts as replaced, and raises no alert client=%r by=%s", client.name, found)
@@ -210,21 +248,37 @@ class Clients:
                 found.append(Finding((zone,), cause, origin=origin, may_open=is_proven, jobs=jobs))
         return found
 
-    def _many(self, alone: list[ListedClient], alive: int, now: float) -> list[Finding]:
+    def _zones_back(self) -> Iterator[Judgement]:
+        """Clear each zone in which a server or a client answers, or whose servers have all been removed."""
+        servers, dark = self._servers, self._servers.dark_zones()
+        zones = {each.zone for each in servers.known.values() if not each.has_left}
+        for subject in self._ledger.open(alerts.ZONE_DOWN):
+            zone = subject[0]
+            if zone in zones and (zone not in dark or (self._ready.get(zone) and self.reached.get(zone))):
+                yield Clear(subject)
+            elif zone not in zones and servers.tally.answers.keys() <= servers.known.keys():
+                yield Clear(subject, Ending.REMOVED)
+
+    def _many(self, alone: list[ListedClient], now: float) -> list[Judgement]:
         alert, thresholds = alerts.MANY_CLIENTS_DOWN, self._ledger.thresholds
         record = self._ledger.open(alert).get(())
         # When a zone partly recovers, this alert takes over the clients that are still down.
         earlier = [record] if record else []
         earlier += self._ledger.ended(alerts.ZONE_DOWN, (record.opened_at if record else now) - OUTAGE_SECONDS)
         start, lost = min((each.opened_at for each in earlier), default=now), []
+        counted_before = set(record.basis.names if record else ())
         for client in self.missing if record else alone:
             if self._lost_at(client) and self._lost_at(client) >= start - OUTAGE_SECONDS:
                 start = min(start, self._lost_at(client))
                 lost.append(client)
-        total = alive + len(lost)
-        if len(lost) < thresholds.number(alert, "clients") or len(lost) / total < thresholds.number(alert, "share"):
-            return []
-        cause = f"Nomad lost {len(lost)} of {total} clients: {listed(each.name for each in lost)}."
+            # A process without state does not know when the clients of a peer's record were lost.
+            elif record and (client.node_id in counted_before or not (counted_before or self._lost_at(client))):
+                lost.append(client)
+        unlisted = counted_before - self.known.keys()
+        if not self._are_many(len(lost)):
+            return [*self._many_ended(record, len(lost), len(unlisted))] if record else []
+        basis = Basis(tuple(sorted(unlisted.union(each.node_id for each in lost))))
+        cause = f"Nomad lost {len(lost)} of {self._alive + len(lost)} clients: {listed(each.name for each in lost)}."
         if self._unreachable:
             cause += " After an election, Nomad lists lost clients as ready for five minutes."
         origin, visits = self.signs.lost.get(lost[0].node_id), self._visits([each.node_id for each in lost])
@@ -234,8 +288,52 @@ class Clients:
             origin = None  # The zone is partly back.
         is_new = self.signs.visits is not None and now - self._lost_at(lost[0]) < VISIT_SECONDS
         may_open = not (is_new and len(visits) < thresholds.number(alert, "clients"))
-        jobs = _jobs(visits)
-        return [Finding((), cause, origin=origin, age_seconds=self._age(lost[0], now), may_open=may_open, jobs=jobs)]
+        jobs, age = _jobs(visits), self._age(lost[0], now)
+        return [Finding((), cause, origin=origin, age_seconds=age, may_open=may_open, jobs=jobs, basis=basis)]
+
+    def _are_many(self, lost: int) -> bool:
+        least, share = (self._ledger.thresholds.number(alerts.MANY_CLIENTS_DOWN, each) for each in ("clients", "share"))
+        return lost >= least and lost / (self._alive + lost) >= share
+
+    def _many_ended(self, record: Record, lost: int, unlisted: int) -> Iterator[Judgement]:
+        """Judge a record whose listed clients are few. A client that Nomad dropped counts until a new one joins."""
+        used = {*record.basis.names, *(each.replaced_by for each in self.known.values())}
+        # The clients of the first list have no known age.
+        since = max([record.opened_at, self._first_listed_at])
+        joined = sum(
+            each.lost_at is None and each.joined_at > since and node not in used for node, each in self.known.items()
+        )
+        lost += max(0, unlisted - joined)
+        if self._are_many(lost) or not (self.known or record.basis.names):
+            yield Gone()
+        elif not self._are_many(lost + len((self.doubted.keys() - self._unreachable).intersection(record.basis.names))):
+            ends = {self._ending(node) if node in self.known else Ending.REPLACED for node in record.basis.names}
+            yield Clear((), next((each for each in Ending if each in ends), Ending.RECOVERED))
+
+    def _back(self, nodes: NodeCounts) -> Iterator[Judgement]:
+        """Judge the clients with an open record that are not missing."""
+        records = self._ledger.open(alerts.CLIENT_DOWN)
+        missing = {self._subject(each) for each in self.missing} if records else set()
+        if not records or (records.keys() <= missing and not self.elastic_pools):
+            return
+        clients = {self._subject(each): each for each in nodes.clients}
+        for subject, record in records.items():
+            client = clients.get(subject)
+            if client is not None and client.pool in self.elastic_pools:
+                yield Clear(subject, Ending.TURNED_OFF)
+            elif subject in missing or record.argument in self.doubted:
+                continue
+            elif record.argument in self.known:
+                yield Clear(subject, self._ending(record.argument) or Ending.REMOVED)
+            else:
+                yield Gone(subject) if client is None else Clear(subject, Ending.REPLACED)
+
+    def _ending(self, node: str) -> Ending | None:
+        """Return why a listed client is not missing, or None if it is missing."""
+        known = self.known[node]
+        if known.lost_at is None:
+            return Ending.RECOVERED
+        return Ending.REPLACED if known.replaced_by else None if node in self.signs.missing else Ending.REMOVED
 
     def _single(self, alone: list[ListedClient], now: float) -> list[Finding]:
         warned = self._ledger.open(alerts.CLIENT_DOWN)
@@ -245,7 +343,9 @@ class Clients:
         return [
             Finding(
                 self._subject(each),
-                "No server reaches the client." if each.takes_work else f"Nomad lists the client as {each.status}.",
+                "No server reaches the client."
+                if each.status == "ready"
+                else f"Nomad lists the client as {each.status}.",
                 each.node_id,
                 origin=self.signs.lost.get(each.node_id),
                 age_seconds=self._age(each, now),

@@ -1,57 +1,96 @@
 """Judges what keeps tasks from starting: the keyring, drivers, drains and storage plugins."""
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterator, Mapping
 
-from telemetry.catalogue import conditions
 from telemetry.judging import alerts
 from telemetry.judging.causes import Cause, CauseKind
 from telemetry.judging.ledger import Ledger
-from telemetry.judging.records import Finding, Findings
-from telemetry.metrics.registry import Sampled
-from telemetry.nomad.bodies import TROUBLES_MAX, NodeCounts, Troubles
+from telemetry.judging.records import Basis, Clear, Ending, Finding, Findings, Gone, Judgement, Record
+from telemetry.nomad.bodies import TROUBLES_MAX, ListedClient, NodeCounts, Troubles
+
+_PLUGINS, _VOLUMES = "plugins", "volumes"
 
 
-def of_servers(read: Collection[Sampled], servers: Collection[str], ledger: Ledger) -> Findings:
-    """Return the keyring findings in the recently *read* series. A server that was not read keeps its last state."""
-    keyrings = {labels: value for metric, value, labels in read if metric is conditions.KEYRING_BROKEN}
-    broken = [Finding(server, 'The server reports "no such key".') for server, value in keyrings.items() if value]
-    unread = {(name,) for name in servers} - keyrings.keys()
-    broken += [each for each in ledger.kept(alerts.KEYRING_BROKEN) if each.subject in unread]
-    return {alerts.KEYRING_BROKEN: broken if keyrings else None}
+def of_servers(is_broken: Mapping[str, bool], servers: Collection[str], ledger: Ledger) -> Findings:
+    """Judge the keyrings. *is_broken* has the servers that were read recently."""
+    said: list[Judgement] = [
+        Finding((name,), 'The server reports "no such key".') if value else Clear((name,))
+        for name, value in is_broken.items()
+    ]
+    said += (Clear(each, Ending.REMOVED) for each in ledger.open(alerts.KEYRING_BROKEN) if each[0] not in servers)
+    return {alerts.KEYRING_BROKEN: said if is_broken else None}
 
 
-def of_clients(nodes: NodeCounts | None, read: Iterable[Sampled], ledger: Ledger) -> Findings:
-    """Return the findings about drivers and drains. A restarting client does not report its drivers."""
+def of_clients(nodes: NodeCounts | None, left: Mapping[str, str], ledger: Ledger) -> Findings:
+    """Judge drivers and drains. *left* names the allocations on draining clients, by node ID."""
     if nodes is None:
         return dict.fromkeys((alerts.DRIVER_UNHEALTHY, alerts.DRAIN_STUCK))
-    left = {
-        labels[1]: f"Allocations left on the client: {labels[2] or 'none'}."
-        for metric, _, labels in read
-        if metric is conditions.DRAIN_ALLOCATIONS
-    }
-    kept = ledger.kept(alerts.DRIVER_UNHEALTHY)
-    away = {each.node_id for each in nodes.clients if each.status != "ready"} if kept else set()
+    drivers, drains = ledger.open(alerts.DRIVER_UNHEALTHY), ledger.open(alerts.DRAIN_STUCK)
+    clients = {each.node_id: each for each in nodes.clients} if drivers or drains else {}
+    draining = {node_id for _, node_id in nodes.drains}
     return {
-        alerts.DRIVER_UNHEALTHY: [each for each in kept if each.subject[1] in away]
-        + [
-            Finding(each[:3], f"The driver reports: {each[3].rstrip('.')}.", origin=Cause(CauseKind.DRIVER, each[2]))
-            for each in nodes.unhealthy_drivers
+        alerts.DRIVER_UNHEALTHY: [
+            *(said for each in drivers.values() for said in _of_driver(each, clients.get(each.subject[1]))),
+            *(
+                Finding(
+                    each[:3], f"The driver reports: {each[3].rstrip('.')}.", origin=Cause(CauseKind.DRIVER, each[2])
+                )
+                for each in nodes.unhealthy_drivers
+            ),
         ],
         alerts.DRAIN_STUCK: [
-            Finding((name,), left.get(node_id, "The client is still draining."), node_id)
-            for name, node_id in nodes.drains[:TROUBLES_MAX]
+            *(
+                Finding(name) if each.argument in draining else Clear(name) if each.argument in clients else Gone(name)
+                for name, each in drains.items()
+            ),
+            *(
+                Finding((name,), _drain_text(left.get(node_id)), node_id)
+                for name, node_id in nodes.drains[:TROUBLES_MAX]
+            ),
         ],
     }
+
+
+def _drain_text(left: str | None) -> str:
+    return "The client is still draining." if left is None else f"Allocations left on the client: {left or 'none'}."
+
+
+def _of_driver(record: Record, client: ListedClient | None) -> Iterator[Judgement]:
+    """Judge a driver with an open record. A restarting client does not report its drivers."""
+    subject, driver = record.subject, record.subject[2]
+    if client is None:
+        yield Gone(subject)
+    elif not client.is_eligible:
+        yield Clear(subject, Ending.REMOVED)
+    elif client.status != "ready":
+        return
+    elif driver in client.unhealthy or any(name == driver for name, _ in client.undetected):
+        yield Finding(subject)
+    elif driver in client.detected:
+        yield Clear(subject)
+    elif client.detected:
+        yield Clear(subject, Ending.TURNED_OFF)
 
 
 def of_storage(plugins: Troubles | None, volumes: Troubles | None, ledger: Ledger) -> Findings:
-    """Return the findings about CSI plugins. If a plugin is gone entirely, only its volumes show the loss."""
-    if plugins is None and volumes is None:
+    """Judge the CSI plugins. If a plugin is gone entirely, only its volumes show the loss."""
+    read = {name: each for name, each in ((_PLUGINS, plugins), (_VOLUMES, volumes)) if each is not None}
+    if not read:
         return {alerts.CSI_UNHEALTHY: None}
     causes: dict[str, list[str]] = {}
     for (plugin, component), count in plugins.counts.items() if plugins else ():
         causes.setdefault(plugin, []).append(f"Unhealthy or missing {component}s: {count}.")
     for (plugin, namespace, volume), count in volumes.counts.items() if volumes else ():
         causes.setdefault(plugin, []).append(f"Unusable volumes: {count}, such as {volume} in namespace {namespace}.")
-    kept = [] if plugins and volumes else ledger.kept(alerts.CSI_UNHEALTHY)
-    return {alerts.CSI_UNHEALTHY: [*kept, *(Finding((plugin,), " ".join(each)) for plugin, each in causes.items())]}
+    records, said = ledger.open(alerts.CSI_UNHEALTHY), list[Judgement]()
+    for plugin in sorted({*causes, *(each[0] for each in records)}):
+        record = records.get((plugin,))
+        unread = set((record.basis.names or (_PLUGINS, _VOLUMES)) if record else ()) - read.keys()
+        bad = {name for name, each in read.items() if each.is_sound.get(plugin) is False}
+        if bad or plugin in causes:
+            basis = Basis(tuple(sorted(bad | unread)))
+            said.append(Finding((plugin,), " ".join(causes.get(plugin, ())), basis=basis))
+        elif not unread:
+            is_listed = any(plugin in each.is_sound for each in read.values())
+            said.append(Clear((plugin,)) if is_listed else Gone((plugin,)))
+    return {alerts.CSI_UNHEALTHY: said}

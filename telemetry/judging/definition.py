@@ -29,6 +29,8 @@ class Alert:
     """Whether it is critical by default. Otherwise it is a warning."""
     skips_group_wait: bool = False
     """Whether Alertmanager sends the alert without `group_wait`."""
+    is_own: bool = False
+    """Whether it is about one `serve` process. Its records are not shared with other processes."""
     names_any_job: bool = False
     """Whether its cause can name a job or volume of any namespace. The web pages show that only to management tokens."""
     fewest_servers: int = 1

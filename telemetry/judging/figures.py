@@ -14,7 +14,10 @@ ROUND_SECONDS = 10.0
 """The interval between two reads of a figure."""
 
 Faults = Mapping[tuple[str, ...], str]
-"""One sentence for each fault, by the values of the alert's `subject` labels. A fault of the region has the key `()`."""
+"""One sentence for each fault, and "" for each subject that is good, by the values of the alert's `subject` labels.
+
+The region has the key `()`. A subject that is left out is unknown, and its alert stays open.
+"""
 
 _Body = TypeVar("_Body")
 
@@ -41,8 +44,9 @@ class _SchedulerAnswer(msgspec.Struct, frozen=True):
 
 
 def _paused(answer: _SchedulerAnswer, _: Mapping[str, float]) -> Faults:
-    is_paused = answer.SchedulerConfig is not None and answer.SchedulerConfig.PauseEvalBroker
-    return {(): "The scheduler configuration has `PauseEvalBroker` set."} if is_paused else {}
+    if answer.SchedulerConfig is None:
+        return {}
+    return {(): "The scheduler configuration has `PauseEvalBroker` set." * answer.SchedulerConfig.PauseEvalBroker}
 
 
 BROKER_PAUSED = Alert("NomadEvalBrokerPaused", hold_seconds=60.0, series=conditions.BROKER_PAUSED)

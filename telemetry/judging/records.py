@@ -1,7 +1,13 @@
-"""A finding is a problem that a judge currently sees. A record is the alert that opens when a finding persists."""
+"""What a judge can say about a subject, and the record of an alert.
+
+A `Finding` says that the subject is bad, and `Clear` says that it is good or was removed on purpose. About a subject
+that the judge does not mention, nothing is known, and its record stays open.
+"""
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from enum import Enum
+from typing import NamedTuple
 
 import msgspec
 
@@ -14,9 +20,45 @@ NAMES_MAX = 9
 """Maximum names in one sentence. VictoriaMetrics and Mimir limit the length of a label."""
 CAUSE_LETTERS_MAX = 500
 AND_MORE = " and more"
+FLAPPING = "The job is flapping."
+EXPIRED = "Expired without a recovery."
+"""These sentences begin a cause. The notification templates look for them."""
 
 Subject = tuple[str, ...]
 """The values of an alert's `subject` labels."""
+
+
+class Ending(Enum):
+    """Why a record ended. The value is stored, and shown to people."""
+
+    RECOVERED = "recovered"
+    STOPPED = "stopped"
+    PURGED = "purged"
+    SCALED_TO_ZERO = "scaled to zero"
+    TURNED_OFF = "turned off"
+    REMOVED = "removed"
+    REPLACED = "replaced"
+    EXPIRED = "expired"
+
+
+class Basis(msgspec.Struct, frozen=True, omit_defaults=True):
+    """What a finding rests on. The record stores it, so that any process knows which evidence can end the record."""
+
+    names: tuple[str, ...] = ()
+    """The things that must be seen working again, such as services or node IDs."""
+    index: int = 0
+    """The Raft index of the job version that has the fault."""
+    at: float = 0.0
+    """When the fault last happened, if it is an event such as a failed run."""
+    expires_at: float = 0.0
+    """Set if the subject may be unable to recover."""
+    may_vanish: bool = False
+    """Whether Nomad may remove the job by itself, so that its absence proves no purge."""
+    covers: tuple[str, ...] = ()
+    """The other faults of the job that this record reports. They open no record of their own."""
+
+
+NO_BASIS = Basis()
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,15 +76,30 @@ class Finding:
     wait_seconds: float = 0.0
     """How long it must last in addition to the alert's `for`."""
     may_open: bool = True
-    """False if the evidence is enough only to keep an open record."""
+    """False for a suspicion. It runs the `for` timer and keeps a record from ending, but does not confirm the record."""
     zone: str = ""
     """The datacenter of an agent, for routes and silences."""
     jobs: Collection[Subject] = ()
     """The jobs that had allocations on the affected clients."""
+    basis: Basis = NO_BASIS
 
 
-Findings = Mapping[Alert, Sequence[Finding] | None]
-"""Everything that is wrong, by alert. An alert that cannot be judged has None, and its records stay as they are."""
+class Clear(NamedTuple):
+    """Evidence that a subject works again, or that a person ended its alert. Nothing else resolves a record."""
+
+    subject: Subject = ()
+    ending: Ending = Ending.RECOVERED
+
+
+class Gone(NamedTuple):
+    """Nomad does not list the subject, and no person is known to have removed it. Its record expires."""
+
+    subject: Subject = ()
+
+
+Judgement = Finding | Clear | Gone
+Findings = Mapping[Alert, Sequence[Judgement] | None]
+"""What one evaluation says, by alert. An alert that cannot be judged at all has None, and its fall-back takes over."""
 
 
 class Shared(msgspec.Struct, frozen=True):
@@ -67,7 +124,7 @@ class Shared(msgspec.Struct, frozen=True):
 class Record(msgspec.Struct, frozen=True, omit_defaults=True):
     """A stored alert.
 
-    Only *ended_at* may change. If a label changed, Alertmanager would report the alert as resolved.
+    The fields that become an alert's labels never change, because Alertmanager would report the alert as resolved.
     """
 
     alert: str
@@ -86,6 +143,12 @@ class Record(msgspec.Struct, frozen=True, omit_defaults=True):
     about: str = ""
     """The title of its incident. Alertmanager's default templates print it, because routes group by it."""
     shared: Shared | None = None
+    ending: Ending | None = None
+    """None while it is open, and in the ended records of release 0.3.0."""
+    basis: Basis = NO_BASIS
+    unknown_since: float = 0.0
+    """When the judges stopped confirming it; 0 while they confirm it."""
+    is_flapping: bool = False
 
     @property
     def job(self) -> Subject:
@@ -102,7 +165,9 @@ class Record(msgspec.Struct, frozen=True, omit_defaults=True):
         """The values of the labels of `outrider_alert`."""
         named = {"zone": self.zone} | dict(zip(BY_NAME[self.alert].subject, self.subject, strict=True))
         subject = (named.get(name, "") for name in SUBJECTS)
-        cause = f"{self.cause}\t{self.shared.jobs}" if self.shared else self.cause
+        # The cause is no label of the alert, so it may change. The "resolved" notification carries the last one.
+        cause = f"{EXPIRED} {self.cause}"[:CAUSE_LETTERS_MAX] if self.ending is Ending.EXPIRED else self.cause
+        cause = f"{cause}\t{self.shared.jobs}" if self.shared else cause
         return (self.alert, *subject, self.incident, self.together, *self.owner, cause, self.argument, self.about)
 
 
@@ -111,3 +176,9 @@ def listed(names: Iterable[str]) -> str:
     ordered = sorted(names)
     more = f" and {len(ordered) - NAMES_MAX} more" if len(ordered) > NAMES_MAX else ""
     return ", ".join(ordered[:NAMES_MAX]) + more
+
+
+def duration(seconds: float) -> str:
+    """Return a duration in words, rounded down."""
+    size, unit = (3_600, "hours") if seconds >= 7_200 else (60, "minutes") if seconds >= 120 else (1, "s")
+    return f"{int(seconds // size)} {unit}"

@@ -13,8 +13,9 @@ import msgspec
 from msgspec.structs import replace
 
 from telemetry.judging import alerts
+from telemetry.judging.definition import Alert
 from telemetry.judging.ledger import Ledger
-from telemetry.judging.records import Finding, Findings, listed
+from telemetry.judging.records import Basis, Clear, Ending, Finding, Findings, Judgement, listed
 from telemetry.nomad.bodies import Autopilot, OwnView
 
 REFUSED_SECONDS = 2.0
@@ -29,7 +30,7 @@ FORMING_SECONDS = 120.0
 The process may have started before the servers. The fall-back pages sooner.
 """
 STARTING_SECONDS = 15.0
-"""Time to read every server twice after startup. Until then, a missing finding does not resolve a stored record."""
+"""Time to read every server twice after startup. Until then, the answers clear no warning."""
 LEFT_SECONDS = 20.0
 """A server that Raft drops this soon after its last answer has left on purpose. Autopilot drops a dead one after 37 s."""
 JOINING_SECONDS = 90.0
@@ -39,6 +40,7 @@ _VIEW_SECONDS = 5.0
 """Default interval between reads of a server's Raft state. A second leader can go unnoticed for this long."""
 _SMALL = 2
 _WARNINGS = (alerts.AT_RISK, alerts.SHRUNK, alerts.SERVER_DOWN, alerts.SERVER_UNHEALTHY)
+_AUTOPILOT, _RAFT = "autopilot", "raft"
 _STATES = {"nonvoter": "has no vote", "failed": "is marked as failed in gossip", "unhealthy": "is unhealthy"}
 
 
@@ -68,6 +70,8 @@ class Evidence:
     voters: int = 0
     leaders: tuple[str, ...] = ()
     autopilot: Autopilot | None = None
+    unviewed: tuple[str, ...] = ()
+    """The servers whose Raft state could not be read."""
 
 
 class KnownServer(msgspec.Struct, frozen=True):
@@ -118,16 +122,17 @@ class Tally:
 class Servers:
     """The judge of a region's servers. *tally* and *tolerated* come from the last evaluation."""
 
-    def __init__(self, ledger: Ledger, known: Mapping[str, KnownServer] | None = None) -> None:
+    def __init__(self, ledger: Ledger, known: Mapping[str, KnownServer] | None = None, term: int = 0) -> None:
         self.known = dict(known or {})
         self.tally = Tally()
         self.tolerated: int | None = None
-        self.term = 0
+        self.term = term
         """The Raft term of the last leader; 0 before one was seen."""
         self._ledger = ledger
         self._started_at = math.inf
         self._has_seen_leader = False
         self._voters = 0
+        self._led: dict[str, int] = {}
         self._answered_at: dict[str, float] = {}
         self._last_gone: set[str] = set()
         self._committed = 0
@@ -141,7 +146,9 @@ class Servers:
         self.known[name] = KnownServer(own.member, own.datacenter)
         (self._empty.discard if own.term else self._empty.add)(name)
         if own.leads:
-            self._committed, self.term = own.commit_index, max(self.term, own.term)
+            # The term of a rebuilt cluster is lower, and a deposed leader can keep reporting its old term.
+            self._committed, self.term = own.commit_index, self.term if self._led.get(name) == own.term else own.term
+        self._led[name] = own.term if own.leads else 0
         (self._stuck.add if self._behind_at.get(name) == own.applied_index else self._stuck.discard)(name)
         self._behind_at[name] = own.applied_index if own.applied_index < self._committed else None
 
@@ -160,7 +167,7 @@ class Servers:
         self._started_at = min(self._started_at, now)
         found = {**self._two_leaders(evidence), **self._warnings(evidence, now)}
         if now - self._started_at < STARTING_SECONDS:
-            found |= {alert: [*self._ledger.kept(alert), *each] for alert, each in found.items() if each is not None}
+            found = {alert: said and [e for e in said if isinstance(e, Finding)] for alert, said in found.items()}
         self._ledger.judge({**self._leader(), **found}, now)
 
     def dark_zones(self) -> dict[str, list[str]]:
@@ -181,10 +188,10 @@ class Servers:
         tally, ledger = self.tally, self._ledger
         if tally.is_leaderless is None:
             is_alive = tally.having(Answer.DENIED) and tally.has_quorum_without(tally.gone)
-            return {alerts.QUORUM_LOST: ledger.kept(alerts.QUORUM_LOST) if is_alive else None, alerts.NO_LEADER: None}
+            return {alerts.QUORUM_LOST: [] if is_alive else None, alerts.NO_LEADER: None}
         if not tally.is_leaderless:
             self._has_seen_leader = True
-            return {alerts.QUORUM_LOST: [], alerts.NO_LEADER: []}
+            return {alerts.QUORUM_LOST: [Clear()], alerts.NO_LEADER: [Clear()]}
         if self._has_seen_leader and tally.expected > _SMALL:
             lost = FAILOVER_SECONDS if tally.has_quorum_without(tally.having(Answer.REFUSED)) else REFUSED_SECONDS
             leaderless = ledger.thresholds.number(alerts.NO_LEADER, "contact")
@@ -204,8 +211,8 @@ class Servers:
         if not evidence.leaders or len(evidence.servers) < self.tally.expected:
             return {alerts.TWO_LEADERS: None}
         # An unresponsive server may still act as leader.
-        is_hidden = self.tally.having(Answer.SILENT, Answer.DENIED, Answer.UNCLEAR)
-        return {alerts.TWO_LEADERS: self._ledger.kept(alerts.TWO_LEADERS) if is_hidden else []}
+        is_hidden = self.tally.having(Answer.SILENT, Answer.DENIED, Answer.UNCLEAR) | set(evidence.unviewed)
+        return {alerts.TWO_LEADERS: [] if is_hidden - self.tally.having(Answer.REFUSED) else [Clear()]}
 
     def _tolerated(self, evidence: Evidence) -> int:
         """Return how many more servers may fail. A refused connection overrides autopilot, which lags by up to 66 s."""
@@ -225,7 +232,7 @@ class Servers:
             # The page already covers these servers. A warning opened during the page could be sent after the page
             # resolves.
             is_unknown = tally.is_leaderless is None and not tally.having(Answer.DENIED)
-            return {alert: None if is_unknown else self._ledger.kept(alert) for alert in _WARNINGS}
+            return {alert: None if is_unknown else [] for alert in _WARNINGS}
         # Autopilot may report a server as healthy although the server does not respond to our probes. Either the server
         # hangs, or only this process cannot reach it.
         is_disputed = pilot is not None and (pilot.voters_healthy or 0) > tally.size - len(tally.gone)
@@ -234,15 +241,33 @@ class Servers:
         is_short = not tally.gone and self.tolerated < (tally.expected - 1) // 2
         is_unhealthy = tally.expected > 1 and (is_short or (pilot is not None and not pilot.healthy))
         is_shrunk = tally.expected > _SMALL and voters // 2 < tally.expected // 2
-        shrunk = [Finding((), f"Raft has {voters} of {tally.expected} voters. {cause}")] if is_shrunk else []
+        shrunk = [Finding((), f"Raft has {voters} of {tally.expected} voters. {cause}") if is_shrunk else Clear()]
+        unhealthy = [Finding((), cause, basis=self._basis(evidence))]
+        is_whole = pilot is not None and pilot.voters_healthy is not None
+        cleared = self._cleared(alerts.SERVER_UNHEALTHY, evidence) if is_whole else []
         return {
             alerts.AT_RISK: None if disputed and self.tolerated else self._at_risk(evidence, cause, now),
             alerts.SHRUNK: shrunk if voters else None,
             alerts.SERVER_DOWN: self._down(pilot, disputed, now) if len(tally.answers) >= tally.expected else None,
-            alerts.SERVER_UNHEALTHY: [Finding((), cause)] if is_unhealthy else None if pilot is None else [],
+            alerts.SERVER_UNHEALTHY: unhealthy if is_unhealthy else None if pilot is None else cleared,
         }
 
-    def _at_risk(self, evidence: Evidence, cause: str, now: float) -> list[Finding]:
+    def _basis(self, evidence: Evidence) -> Basis:
+        """Return the sources that show a fault which the leader probes do not show."""
+        is_unexplained = not self.tally.having(Answer.NO_LEADER, Answer.REFUSED, Answer.SILENT) and not self._stuck
+        is_stuck = bool(self._stuck & self.tally.answers.keys())
+        return Basis((_AUTOPILOT,) * (is_unexplained and evidence.autopilot is not None) + (_RAFT,) * is_stuck)
+
+    def _cleared(self, alert: Alert, evidence: Evidence) -> list[Judgement]:
+        """Clear *alert* if the sources that showed its fault have been read, and every missing server is accounted for."""
+        record, pilot = self._ledger.open(alert).get(()), evidence.autopilot
+        needed, has_pilot = record.basis.names if record else (), pilot is not None and pilot.voters_healthy is not None
+        is_unread = (_AUTOPILOT in needed and not has_pilot) or (
+            _RAFT in needed and self.tally.having(Answer.LEADER).intersection(evidence.unviewed)
+        )
+        return [] if is_unread or (self.tally.having(Answer.UNCLEAR) and not has_pilot) else [Clear()]
+
+    def _at_risk(self, evidence: Evidence, cause: str, now: float) -> list[Judgement]:
         gone = self.tally.gone
         if gone and gone.isdisjoint(self._last_gone):
             self._ledger.restart_wait(alerts.AT_RISK)  # A rolling restart has reached the next server.
@@ -250,20 +275,27 @@ class Servers:
         if self.tally.having(Answer.REFUSED) or self._empty & self.tally.answers.keys():
             self._restarted_at = now
         if self.tolerated or self.tally.expected <= _SMALL:
-            return []
+            return self._cleared(alerts.AT_RISK, evidence)
         # A large region tolerates a failure again when autopilot has removed its dead servers.
         is_large = (evidence.voters or self.tally.expected) > _SMALL + 1
         removal = self._ledger.thresholds.number(alerts.AT_RISK, "removal") if is_large else 0.0
         is_joining = not gone and now - self._restarted_at < alerts.AT_RISK.hold_seconds + JOINING_SECONDS
-        return [Finding((), cause, wait_seconds=JOINING_SECONDS if is_joining else removal)]
+        return [
+            Finding((), cause, wait_seconds=JOINING_SECONDS if is_joining else removal, basis=self._basis(evidence))
+        ]
 
-    def _down(self, pilot: Autopilot | None, disputed: set[str], now: float) -> list[Finding]:
+    def _down(self, pilot: Autopilot | None, disputed: set[str], now: float) -> list[Judgement]:
         members = {name for name, _, _ in pilot.members} if pilot else set()
         for name in self.tally.gone & self.known.keys() & self._answered_at.keys():
             if members and self.known[name].member not in members and now - self._answered_at[name] < LEFT_SECONDS:
                 self.known[name] = replace(self.known[name], has_left=True)
         down, zones = self.tally.gone - disputed, {name: each.zone for name, each in self.known.items()}
-        return [
+        ends = dict.fromkeys(self.tally.having(Answer.LEADER, Answer.NO_LEADER, Answer.DENIED), Ending.RECOVERED)
+        ends |= {name: Ending.REMOVED for name, each in self.known.items() if each.has_left}
+        ends |= {
+            name: Ending.REMOVED for (name,) in self._ledger.open(alerts.SERVER_DOWN) if name not in self.tally.answers
+        }
+        found = [
             Finding(
                 (name,),
                 f"The server {self.tally.answers[name].value}.",
@@ -273,6 +305,7 @@ class Servers:
             for name in self.tally.gone | self.tally.having(Answer.UNCLEAR)
             if name not in self.known or not self.known[name].has_left
         ]
+        return [*(Clear((name,), ending) for name, ending in ends.items()), *found]
 
     def _troubles(self, pilot: Autopilot | None) -> str:
         """Return a sentence for each server that is in trouble."""

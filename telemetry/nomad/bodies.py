@@ -9,7 +9,7 @@ import math
 import re
 from collections import Counter
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from sys import intern
 from typing import Annotated, Any, NamedTuple, TypeVar
 
@@ -35,7 +35,8 @@ VERSION_LETTERS_MAX = 64
 NAME_LETTERS_MAX = 253
 """Maximum length of a client's name label. It equals the longest valid host name."""
 
-_GONE = frozenset({"down", "disconnected"})
+GONE = frozenset({"down", "disconnected"})
+"""The statuses of a lost client."""
 _COUNTED = Annotated[int, msgspec.Meta(ge=0)]
 _DURATION = re.compile(r"(?:\d+(?:\.\d+)?(?:h|ms|m|s|us|µs|μs|ns))+\Z")
 _DURATION_PART = re.compile(r"(\d+(?:\.\d+)?)(h|ms|m|s|us|µs|μs|ns)")
@@ -111,13 +112,16 @@ class ListedClient(NamedTuple):
     detected: tuple[str, ...] = ()
     undetected: tuple[tuple[str, str], ...] = ()
     """Name and message of each undetected driver that is not disabled. `detected` holds only names."""
+    unhealthy: tuple[str, ...] = ()
+    """The detected drivers that are unhealthy."""
+    is_eligible: bool = True
 
 
 @dataclass(frozen=True, slots=True)
 class NodeCounts:
     """Client counts for every (status, eligibility) pair, and the number of draining clients.
 
-    *in_service* excludes clients that went down while ineligible or were replaced by a client of the same name. *down*
+    *in_service* excludes clients that went down while ineligible or were replaced by a newer client of the same name. *down*
     has the name and ID of in-service clients that are down or disconnected. *ready* has the sorted IDs of ready
     clients.
     """
@@ -141,6 +145,9 @@ class Troubles:
     """Counts of unhealthy items, keyed by the labels of their series. Healthy items have no entry."""
 
     counts: Mapping[tuple[str, ...], int]
+    """At most `TROUBLES_MAX` plugins."""
+    is_sound: Mapping[str, bool] = field(default_factory=dict)
+    """For every plugin in the response, whether it has no unhealthy item."""
 
 
 def leader_address(body: Any) -> str:
@@ -197,10 +204,10 @@ def node_counts(items: Iterable[Any]) -> NodeCounts:
         counts[_known(node.Status, NODE_STATUSES), _known(node.SchedulingEligibility, ELIGIBILITIES)] += 1
         draining += node.Drain
     zeros = dict.fromkeys(((status, word) for status in NODE_STATUSES for word in ELIGIBILITIES), 0)
-    alive = [node for node in nodes if node.Status not in _GONE]
-    newest = {node.Name: node for node in sorted(nodes, key=lambda node: (node.Status not in _GONE, node.CreateIndex))}
+    alive = [node for node in nodes if node.Status not in GONE]
+    newest = {node.Name: node for node in sorted(nodes, key=lambda node: (node.CreateIndex, node.Status not in GONE))}
     down = frozenset(
-        node.client for node in newest.values() if node.Status in _GONE and node.SchedulingEligibility != "ineligible"
+        node.client for node in newest.values() if node.Status in GONE and node.SchedulingEligibility != "ineligible"
     )
     ready = tuple(sorted(node.ID for node in alive if node.Status == "ready"))
     return NodeCounts(
@@ -263,14 +270,16 @@ def statuses(items: Iterable[Any], known: tuple[str, ...]) -> dict[str, int]:
 def plugins_missing(items: Iterable[Any]) -> Troubles:
     """Return how many controllers and nodes are expected and not healthy, by (plugin, component)."""
     missing: dict[tuple[str, ...], int] = {}
+    is_sound = {}
     for plugin in sorted((typed(item, _Plugin) for item in items), key=lambda plugin: plugin.ID):
         short = {
             (plugin.ID, "controller"): plugin.ControllersExpected - plugin.ControllersHealthy,
             (plugin.ID, "node"): plugin.NodesExpected - plugin.NodesHealthy,
         }
-        if max(short.values()) > 0 and len({name for name, _ in missing}) < TROUBLES_MAX:
+        is_sound[plugin.ID] = max(short.values()) <= 0
+        if not is_sound[plugin.ID] and len({name for name, _ in missing}) < TROUBLES_MAX:
             missing |= {labels: count for labels, count in short.items() if count > 0}
-    return Troubles(missing)
+    return Troubles(missing, is_sound)
 
 
 def volumes_unschedulable(items: Iterable[Any]) -> Troubles:
@@ -282,11 +291,12 @@ def volumes_unschedulable(items: Iterable[Any]) -> Troubles:
     counts: Counter[str] = Counter()
     for item in items:
         volume = typed(item, _Volume)
+        counts[volume.PluginID] += not volume.Schedulable
         if not volume.Schedulable:
             name = volume.Namespace, volume.ID
-            counts[volume.PluginID] += 1
             first[volume.PluginID] = min(name, first.get(volume.PluginID, name))
-    return Troubles({(plugin, *first[plugin]): counts[plugin] for plugin in sorted(first)[:TROUBLES_MAX]})
+    named: dict[tuple[str, ...], int] = {(each, *first[each]): counts[each] for each in sorted(first)[:TROUBLES_MAX]}
+    return Troubles(named, {plugin: not count for plugin, count in counts.items()})
 
 
 def counted(body: Any) -> int:
@@ -498,9 +508,10 @@ class Node(msgspec.Struct, frozen=True):
             if not each.Detected and each.HealthDescription != "disabled"
         )
         detected = tuple(name for name, each in drivers.items() if each.Detected)
-        return ListedClient(
-            *self.client, self.Address, zone, self.NodePool, self.Status, self.takes_work, detected, undetected
-        )
+        unhealthy = tuple(name for name in detected if not drivers[name].Healthy)
+        is_eligible = self.SchedulingEligibility != "ineligible"
+        listed = ListedClient(*self.client, self.Address, zone, self.NodePool, self.Status, self.takes_work)
+        return listed._replace(detected=detected, undetected=undetected, unhealthy=unhealthy, is_eligible=is_eligible)
 
     @property
     def client(self) -> Client:

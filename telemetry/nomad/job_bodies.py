@@ -61,6 +61,7 @@ class AllocationHealth(msgspec.Struct, frozen=True):
 
     Healthy: bool | None = None
     Timestamp: datetime | None = None
+    Canary: bool = False
 
 
 class Reschedules(msgspec.Struct, frozen=True):
@@ -169,6 +170,13 @@ class Service(msgspec.Struct, frozen=True):
     Name: str
     Provider: str = ""
     Checks: list[Check] | None = None
+    Tags: list[str] | None = None
+    """Kept only beside `CanaryTags`, because tags can take more memory than the rest of a job."""
+    CanaryTags: list[str] | None = None
+
+    def __post_init__(self) -> None:
+        if self.Tags is not None and not self.CanaryTags:
+            msgspec.structs.force_setattr(self, "Tags", None)
 
     @property
     def provider(self) -> str:
@@ -207,6 +215,12 @@ class Task(msgspec.Struct, frozen=True):
     Templates: list[Template] | None = None
 
 
+class Disconnection(msgspec.Struct, frozen=True):
+    """The `disconnect` block of a group."""
+
+    LostAfter: int = 0
+
+
 class TaskGroup(msgspec.Struct, frozen=True):
     """A group of a job."""
 
@@ -217,6 +231,24 @@ class TaskGroup(msgspec.Struct, frozen=True):
     Services: list[Service] | None = None
     Update: Strategy | None = None
     Migrate: Strategy | None = None
+    Disconnect: Disconnection | None = None
+    MaxClientDisconnect: int | None = None
+
+    @property
+    def may_disconnect(self) -> bool:
+        """Whether Nomad marks the allocations of a silent client as unknown, not as lost."""
+        return bool(self.MaxClientDisconnect or (self.Disconnect is not None and self.Disconnect.LostAfter))
+
+    @property
+    def main_services(self) -> tuple[Service, ...]:
+        """The services that are registered while the main tasks run."""
+        of_tasks = (each for task in self.Tasks or () if task.Lifecycle is None for each in task.Services or ())
+        return (*(self.Services or ()), *of_tasks)
+
+    @property
+    def hides_canaries(self) -> bool:
+        """Whether a canary lacks a tag by which users may find a service."""
+        return any(each.CanaryTags and set(each.Tags or ()) - set(each.CanaryTags) for each in self.main_services)
 
     @property
     def roles(self) -> dict[str, Role]:
@@ -236,8 +268,7 @@ class TaskGroup(msgspec.Struct, frozen=True):
     @property
     def registrations(self) -> int:
         """The minimum number of Nomad catalog entries per allocation while its main tasks run."""
-        of_tasks = (each for task in self.Tasks or () if task.Lifecycle is None for each in task.Services or ())
-        return len({each.Name for each in (*(self.Services or ()), *of_tasks) if each.provider == "nomad"})
+        return len({each.Name for each in self.main_services if each.provider == "nomad"})
 
     @property
     def is_deployed(self) -> bool:
@@ -342,9 +373,11 @@ class GroupSummary(msgspec.Struct, frozen=True):
 
 
 class ChildrenSummary(msgspec.Struct, frozen=True):
-    """How many children of a job ever ended."""
+    """How many children of a job are in each state. `Dead` includes those that Nomad has collected."""
 
     Dead: int = 0
+    Running: int = 0
+    Pending: int = 0
 
 
 class Summaries(msgspec.Struct, frozen=True):

@@ -1,7 +1,7 @@
 """Gathers evidence for the cause of a recent failure. It reads only after a failure, and never reads variable values."""
 
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from typing import TypeVar
@@ -92,6 +92,10 @@ class _Asking:
 class LossReader(_Asking):
     """Finds the jobs of each lost client, and asks whether its agent still runs."""
 
+    def __init__(self, settings: ExporterSettings, reading: Reading) -> None:
+        super().__init__(settings, reading)
+        self._cordoned: Mapping[str, float] = {}
+
     def step(self) -> float:
         """Investigate newly lost clients."""
         board = self._reading.board
@@ -109,6 +113,9 @@ class LossReader(_Asking):
             jobs = frozenset(board.workload.jobs_on({*new, *silent}, since) if board.workload else ())
             visits |= {node: Visit(lost[node].since, jobs, asked.result().get(node)) for node in new}
         board.signs.visits = visits
+        cordoned = board.signs.cordoned
+        if board.workload is not None and cordoned != self._cordoned:
+            self._cordoned, board.signs.occupied = cordoned, board.workload.occupied(cordoned) if cordoned else ()
         return _VISIT_SECONDS
 
     def _silent(self) -> set[str]:

@@ -162,6 +162,7 @@ class CatalogReader:
         self._apis = Sessions(settings, settings.timeout_seconds, reading.clock)
         self._rota: Rota[JobKey] = Rota()
         self._failed: set[JobKey] = set()
+        self._read: set[JobKey] = set()
 
     def close(self) -> None:
         """Close the connections."""
@@ -172,11 +173,12 @@ class CatalogReader:
         board, clock = self._reading.board, self._reading.clock
         workload, api = board.workload, next(map(self._apis.get, board.candidates()), None)
         if workload is None or api is None or board.sight.blindness(clock.wall()):
-            board.sight.catalog_unread = {}
+            board.sight.catalog_unread, board.sight.is_catalog_read = {}, False
             return TICK_SECONDS
         keys, urgent = workload.registering()
         self._failed.intersection_update(keys)
-        due = self._rota.due(keys, (), CATALOG_SECONDS, clock.monotonic())
+        self._read.intersection_update(keys)
+        due = self._rota.due(keys, urgent, CATALOG_SECONDS, clock.monotonic())
         # Jobs with a missing entry go first, so that even in a long round they are read again before a warning fires.
         first = [key for key in due if key in urgent][: 4 * CATALOG_READS]
         # A failed read ends this step, so jobs whose last read failed go last.
@@ -193,9 +195,11 @@ class CatalogReader:
                 self._failed.add(key)
                 break
             self._failed.discard(key)
+            self._read.add(key)
             if found is not None:
                 workload.registered(key, found, clock.wall())
         board.sight.catalog_unread = Counter(key[0] for key in self._failed)
+        board.sight.is_catalog_read = len(self._read | self._failed) == len(keys)
         return ROUND_SECONDS_MAX
 
 
@@ -207,6 +211,7 @@ class ConsulChecksReader:
     def __init__(self, settings: ConsulSettings, reading: Reading) -> None:
         self._reading = reading
         self._checks = ConsulChecks(settings)
+        reading.board.sight.awaits_consul = True
 
     def close(self) -> None:
         """Close the connection."""
@@ -230,4 +235,5 @@ class ConsulChecksReader:
         # A check fails when Nomad stops its allocation, so use results only while the allocation data is current.
         if not self._reading.is_over and board.sight.is_confirmed(clock.wall()):
             board.workload.checked_in_consul(results, clock.wall())
+            board.sight.awaits_consul = False
         return CONSUL_SECONDS

@@ -3,7 +3,6 @@
 Source: each condition was reproduced on Nomad 1.11.3.
 """
 
-from collections.abc import Callable, Iterator
 from functools import partial
 from http import HTTPStatus
 from typing import Any
@@ -14,7 +13,7 @@ from telemetry.catalogue import conditions
 from telemetry.exporting.polling.readers import Reading, Sessions
 from telemetry.exporting.state.settings import LEADERLESS_POLL_SECONDS, LIST_TIMEOUT_SECONDS, ExporterSettings
 from telemetry.judging.figures import FIGURES, ROUND_SECONDS, Figure
-from telemetry.judging.records import Finding
+from telemetry.judging.records import Clear, Finding
 from telemetry.metrics.registry import Sampled
 from telemetry.nomad.bodies import Client
 from telemetry.nomad.job_bodies import Allocation
@@ -28,8 +27,6 @@ DRAINS_MAX = 10
 NAMES_MAX = 5
 LETTERS_MAX = 100
 """Maximum length of an allocation's name."""
-
-_Ask = Callable[[], Iterator[Sampled]]
 
 
 class ConditionsReader:
@@ -51,7 +48,7 @@ class ConditionsReader:
 
     def step(self) -> float:
         """Read each condition once."""
-        board = self._reading.board
+        reading, board = self._reading, self._reading.board
         names = [name for name in board.candidates() if name in self._apis]
         # A server without a leader may have just started, with an old or empty state.
         if not names or not board.knows_leader():
@@ -59,11 +56,12 @@ class ConditionsReader:
         for figure in FIGURES:
             self._read_figure(names[0], figure)
         for name in names:
-            self._read(name, Source.KEYRING, f"keyring {name}", partial(_keyring, name, self._apis[name]))
+            is_broken = reading.read(name, Source.KEYRING, partial(_is_keyring_broken, self._apis[name]))
+            if not isinstance(is_broken, Exception) and not reading.is_over:
+                board.keyring_read(name, reading.clock.monotonic() + KEPT_SECONDS, is_broken=is_broken)
         if (now := self._reading.clock.monotonic()) >= self._drains_due:
             self._drains_due = now + self._settings.list_seconds
-            ask = partial(_drains, board.draining()[:DRAINS_MAX], self._list_apis[names[0]])
-            self._read(names[0], Source.DRAINS, "drains", ask, self._settings.list_seconds)
+            self._read_drains(names[0])
         return ROUND_SECONDS
 
     def _read_figure(self, server: str, figure: Figure[Any]) -> None:
@@ -73,36 +71,43 @@ class ConditionsReader:
             return
         faults = figure.faults(body, {name: self._settings.thresholds.number(alert, name) for name in alert.numbers})
         until = reading.clock.monotonic() + KEPT_SECONDS
-        reading.board.report(alert, [Finding(*each) for each in faults.items()], until)
+        reading.board.report(alert, [Finding(*each) if each[1] else Clear(each[0]) for each in faults.items()], until)
         if alert.series is not None:
-            reading.board.show(alert.name, [Sampled(alert.series, float(len(faults)))], until)
+            reading.board.show(alert.name, [Sampled(alert.series, float(sum(map(bool, faults.values()))))], until)
 
-    def _read(self, server: str, source: Source, topic: str, ask: _Ask, pause: float = 0.0) -> None:
-        found = self._reading.read(server, source, lambda: list(ask()))
-        if not isinstance(found, Exception) and not self._reading.is_over:
-            self._reading.board.show(topic, found, until=self._reading.clock.monotonic() + pause + KEPT_SECONDS)
+    def _read_drains(self, server: str) -> None:
+        reading, api = self._reading, self._list_apis[server]
+        clients = reading.board.draining()[:DRAINS_MAX]
+        left = reading.read(server, Source.DRAINS, lambda: {each: _left_on(each, api) for each in clients})
+        if isinstance(left, Exception) or reading.is_over:
+            return
+        reading.board.left_on_drains = {client.node_id: _named(names) for client, names in left.items()}
+        samples = [
+            Sampled(conditions.DRAIN_ALLOCATIONS, float(len(names)), (*each, _named(names)))
+            for each, names in left.items()
+        ]
+        reading.board.show("drains", samples, reading.clock.monotonic() + self._settings.list_seconds + KEPT_SECONDS)
 
 
-def _keyring(server: str, api: NomadApi) -> Iterator[Sampled]:
+def _is_keyring_broken(api: NomadApi) -> bool:
     """Check the keyring. A server answers a stale read locally, and needs decrypted root keys to derive public keys."""
     try:
         api.get(Source.KEYRING.path, stale=True)
     except ApiError as error:
         if error.status != HTTPStatus.INTERNAL_SERVER_ERROR or "no such key" not in error.body:
             raise
-        yield Sampled(conditions.KEYRING_BROKEN, 1.0, (server,))
-    else:
-        yield Sampled(conditions.KEYRING_BROKEN, 0.0, (server,))
+        return True
+    return False
 
 
-def _drains(clients: tuple[Client, ...], api: NomadApi) -> Iterator[Sampled]:
-    for client in clients:
-        path = Source.DRAINS.path.replace("ID", quote(client.node_id, safe=""))
-        listed = read(api, path, list[Allocation], {"namespace": "*"})
-        left = sorted(
-            f"{each.Name[:LETTERS_MAX]} (ID {each.ID[:8]}, namespace {each.Namespace})"
-            for each in listed
-            if each.ClientStatus in {"pending", "running"}
-        )
-        more = f" and {len(left) - NAMES_MAX} more" if len(left) > NAMES_MAX else ""
-        yield Sampled(conditions.DRAIN_ALLOCATIONS, float(len(left)), (*client, ", ".join(left[:NAMES_MAX]) + more))
+def _left_on(client: Client, api: NomadApi) -> list[str]:
+    path = Source.DRAINS.path.replace("ID", quote(client.node_id, safe=""))
+    return sorted(
+        f"{each.Name[:LETTERS_MAX]} (ID {each.ID[:8]}, namespace {each.Namespace})"
+        for each in read(api, path, list[Allocation], {"namespace": "*"})
+        if each.ClientStatus in {"pending", "running"}
+    )
+
+
+def _named(names: list[str]) -> str:
+    return ", ".join(names[:NAMES_MAX]) + (f" and {len(names) - NAMES_MAX} more" if len(names) > NAMES_MAX else "")

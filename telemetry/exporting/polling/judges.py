@@ -35,9 +35,12 @@ class JobsJudge(ClusterJudge):
     def step(self) -> float:
         """Evaluate the job alerts once."""
         board, clock = self._reading.board, self._reading.clock
-        if board.workload is None or not self._reading.region_clock.is_set:
+        if not self._reading.region_clock.is_set:
             return CLUSTER_SECONDS
         began = clock.monotonic()
+        board.judge_sight(clock.wall())
+        if board.workload is None:
+            return CLUSTER_SECONDS
         due_at = board.workload.judge(clock.wall(), board.sight, board.signs)
         took = clock.monotonic() - began
         return min(max(JOBS_SECONDS, took / JOBS_SHARE), max(due_at - clock.wall(), took), JOBS_SECONDS_MAX)

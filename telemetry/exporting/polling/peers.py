@@ -15,6 +15,7 @@ from telemetry.catalogue.exporter import PEER_UNREACHABLE
 from telemetry.exporting.polling.readers import Reading
 from telemetry.exporting.state.board import Board
 from telemetry.exporting.state.memory import Memory, decoded, encoded
+from telemetry.exporting.state.merging import merged
 from telemetry.exporting.state.settings import ExporterSettings
 from telemetry.metrics.registry import Sampled
 from telemetry.scrape.endpoint import query_of
@@ -30,30 +31,19 @@ TIMEOUT_SECONDS = 1.0
 """Short, because at startup a process also queries its own address, which does not respond yet."""
 
 
-def state_for_peer(board: Board, query: Mapping[str, str], now: float) -> bytes:
-    """Return the body of `/state`: the whole memory, or with `only=records` the current records."""
+def state_for_peer(board: Board, query: Mapping[str, str]) -> bytes:
+    """Return the body of `/state`: the whole memory, or with `only=records` the records."""
     if query.get("only") == "records":
-        return encoded(Memory(board.ledger.current(now), started_at=board.started_at))
+        return encoded(Memory(board.ledger.records(), started_at=board.started_at))
     return encoded(board.memory())
 
 
 def with_peers(settings: ExporterSettings) -> Memory:
-    """Return the initial memory. State from running peers overrides the state file."""
+    """Return the initial memory: the state file, and what the running peers know."""
     memory = settings.memory or Memory()
     for url in settings.peers:
         with suppress(ValueError):  # `PeerReader` reports it
-            theirs = _read(url)
-            groups = {each.key: each for each in (*memory.groups, *theirs.groups)}
-            subjects = {(each.alert, each.subject) for each in theirs.records}
-            memory = Memory(
-                [*(each for each in memory.records if (each.alert, each.subject) not in subjects), *theirs.records],
-                list(groups.values()),
-                memory.servers | theirs.servers,
-                memory.clients | theirs.clients,
-                theirs.client_addresses or memory.client_addresses,
-                vanished=theirs.vanished or memory.vanished,
-                drivers=memory.drivers | theirs.drivers,
-            )
+            memory = merged(memory, _read(url))
     return memory
 
 

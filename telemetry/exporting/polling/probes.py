@@ -22,6 +22,8 @@ PROBE_SECONDS = 1.0
 _DENIALS = {HTTPStatus.BAD_REQUEST, HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN}
 """Nomad answers 400 to plain HTTP on a TLS port."""
 _HEALTH = "/v1/agent/health"
+_SILENT_SECONDS = 360.0
+"""A client that Nomad still lists as ready after this long sends heartbeats, even if there was an election."""
 _AT_ONCE = 32
 """Maximum concurrent client probes. A server accepts 100 connections from one host."""
 
@@ -177,6 +179,27 @@ class ElectionProbe(ZonesProbe):
                 has_route = any(pool.map(partial(is_alive, self._settings), others))
             board.doubted_probed(reached, began, has_route=has_route)
         return max(PROBE_SECONDS, len(clients) / _AT_ONCE)
+
+
+class RecoveryProbe(ZonesProbe):
+    """Probes the clients of the allocations that are about to end a page, through a server and directly."""
+
+    def __init__(self, settings: ExporterSettings, reading: Reading) -> None:
+        super().__init__(settings, reading)
+        self._silent_since: dict[str, float] = {}
+
+    def step(self) -> float:
+        """Probe each such client once."""
+        board, now = self._reading.board, self._reading.clock.monotonic()
+        clients = sorted(board.workload.recovering_clients())[:_AT_ONCE] if board.workload else []
+        silent = []
+        if clients and (server := answering_server(self._settings, self._reading)):
+            with ThreadPoolExecutor(_AT_ONCE) as pool:
+                reached = pool.map(partial(self._is_reached, server), clients)
+                silent = [each for each, is_reached in zip(clients, reached, strict=True) if is_reached is False]
+        self._silent_since = {each: self._silent_since.get(each, now) for each in silent}
+        board.signs.silent = {each for each, since in self._silent_since.items() if now - since < _SILENT_SECONDS}
+        return 2 * PROBE_SECONDS
 
 
 def is_connected(server: NomadApi, node_id: str) -> bool:

@@ -5,10 +5,13 @@ The board has no clock. Callers pass *now* in monotonic seconds, and *wall* in U
 
 import math
 import threading
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import TypeVar
 
+from msgspec.structs import replace
+
+from telemetry.catalogue import conditions as condition_series
 from telemetry.catalogue import exporter, outrider
 from telemetry.exporting.state.drivers import Had, with_lost_drivers
 from telemetry.exporting.state.memory import Memory
@@ -23,14 +26,15 @@ from telemetry.exporting.state.series import (
 from telemetry.exporting.state.settings import CLIENTS_ASKED, ExporterSettings
 from telemetry.exporting.state.status import Status, troubled_clients
 from telemetry.exporting.state.verdict_series import VerdictSeries
-from telemetry.jobs.sight import Sight
+from telemetry.jobs.blindness import Access, View, judge_blindness
+from telemetry.jobs.sight import Blindness, Sight
 from telemetry.jobs.workload import Workload
 from telemetry.judging import conditions
 from telemetry.judging.clients import Clients
 from telemetry.judging.definition import Alert
 from telemetry.judging.figures import FIGURES
 from telemetry.judging.ledger import Ledger
-from telemetry.judging.records import Finding
+from telemetry.judging.records import Judgement
 from telemetry.judging.servers import Answer, Evidence, Servers
 from telemetry.metrics.registry import Sampled
 from telemetry.nomad.bodies import Autopilot, Client, NodeCounts, Troubles
@@ -101,9 +105,13 @@ class Board:
         self._reads: dict[tuple[str, Source], _Reads] = {}
         self._cluster: dict[Source, _Reading] = {}
         self._read_at: dict[Source, float] = {}
-        self._denied: set[Source] = set()
+        self._denied: dict[Source, bool] = {}
+        """Whether each source was refused when it was last read or refused."""
         self._shown: dict[str, tuple[list[Sampled], float]] = {}
-        self._reported = {each.alert: (list[Finding](), -math.inf) for each in FIGURES}
+        self._reported = {each.alert: (list[Judgement](), -math.inf) for each in FIGURES}
+        self._keyrings: dict[str, tuple[bool, float]] = {}
+        self.left_on_drains: Mapping[str, str] = {}
+        """The allocations on each draining client, in words, by node ID."""
         self._failures = dict.fromkeys(TASKS, 0)
         self.workload: Workload | None = None
         """The jobs, once they have been read. They are kept across reloads and while Nomad cannot be read."""
@@ -115,7 +123,7 @@ class Board:
         self._listed: tuple[NodeCounts, NodeCounts] | None = None
         """The last node list, before and after adding the lost drivers."""
         self.ledger = Ledger(memory.records)
-        self._server_judge = Servers(self.ledger, memory.servers)
+        self._server_judge = Servers(self.ledger, memory.servers, memory.term)
         self._client_judge = Clients(self.ledger, self._server_judge, memory.clients)
         self.signs = self._client_judge.signs
         self._verdicts = VerdictSeries(self.ledger, self._server_judge, self._client_judge)
@@ -143,7 +151,8 @@ class Board:
     def ended(self, server: str, source: Source, now: float, seconds: float, *, failed: bool, denied: bool) -> None:
         """Record a finished read."""
         with self._lock:
-            (self._denied.add if denied else self._denied.discard)(source)
+            if denied or not failed:
+                self._denied[source] = denied
             reads = self._reads.get((server, source))
             if reads is None:
                 return
@@ -233,10 +242,16 @@ class Board:
         with self._lock:
             self._shown[topic] = samples, until
 
-    def report(self, alert: Alert, findings: list[Finding], until: float) -> None:
-        """Store the findings of a figure. They expire at *until*."""
+    def report(self, alert: Alert, said: list[Judgement], until: float) -> None:
+        """Store what a figure says. It expires at *until*."""
         with self._lock:
-            self._reported[alert] = findings, until
+            self._reported[alert] = said, until
+
+    def keyring_read(self, server: str, until: float, *, is_broken: bool) -> None:
+        """Record whether *server* lacks a root key. The result expires at *until*."""
+        with self._lock:
+            self._keyrings = {name: each for name, each in self._keyrings.items() if name in self._servers}
+            self._keyrings[server] = is_broken, until
 
     def draining(self) -> tuple[Client, ...]:
         """Return the draining clients, the oldest drain first."""
@@ -274,17 +289,25 @@ class Board:
         with self._lock:
             settings, ledger = self._settings, self.ledger
             nodes = self._current_nodes(now)
-            shown = [each for samples, until in self._shown.values() if now <= until for each in samples]
             plugins, volumes = (self._current(each, Troubles, now) for each in (Source.PLUGINS, Source.VOLUMES))
             self._server_judge.judge(self._evidence(now), wall)
             self._client_judge.judge(nodes, wall)
-            ledger.judge(conditions.of_servers(shown, self._servers, ledger), wall)
+            ledger.judge(conditions.of_servers(self._broken_keyrings(now), self._servers, ledger), wall)
             ledger.judge(
                 {alert: found if now <= until else None for alert, (found, until) in self._reported.items()}, wall
             )
-            ledger.judge(conditions.of_clients(nodes, shown, ledger), wall)
+            ledger.judge(conditions.of_clients(nodes, self.left_on_drains, ledger), wall)
             ledger.judge(conditions.of_storage(plugins, volumes, ledger), wall)
             self._verdicts.update(nodes, wall, settings.hold_seconds)
+
+    def judge_sight(self, wall: float) -> None:
+        """Judge the warnings about this process's own blindness."""
+        sight, workload = self.sight, self.workload
+        view = workload.view(wall, sight) if workload else View(reasons=[sight.lost or Blindness.STARTING])
+        with self._lock:
+            is_denied = {source.value: each for source, each in self._denied.items()}
+            access = Access(is_denied=is_denied, has_outage=bool(self._server_judge.tally.is_leaderless))
+        self.ledger.judge(judge_blindness(view, sight, access, self.ledger), wall)
 
     def status(self, now: float) -> Status:
         """Return the servers and clients as they were last judged."""
@@ -296,12 +319,26 @@ class Board:
 
     def memory(self) -> Memory:
         """Return the state to keep across a restart."""
-        groups = self._stored.groups if self.workload is None else self.workload.stored()
-        vanished = self._stored.vanished if self.workload is None else self.workload.vanished()
+        jobs = self._stored
+        if (workload := self.workload) is not None:
+            jobs = Memory(
+                groups=workload.stored(),
+                vanished=workload.vanished(),
+                runs=workload.stored_runs(),
+                consul_clients=workload.consul_clients(),
+            )
         with self._lock:
             servers, clients = dict(self._server_judge.known), dict(self._client_judge.known)
             records, drivers = self.ledger.records(), dict(self._drivers)
-            return Memory(records, groups, servers, clients, self.client_addresses, vanished=vanished, drivers=drivers)
+            return replace(
+                jobs,
+                records=records,
+                servers=servers,
+                clients=clients,
+                client_addresses=self.client_addresses,
+                drivers=drivers,
+                term=self._server_judge.term,
+            )
 
     def sample(self, now: float) -> list[Sampled]:
         """Return the current samples, except those for the process, the jobs and the alert records."""
@@ -327,6 +364,10 @@ class Board:
 
     def _current_nodes(self, now: float) -> NodeCounts | None:
         return self._nodes[0] if self._nodes and now - self._nodes[1] <= self._settings.list_kept_seconds else None
+
+    def _broken_keyrings(self, now: float) -> dict[str, bool]:
+        read = self._keyrings.items()
+        return {name: is_broken for name, (is_broken, until) in read if now <= until and name in self._servers}
 
     def _is_fresh(self, at: float, now: float) -> bool:
         return now - at <= self._settings.view_kept_seconds
@@ -354,7 +395,8 @@ class Board:
 
     def _evidence(self, now: float) -> Evidence:
         clients, asked_at = self._clients_answer
-        leaders = {name: view.own for name, view in self._views(now).items() if view.own and view.leads}
+        viewed = {name: view.own for name, view in self._views(now).items() if view.own}
+        leaders = {name: own for name, own in viewed.items() if own.leads}
         return Evidence(
             servers=self._answers(now),
             clients=clients if now - asked_at <= self._settings.clients_kept_seconds else Answer.UNCLEAR,
@@ -362,6 +404,7 @@ class Board:
             voters=max((own.voters for own in leaders.values()), default=0),
             leaders=tuple(leaders),
             autopilot=self._current(Source.AUTOPILOT, Autopilot, now),
+            unviewed=tuple(self._servers.keys() - viewed.keys()),
         )
 
     def _cluster_samples(self, now: float) -> Iterator[Sampled]:
@@ -373,6 +416,8 @@ class Board:
         for name, server in self._servers.items():
             if server.expiry is not None:
                 yield from certificate_series(name, server.expiry, now)
+        for name, is_broken in self._broken_keyrings(now).items():
+            yield Sampled(condition_series.KEYRING_BROKEN, float(is_broken), (name,))
         for samples, until in self._shown.values():
             yield from samples if now <= until else ()
 
@@ -390,7 +435,7 @@ class Board:
             since = self._read_at.get(source, self._started)
             yield Sampled(exporter.SOURCE_AGE_SECONDS, max(0.0, now - since), (source.value,))
         for source in Source:
-            yield Sampled(exporter.SOURCE_DENIED, float(source in self._denied), (source.value,))
+            yield Sampled(exporter.SOURCE_DENIED, float(self._denied.get(source, False)), (source.value,))
         for (name, source), reads in self._reads.items():
             labels = (name, source.value)
             yield Sampled(exporter.READS_TOTAL, float(reads.ended), labels)

@@ -4,12 +4,15 @@ from collections import defaultdict
 from pathlib import Path
 
 import msgspec
+from msgspec.structs import replace
 
 from telemetry.jobs.groups import GroupKey, StoredGroup
 from telemetry.jobs.outages import GroupState, Verdict
+from telemetry.jobs.runs import StoredRuns
 from telemetry.jobs.vanished import VanishedGroup
+from telemetry.judging.alerts import JOB_DOWN
 from telemetry.judging.clients import KnownClient
-from telemetry.judging.records import Record
+from telemetry.judging.records import NO_BASIS, Basis, Record, Subject
 from telemetry.judging.servers import KnownServer
 
 BYTES_MAX = 64 * 1024 * 1024
@@ -27,6 +30,9 @@ class Memory(msgspec.Struct, frozen=True, tag_field="version", tag=2):
     """When the process started. This field is sent to peers, but is not saved in the state file."""
     vanished: list[VanishedGroup] = []
     drivers: dict[str, tuple[str, ...]] = {}
+    runs: list[StoredRuns] = []
+    consul_clients: list[str] = []
+    term: int = 0
 
 
 class _Version1(msgspec.Struct, frozen=True, tag_field="version", tag=1):
@@ -69,7 +75,20 @@ def decoded(content: bytes) -> Memory:
         found: Memory | _Version1 = _DECODER.decode(content)
     except (msgspec.MsgspecError, RecursionError) as error:
         raise ValueError(str(error)) from None
-    return found if isinstance(found, Memory) else found.migrated()
+    return _with_indexes(found) if isinstance(found, Memory) else found.migrated()
+
+
+def _with_indexes(memory: Memory) -> Memory:
+    """Give the pages of release 0.3.0 the Raft index of their group, so that a stop after it can be recognised."""
+    paged = (each for each in memory.groups if each.verdict.state.is_paged)
+    indexes: dict[Subject, int] = {each.key: max(each.index, each.floor) for each in paged}
+    records = [
+        replace(each, basis=Basis(index=indexes[each.subject]))
+        if each.alert == JOB_DOWN.name and each.subject in indexes and each.basis == NO_BASIS
+        else each
+        for each in memory.records
+    ]
+    return replace(memory, records=records)
 
 
 def read_memory(path: Path) -> Memory:

@@ -1,0 +1,65 @@
+"""Merges a running peer's memory into the stored one. The peer's is newer, but the peer may have started empty. Pure."""
+
+from msgspec.structs import replace
+
+from telemetry.exporting.state.memory import Memory
+from telemetry.jobs.groups import StoredGroup
+from telemetry.jobs.outages import GroupState
+from telemetry.jobs.runs import StoredRuns
+from telemetry.judging.clients import KnownClient
+from telemetry.judging.ledger import Ledger
+
+
+def merged(mine: Memory, theirs: Memory) -> Memory:
+    """Return what both know. Nothing is dropped because the peer lacks it."""
+    ledger = Ledger(mine.records)
+    ledger.learn(theirs.records, 0.0)
+    groups, runs = {each.key: each for each in mine.groups}, {each.key: each for each in mine.runs}
+    groups |= {each.key: _group(groups.get(each.key), each) for each in theirs.groups}
+    runs |= {each.key: _runs(runs.get(each.key), each) for each in theirs.runs}
+    drivers = {node: tuple(sorted({*each, *mine.drivers.get(node, ())})) for node, each in theirs.drivers.items()}
+    return Memory(
+        ledger.records(),
+        list(groups.values()),
+        mine.servers | theirs.servers,
+        mine.clients | {node: _client(mine.clients.get(node), each) for node, each in theirs.clients.items()},
+        theirs.client_addresses or mine.client_addresses,
+        vanished=list({each.key: each for each in (*mine.vanished, *theirs.vanished)}.values()),
+        drivers=mine.drivers | drivers,
+        runs=list(runs.values()),
+        consul_clients=sorted({*mine.consul_clients, *theirs.consul_clients}),
+        term=theirs.term or mine.term,
+    )
+
+
+def _group(mine: StoredGroup | None, theirs: StoredGroup) -> StoredGroup:
+    if mine is None or theirs.floor > max(mine.index, mine.floor):
+        return theirs  # The group has been stopped or recreated.
+    has_seen_recovery = theirs.verdict.recovered_at > mine.verdict.since
+    knows_less = theirs.verdict.state is GroupState.STARTING or (
+        mine.verdict.state.is_paged and not (theirs.verdict.state.is_paged or has_seen_recovery)
+    )
+    better = mine if knows_less else theirs
+    return replace(
+        better,
+        passed=tuple(sorted({*mine.passed, *theirs.passed})),
+        failed=theirs.failed or mine.failed,
+        failed_on=tuple(
+            sorted({each for one in (mine, theirs) if one.index == better.index for each in one.failed_on})
+        ),
+        reported_at=max(mine.reported_at, theirs.reported_at),
+    )
+
+
+def _runs(mine: StoredRuns | None, theirs: StoredRuns) -> StoredRuns:
+    if mine is None or mine.vanished_at:
+        return theirs
+    results = {each.started_at: each for each in (*mine.results, *theirs.results)}
+    return replace(theirs, results=tuple(sorted(results.values())))
+
+
+def _client(mine: KnownClient | None, theirs: KnownClient) -> KnownClient:
+    if mine is None:
+        return theirs
+    knows_less = theirs.lost_at == 0 or mine.is_unreachable
+    return replace(mine if knows_less else theirs, joined_at=min(mine.joined_at, theirs.joined_at))

@@ -1,0 +1,101 @@
+"""Judges the warnings about what this process cannot see. Pure."""
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+
+from telemetry.jobs.sight import Blindness, Sight
+from telemetry.jobs.skipped import Neglect
+from telemetry.judging import alerts
+from telemetry.judging.ledger import Ledger
+from telemetry.judging.records import Basis, Clear, Finding, Findings, Judgement, Record, listed
+
+_REMEDIES = {
+    Blindness.STARTING: "Read the exporter's log. The exporter has not finished reading the jobs.",
+    Blindness.DENIED: (
+        "Give the exporter a token that has the policy from generated/policy.hcl. The current token expired, was revoked"
+        " or lacks permissions."
+    ),
+    Blindness.UNREACHABLE: (
+        "Check the exporter's server addresses, its TLS settings and the firewall. The exporter cannot reach any Nomad"
+        " server."
+    ),
+    Blindness.NO_LEADER: "Check the Nomad servers. They report that the cluster has no leader.",
+    Blindness.UNREADABLE: "Read the exporter's log. The exporter cannot parse a response from Nomad.",
+    Blindness.CLOCK: "Check the clocks of the Nomad servers. Their time was set back, so alerts can come and end late.",
+    Blindness.CHECKS: (
+        "Check the exporter's token. Also check that the Nomad servers can reach the clients. The exporter cannot read"
+        " the results of health checks."
+    ),
+    Blindness.CONSUL: "Check Consul's address and token in outrider.yaml. The exporter cannot read Consul's health checks.",
+}
+_PREFIX = "/"
+"""Marks a reason among the namespaces that a record rests on."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class View:
+    """What this process sees of the jobs."""
+
+    reasons: Sequence[Blindness]
+    neglected: Sequence[Neglect] = ()
+    unread: Collection[str] = ()
+    """The namespaces with a group whose checks have not been read yet."""
+    is_current: bool = False
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Access:
+    """What the servers let this process read."""
+
+    is_denied: Mapping[str, bool] = field(default_factory=dict)
+    """For each source that has been read or refused, whether the last such answer was a refusal."""
+    has_outage: bool = False
+    """Whether the region has no leader, which has its own page."""
+
+
+def judge_blindness(view: View, sight: Sight, access: Access, ledger: Ledger) -> Findings:
+    """Return what one evaluation says about the four warnings."""
+    jobs, denied = (ledger.open(each).get(()) for each in (alerts.JOBS_UNWATCHED, alerts.EXPORTER_DENIED))
+    names = listed(sight.watched)
+    partial = Finding((), f"Namespaces that the current token can read: {names}.") if sight.is_partial else Clear()
+    return {
+        alerts.JOBS_UNWATCHED: [*_jobs(view, sight, access, jobs)],
+        alerts.NAMESPACES_UNWATCHED: [partial] if view.is_current else [],
+        alerts.EXPORTER_DENIED: [*_sources(view, access, denied)],
+        alerts.JOBS_SKIPPED: [*_skipped(view, sight, ledger)],
+    }
+
+
+def _jobs(view: View, sight: Sight, access: Access, record: Record | None) -> Iterator[Judgement]:
+    before = set(record.basis.names if record else ())
+    if view.reasons and not access.has_outage:
+        reason = view.reasons[0]
+        basis = Basis(tuple(sorted({*before, *sight.denied, *(_PREFIX + each.value for each in view.reasons)})))
+        # An election does not reset the timer, but opens no warning either.
+        text, may_open = f"{_REMEDIES[reason]} Reason: {reason.value}.", reason is not Blindness.NO_LEADER
+        yield Finding((), text, may_open=may_open, basis=basis)
+    elif view.is_current and not view.reasons:
+        # A process that has just started has not yet found out what it cannot read.
+        is_hidden = sight.is_partial and any(each[0] != _PREFIX and each not in sight.watched for each in before)
+        needs_checks = not before.isdisjoint(_PREFIX + each.value for each in (Blindness.CHECKS, Blindness.CONSUL))
+        if not (is_hidden or (needs_checks and (view.unread or sight.awaits_consul))):
+            yield Clear()
+
+
+def _sources(view: View, access: Access, record: Record | None) -> Iterator[Judgement]:
+    denied = {name for name, is_denied in access.is_denied.items() if is_denied}
+    unread = set(record.basis.names if record else ()) - access.is_denied.keys()
+    # OutriderJobsUnwatched reports a token that cannot read the jobs either.
+    if denied and (record or Blindness.DENIED not in view.reasons):
+        text = f"The current token cannot read these sources: {listed(denied)}."
+        yield Finding((), text, basis=Basis(tuple(sorted(denied | unread))))
+    elif not (denied or unread):
+        yield Clear()
+
+
+def _skipped(view: View, sight: Sight, ledger: Ledger) -> Iterator[Judgement]:
+    for namespace, reason in ledger.open(alerts.JOBS_SKIPPED) if view.is_current else ():
+        is_read = {"behind": namespace not in view.unread, "catalog": sight.is_catalog_read}.get(reason, True)
+        if is_read and (namespace in sight.watched or not sight.is_partial):
+            yield Clear((namespace, reason))
+    yield from (Finding(each[:2], f"{each.text} Affected jobs: {each.jobs}.") for each in view.neglected)

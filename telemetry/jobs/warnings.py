@@ -1,0 +1,176 @@
+"""Judges the warnings about jobs, and reports each fault once. Pure.
+
+No warning opens about a group that is down. A warning also reports the other faults that its group has when it opens,
+such as the deployment that a crash loop is going to fail. A fault that begins later gets its own warning.
+"""
+
+from collections.abc import Container, Iterable, Iterator, Sequence
+from dataclasses import replace
+from typing import Any
+
+import msgspec
+
+from telemetry.jobs.cases import GroupCase, JobCase, Moment, Rule, groups_of
+from telemetry.jobs.endings import Register
+from telemetry.jobs.group_warnings import OF_DEPLOYMENTS, OF_GROUPS
+from telemetry.jobs.run_warnings import OF_RUNS
+from telemetry.judging import alerts
+from telemetry.judging.causes import Cause, CauseKind
+from telemetry.judging.definition import Alert
+from telemetry.judging.ledger import Ledger
+from telemetry.judging.records import Basis, Clear, Ending, Finding, Judgement, Record, Subject, listed
+
+_PRECISE = (alerts.SIDECAR_DOWN, alerts.SERVICE_FAILING, alerts.ALLOCATIONS_UNKNOWN)
+GENERAL = (
+    alerts.CRASH_LOOPING,
+    alerts.OUT_OF_MEMORY,
+    alerts.DEPLOYMENT_FAILED,
+    alerts.DEPLOYMENT_STUCK,
+    alerts.NOT_STARTING,
+    alerts.ALLOCATIONS_MISSING,
+    alerts.SYSTEM_MISSING,
+)
+"""The warnings whose fault another warning can report, in the order of preference."""
+_RANKED = (*_PRECISE, *GENERAL)
+_ALL: tuple[Rule[Any], ...] = (*OF_GROUPS, *OF_DEPLOYMENTS, *OF_RUNS)
+_RULES = {each.alert: each for each in _ALL}
+WARNINGS = (*_RANKED, *(alert for alert in _RULES if alert not in _RANKED))
+
+
+def judge_warnings(
+    troubled: Sequence[JobCase],
+    register: Register,
+    moment: Moment,
+    ledger: Ledger,
+    *,
+    down: Container[Subject],
+    lost: Iterable[Finding] = (),
+) -> None:
+    """Judge every warning. *down* has the groups with an outage and their jobs. *lost* are vanished periodic jobs."""
+    services = [each for each in troubled if each.job.runs is None]
+    groups = [one for each in services for one in groups_of(each)]
+    batches = [each for each in troubled if each.job.runs is not None]
+    cases: dict[Alert, Sequence[JobCase]] = {each.alert: services for each in OF_DEPLOYMENTS}
+    cases |= {each.alert: groups for each in OF_GROUPS} | {each.alert: batches for each in OF_RUNS}
+    records = {alert: ledger.open(alert) for alert in WARNINGS}
+    said = {alert: [*_follow(_RULES[alert], records[alert].values(), register, moment)] for alert in WARNINGS}
+    said[alerts.RUN_MISSED] += lost
+    covered: set[tuple[Subject, str]] = set()
+    for alert in filter(ledger.thresholds.is_enabled, _RANKED):
+        bases = {subject: each.basis for subject, each in records[alert].items()}
+        bases |= {each.subject: each.basis for each in said[alert] if isinstance(each, Finding)}
+        covered.update((subject[:2], fault) for subject, basis in bases.items() for fault in basis.covers)
+    for alert in WARNINGS:
+        hidden = down if alert in _RANKED else ()
+        free = (each for each in cases[alert] if each.subject not in records[alert] and each.subject not in hidden)
+        # Omitting a finding restarts its `for` timer, so it does not fire as soon as the other alert resolves.
+        new = [found for each in free if (found := _new(alert, each, covered))]
+        ledger.judge({alert: [*said[alert], *new]}, moment.now)
+        if new and (opened := ledger.notified(alert)):
+            covered.update((e.subject[:2], fault) for e in new if e.subject in opened for fault in e.basis.covers)
+    ledger.judge({alerts.SECRETS_UNAVAILABLE: [*_secrets(troubled, register, ledger)]}, moment.now)
+
+
+def note_reported(case: JobCase) -> None:
+    """Record that an alert has reported the kills and the failed deployment so far. They open no later warning."""
+    progress = case.job.unsettled
+    failed_at = progress.at if progress is not None and progress.status == "failed" else 0.0
+    for group in case.job.groups.values() if failed_at else ():
+        group.reported_at = max(group.reported_at, failed_at)
+    if isinstance(case, GroupCase):
+        case.group.reported_at = max([case.group.reported_at, *case.group.ooms])
+
+
+def _follow(rule: Rule[Any], records: Iterable[Record], register: Register, moment: Moment) -> Iterator[Judgement]:
+    """Judge the subjects of open records."""
+    for record in records:
+        case = register.fate(record, moment)
+        if not isinstance(case, JobCase):
+            yield from [case] if case is not None else ()
+            continue
+        if rule.alert is alerts.SYSTEM_MISSING and isinstance(case, GroupCase):
+            _take_failed_clients(case, record)
+        if found := rule.bad(case, record):
+            if rule.alert is alerts.OUT_OF_MEMORY:
+                note_reported(case)
+            # A record of release 0.3.0 has no index, and no list of the faults that it reports.
+            yield _covering(rule.alert, case, replace(found, may_open=True), record if record.basis.index else None)
+        elif ending := rule.good(case, record):
+            yield Clear(record.subject, Ending.RECOVERED if ending is True else ending)
+
+
+def _take_failed_clients(case: GroupCase, record: Record) -> None:
+    """Learn from a peer's record on which clients a system job has failed. Nomad may have collected the allocations."""
+    group, expected = case.group, case.moment.signs.expected
+    if record.basis.index == case.index:
+        serving = {each.node for each in group.members.values() if each.serves}
+        clients = (each for each in record.basis.names if not each.startswith("/") and each not in serving)
+        group.failed_on |= {each for each in clients if expected is None or each in expected}
+
+
+def _new(alert: Alert, case: JobCase, covered: Container[tuple[Subject, str]]) -> Finding | None:
+    """Return the finding about a subject without a record, unless another alert reports the fault."""
+    found = _RULES[alert].bad(case, None)
+    if found is None or not found.may_open:
+        return None
+    if alert in GENERAL and (case.key, _faults(case).get(alert, "")) in covered:
+        if alert in {alerts.OUT_OF_MEMORY, alerts.DEPLOYMENT_FAILED}:
+            note_reported(case)
+        return None
+    return _covering(alert, case, found, None)
+
+
+def _covering(alert: Alert, case: JobCase, found: Finding, record: Record | None) -> Finding:
+    """Return *found* with the faults that it reports. An open *record* reports a fault only until that fault ends."""
+    if alert not in _RANKED:
+        return found
+    parts = [case] if isinstance(case, GroupCase) else [case, *groups_of(case)]
+    faults = {fault for each in parts for fault in _faults(each).values()}
+    covers = tuple(sorted(faults if record is None else faults.intersection(record.basis.covers)))
+    return replace(found, basis=msgspec.structs.replace(found.basis, covers=covers))
+
+
+def _faults(case: JobCase) -> dict[Alert, str]:
+    """Name the faults that have begun, however slight, by the warning that would report each."""
+    faults: dict[Alert, str] = {}
+    if progress := case.job.unsettled:
+        faults |= dict.fromkeys((alerts.DEPLOYMENT_FAILED, alerts.DEPLOYMENT_STUCK), progress.deployment.ID)
+    if not isinstance(case, GroupCase):
+        return faults
+    group, failing = case.group, f"{case.name} fails"
+    if group.streaks or group.loop:
+        faults[alerts.CRASH_LOOPING] = failing
+    if group.ooms:
+        faults[alerts.OUT_OF_MEMORY] = f"{case.name} lacks memory"
+    if group.pending_seconds(case.moment.now):
+        faults[alerts.NOT_STARTING] = f"{case.name} waits"
+    serving = {each.standing.slot for each in group.members.values() if each.serves}
+    short = max(group.shortfall, (group.blocked or (0,))[0]) - group.unknown - len(group.streaks.keys() - serving)
+    if short > 0 or group.streaks:
+        missing = f"{case.name} lacks {short}" if short > 0 else failing
+        faults |= dict.fromkeys((alerts.ALLOCATIONS_MISSING, alerts.SYSTEM_MISSING), missing)
+    return faults
+
+
+def _secrets(troubled: Sequence[JobCase], register: Register, ledger: Ledger) -> Iterator[Judgement]:
+    """Judge NomadVaultSecretsUnavailable. A job that lacked secrets counts until it is seen to work."""
+    alert = alerts.SECRETS_UNAVAILABLE
+    least, record = ledger.thresholds.number(alert, "jobs"), ledger.open(alert).get(())
+    names = {"/".join(each.key) for each in troubled if each.job.lacks_secrets}
+    unknown = {each for each in (record.basis.names if record else ()) if not _has_secrets(each, register)}
+    if len(names) >= least:
+        basis = Basis(tuple(sorted(names | unknown)))
+        yield Finding((), f"Affected jobs: {listed(names)}.", origin=Cause(CauseKind.VAULT), basis=basis)
+    elif len(names | unknown) < least:
+        yield Clear()
+
+
+def _has_secrets(name: str, register: Register) -> bool:
+    key = name.partition("/")[::2]
+    if not register.is_seen(key) or (job := register.jobs.get(key)) is None:
+        return register.is_seen(key)
+    if job.runs is not None:
+        return job.runs.succeeded_at > job.runs.failed_at or (
+            bool(job.runs.timing.running) and not job.runs.timing.wait
+        )
+    return all(group.running >= group.asked for group in job.groups.values())

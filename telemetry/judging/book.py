@@ -1,0 +1,241 @@
+"""The life of one alert's records. Times are Unix seconds. Pure.
+
+A record opens when a finding has lasted for the alert's `for`. It ends when a judge clears it, or when it expires.
+A missing finding ends nothing.
+"""
+
+import logging
+import math
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from telemetry.judging.alerts import GONE_SECONDS, JOB, MEMORY_SECONDS, Thresholds
+from telemetry.judging.definition import Alert
+from telemetry.judging.records import (
+    CAUSE_LETTERS_MAX,
+    FLAPPING,
+    Clear,
+    Ending,
+    Finding,
+    Gone,
+    Judgement,
+    Record,
+    Shared,
+    Subject,
+    duration,
+)
+
+log = logging.getLogger(__name__)
+
+GAP_SECONDS = 10.0
+"""A process counts as blind after this long without an evaluation. The fall-back rules take over a little later."""
+RELAPSE_SECONDS = 120.0
+"""A job that fails again within this time keeps its incident number.
+
+With a new number, the page could arrive before the previous "resolved".
+"""
+CLOSING_SECONDS = 300.0
+"""How long an expired record keeps firing, so that the text about its expiry reaches Alertmanager before its end."""
+ENDED_MAX = 10_000
+"""Maximum ended records kept per alert. They are needed for their incident numbers."""
+_JOB = slice(len(JOB))
+
+
+class Pending(NamedTuple):
+    """A finding without a record. *is_start_seen* is False if it began while this process was blind."""
+
+    since: float
+    is_start_seen: bool
+    due_at: float = math.inf
+
+
+@dataclass(slots=True)
+class Book:
+    """The records of one alert."""
+
+    alert: Alert
+    open: dict[Subject, Record] = field(default_factory=dict)
+    ended: dict[Subject, Record] = field(default_factory=dict)
+    """The last ended record of each subject, the oldest first."""
+    pending: dict[Subject, Pending] = field(default_factory=dict)
+    found_at: dict[Subject, int] = field(default_factory=dict)
+    """The last evaluation that left each record firing."""
+    unproven: set[Subject] = field(default_factory=set)
+    """The subjects whose last finding was only a suspicion."""
+    judged_at: float = -math.inf
+    complete_at: int | None = None
+    """The time of the last evaluation, or None if it was incomplete.
+
+    Only a complete evaluation may resolve alerts that an earlier process or the fall-back opened.
+    """
+    _good_since: dict[Subject, float] = field(default_factory=dict)
+    _closing: set[Subject] = field(default_factory=set)
+    _adopted: set[Subject] = field(default_factory=set)
+    """The subjects whose record a peer has opened."""
+
+    def judge(
+        self, said: Sequence[Judgement], limits: Thresholds, defer: float, now: float, stamp: int
+    ) -> list[Finding]:
+        """Apply one evaluation, and return the findings that open a record now."""
+        found = {e.subject: e for e in said if isinstance(e, Finding) and not 0 < e.basis.expires_at <= now}
+        if self.open:
+            verdicts: dict[Subject, Judgement] = {each.subject: each for each in said} | found
+            for subject, record in list(self.open.items()):
+                self._follow(record, verdicts.get(subject), limits.steady(self.alert), now)
+        gap, hold = now - self.judged_at, limits.hold(self.alert)
+        # In a longer gap, the finding may have ended and begun again.
+        before = self.pending if gap <= max(GAP_SECONDS / 2, hold) else {}
+        self.pending = {
+            subject: before.get(subject) or Pending(self._start(each, now), gap <= GAP_SECONDS)
+            for subject, each in found.items()
+            if subject not in self.open
+        }
+        due = {name for name, each in self.pending.items() if now - each.since >= hold + found[name].wait_seconds}
+        ready = {subject for subject in due if found[subject].may_open}
+        for subject in ready:
+            self.pending[subject] = self.pending[subject]._replace(due_at=min(now, self.pending[subject].due_at))
+        due -= {subject for subject in ready if 0 <= now - self.pending[subject].due_at < defer}
+        is_complete = all(each.is_start_seen or subject in due for subject, each in self.pending.items())
+        self.unproven = {subject for subject, each in found.items() if not each.may_open}
+        if self._closing:
+            self._closing = {each for each in self._closing if now - self.ended[each].ended_at <= CLOSING_SECONDS}
+        self.found_at |= dict.fromkeys((*self.open, *self._closing, *(ready & due)), stamp)
+        self.judged_at, self.complete_at = now, stamp if is_complete else None
+        return [found[subject] for subject in sorted(ready & due)]
+
+    def _follow(self, record: Record, verdict: Judgement | None, steady: float, now: float) -> None:
+        """Apply the verdict on the subject of an open record. None means unknown."""
+        subject, basis, unknown_since = record.subject, record.basis, record.unknown_since or now
+        good_since = self._good_since.pop(subject, now)
+        match verdict:
+            # A peer can see a fault a few seconds before this process does.
+            case Clear() if subject in self._adopted and 0 <= now - record.opened_at < GAP_SECONDS:
+                pass
+            case Clear(_, Ending.RECOVERED) if record.is_flapping and now - good_since < steady:
+                self._good_since[subject] = good_since
+            case Clear(_, ending):
+                self.end(replace(record, ended_at=now, ending=ending))
+                return
+            case Gone():
+                basis = replace(basis, expires_at=basis.expires_at or now + GONE_SECONDS)
+            case Finding(may_open=True):
+                basis, unknown_since = verdict.basis, 0.0
+        if (basis, unknown_since) != (record.basis, record.unknown_since):
+            self.open[subject] = replace(record, basis=basis, unknown_since=unknown_since)
+
+    def expire(self, now: float) -> None:
+        """End the records whose time is over, also while the alert cannot be judged."""
+        for record in list(self.open.values()):
+            if 0 < record.basis.expires_at <= now or 0 < record.unknown_since <= now - MEMORY_SECONDS:
+                self.end(replace(record, ended_at=now, ending=Ending.EXPIRED))
+            elif not record.unknown_since and now - self.judged_at > GAP_SECONDS:
+                self.open[record.subject] = replace(record, unknown_since=now)
+
+    def end(self, record: Record) -> None:
+        """Store an ended record in place of the open one."""
+        subject = record.subject
+        if self.open.pop(subject, None) and record.ending:
+            log.info("ended alert=%s subject=%r as=%r", record.alert, "/".join(subject), record.ending.value)
+        self._good_since.pop(subject, None)
+        self._adopted.discard(subject)
+        (self._closing.add if record.ending is Ending.EXPIRED else self._closing.discard)(subject)
+        self.ended.pop(subject, None)
+        self.ended[subject] = record
+
+    def learn_end(self, theirs: Record, now: float, *, is_reopened: bool) -> None:
+        """Merge a peer's ended record. It ends an open record only if the peer has evidence that this process lacks.
+
+        *is_reopened* means that the peer has a later record of the subject, so the open one is from an earlier outage.
+        """
+        mine, last = self.open.get(theirs.subject), self.ended.get(theirs.subject)
+        if mine is None:
+            is_better = last is None or last.ended_at < theirs.opened_at
+        else:
+            has_evidence = theirs.ending is not None and not self._confirms(mine, now)
+            is_better = theirs.ended_at > mine.opened_at and (has_evidence or is_reopened)
+            is_better &= last is None or last.opened_at < theirs.opened_at
+        if is_better:
+            self.found_at.pop(theirs.subject, None)
+            self.end(theirs)
+
+    def learn_open(self, theirs: Record, now: float) -> None:
+        """Merge a peer's open record. Of two records about one outage, the older wins."""
+        subject = theirs.subject
+        mine, last = self.open.get(subject), self.ended.get(subject)
+        if last is not None and theirs.opened_at <= last.opened_at:
+            return
+        if mine is None or theirs.opened_at < mine.opened_at:
+            self.found_at.pop(subject, None)
+            self.pending.pop(subject, None)
+            self._adopted.add(subject)
+            self.open[subject] = theirs
+        # A record that the peer confirms must not expire here. It is renewed rarely, because each change is saved.
+        elif (
+            theirs.opened_at == mine.opened_at
+            and 0 == theirs.unknown_since < mine.unknown_since < now - CLOSING_SECONDS
+        ):
+            self.open[subject] = replace(mine, basis=theirs.basis, unknown_since=now)
+
+    def _confirms(self, record: Record, now: float) -> bool:
+        return not record.unknown_since and now - self.judged_at <= GAP_SECONDS
+
+    def _start(self, finding: Finding, now: float) -> float:
+        """Return when a new finding began.
+
+        If its age reaches back into an outage that another process has already resolved, the finding begins *now*.
+        """
+        last, start = self.ended.get(finding.subject), now - finding.age_seconds
+        return now if last is not None and start < last.opened_at else start
+
+    def begin(
+        self, findings: list[Finding], placed: Mapping[Subject, Shared | None], steady: float, now: float
+    ) -> None:
+        """Open a record for each finding, and number the incidents.
+
+        Alertmanager drops the resolution of a silenced alert, so without a number it would treat the next incident as a
+        repeat.
+        """
+        alert, relapse = self.alert, RELAPSE_SECONDS if "job" in self.alert.subject else 0.0
+        latest = {each.subject[_JOB]: each for each in (*self.ended.values(), *self.open.values())}
+        for each in findings:
+            last, shared = latest.get(each.subject[_JOB]), placed.get(each.subject)
+            is_over = last is not None and (0 < last.ended_at <= now - relapse or last.ending is Ending.EXPIRED)
+            number = 1 if last is None else last.number + is_over
+            is_flapping = self._is_relapse(each, steady)
+            note = f"{FLAPPING} This alert ends after {duration(steady)} of health. " * is_flapping
+            cause = (note + each.cause)[:CAUSE_LETTERS_MAX].replace("\t", " ")
+            record = Record(alert.name, each.subject, now, number, "", "", each.owner, cause, each.argument)
+            record = replace(record, zone=each.zone, basis=each.basis, is_flapping=is_flapping)
+            if shared is not None:
+                record = replace(record, incident=shared.incident, together="yes", about=shared.title, shared=shared)
+            elif not self.is_taken_over(each.subject):
+                about = alert.phrase and f"Job {'/'.join(record.job):.200} {alert.phrase}."
+                record = replace(record, incident="" if number == 1 or alert.is_own else str(number), about=about)
+            del self.pending[each.subject]
+            self.open[each.subject] = record
+            log.info("opened alert=%s subject=%r cause=%r", alert.name, "/".join(each.subject), cause)
+
+    def _is_relapse(self, finding: Finding, steady: float) -> bool:
+        """Return whether *finding* began soon after a recovery. Outages with a shared cause are not the job's fault."""
+        last = self.ended.get(finding.subject)
+        if not steady or last is None or last.ending is not Ending.RECOVERED or finding.origin is not None:
+            return False
+        had_own_cause = last.shared is None or last.shared.key == self.alert.name
+        return had_own_cause and self.pending[finding.subject].since - last.ended_at < steady
+
+    def is_taken_over(self, subject: Subject) -> bool:
+        """Return whether the fall-back may have reported this finding already, without incident labels."""
+        return self.alert.has_fallback and not self.pending[subject].is_start_seen
+
+    def forget(self, now: float) -> None:
+        """Drop the oldest ended records."""
+        while oldest := next(iter(self.ended.values()), None):
+            if len(self.ended) <= ENDED_MAX and now - oldest.ended_at <= MEMORY_SECONDS:
+                break
+            del self.ended[oldest.subject]
+            self._closing.discard(oldest.subject)
+            if oldest.subject not in self.open:
+                self.found_at.pop(oldest.subject, None)
