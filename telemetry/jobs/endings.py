@@ -36,7 +36,7 @@ class Register:
         if not self.is_seen(key):
             return None
         # Nomad has collected or lost the job, or may do so. Records of release 0.3.0 have no index.
-        is_unasked = basis.expires_at or basis.may_vanish or record.opened_at < self.lost_data_at
+        is_unasked = basis.may_vanish or record.opened_at < self.lost_data_at
         is_unasked = is_unasked or (record.alert in _OF_RUNS and not basis.index)
         if (job := self.jobs.get(key)) is None:
             if self.listed_at <= record.opened_at:

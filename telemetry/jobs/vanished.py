@@ -43,5 +43,8 @@ def vanished_schedules(jobs: Iterable[StoredRuns], now: float) -> Iterator[Findi
 
 def _finding(subject: tuple[str, ...], owner: tuple[str, str, str], since: float, now: float) -> Finding:
     """Return a finding that expires if nobody submits the job again within a day."""
-    origin, basis = Cause(CauseKind.DATA, since=since), Basis(at=since, expires_at=since + MEMORY_SECONDS)
+    origin, basis = (
+        Cause(CauseKind.DATA, since=since),
+        Basis(at=since, expires_at=since + MEMORY_SECONDS, may_vanish=True),
+    )
     return Finding(subject, _CAUSE, "", owner, origin, now - since, wait_seconds=DOWN_AFTER_SECONDS, basis=basis)

@@ -6,7 +6,7 @@ A missing finding ends nothing.
 
 import logging
 import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
@@ -72,7 +72,8 @@ class Book:
     Only a complete evaluation may resolve alerts that an earlier process or the fall-back opened.
     """
     _good_since: dict[Subject, float] = field(default_factory=dict)
-    _closing: set[Subject] = field(default_factory=set)
+    _expired: set[Subject] = field(default_factory=set)
+    """The subjects whose expired record is still exported."""
     _adopted: set[Subject] = field(default_factory=set)
     """The subjects whose record a peer has opened."""
 
@@ -100,9 +101,7 @@ class Book:
         due -= {subject for subject in ready if 0 <= now - self.pending[subject].due_at < defer}
         is_complete = all(each.is_start_seen or subject in due for subject, each in self.pending.items())
         self.unproven = {subject for subject, each in found.items() if not each.may_open}
-        if self._closing:
-            self._closing = {each for each in self._closing if now - self.ended[each].ended_at <= CLOSING_SECONDS}
-        self.found_at |= dict.fromkeys((*self.open, *self._closing, *(ready & due)), stamp)
+        self.found_at |= dict.fromkeys((*self.open, *self._expired, *(ready & due)), stamp)
         self.judged_at, self.complete_at = now, stamp if is_complete else None
         return [found[subject] for subject in sorted(ready & due)]
 
@@ -120,7 +119,7 @@ class Book:
                 self.end(replace(record, ended_at=now, ending=ending))
                 return
             case Gone():
-                basis = replace(basis, expires_at=basis.expires_at or now + GONE_SECONDS)
+                basis = replace(basis, expires_at=basis.expires_at or now + GONE_SECONDS, may_vanish=True)
             case Finding(may_open=True):
                 basis, unknown_since = verdict.basis, 0.0
         if (basis, unknown_since) != (record.basis, record.unknown_since):
@@ -141,7 +140,7 @@ class Book:
             log.info("ended alert=%s subject=%r as=%r", record.alert, "/".join(subject), record.ending.value)
         self._good_since.pop(subject, None)
         self._adopted.discard(subject)
-        (self._closing.add if record.ending is Ending.EXPIRED else self._closing.discard)(subject)
+        (self._expired.add if record.ending is Ending.EXPIRED else self._expired.discard)(subject)
         self.ended.pop(subject, None)
         self.ended[subject] = record
 
@@ -230,12 +229,30 @@ class Book:
         """Return whether the fall-back may have reported this finding already, without incident labels."""
         return self.alert.has_fallback and not self.pending[subject].is_start_seen
 
+    def series(self, now: float, hold_seconds: float) -> Iterator[tuple[float, Record]]:
+        """Yield each record to export, with its value. An ended record stays for *hold_seconds*, for slow scrapers.
+
+        A restored record is exported only after an evaluation. Until then, the rules use its last sample in Prometheus.
+        """
+        self._expired = {e for e in self._expired if now - self.ended[e].ended_at <= CLOSING_SECONDS + hold_seconds}
+        for subject, stamp in self.found_at.items():
+            record = self.open.get(subject) or self.ended[subject]
+            if not record.ended_at or (record.ending is not Ending.EXPIRED and now - stamp <= hold_seconds):
+                yield stamp, record
+        for record in (self.ended[each] for each in self._expired - self.open.keys()):
+            if now - record.ended_at <= CLOSING_SECONDS:
+                # The rule takes the cause from the series with the highest value.
+                yield max(self.found_at.get(record.subject, 0), int(record.unknown_since)) + 0.5, record
+            else:
+                # No evaluation may ever come that leaves these series behind.
+                yield from ((-1, each) for each in (record, replace(record, ending=None)))
+
     def forget(self, now: float) -> None:
         """Drop the oldest ended records."""
         while oldest := next(iter(self.ended.values()), None):
             if len(self.ended) <= ENDED_MAX and now - oldest.ended_at <= MEMORY_SECONDS:
                 break
             del self.ended[oldest.subject]
-            self._closing.discard(oldest.subject)
+            self._expired.discard(oldest.subject)
             if oldest.subject not in self.open:
                 self.found_at.pop(oldest.subject, None)

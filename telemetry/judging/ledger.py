@@ -13,11 +13,13 @@ from telemetry.judging.alerts import BY_NAME, JOB, JOB_DOWN, Thresholds
 from telemetry.judging.book import GAP_SECONDS, RELAPSE_SECONDS, Book
 from telemetry.judging.definition import Alert
 from telemetry.judging.incidents import WAVE_JOBS, Grouping, Trouble
-from telemetry.judging.records import Ending, Finding, Findings, Judgement, Record, Shared, Subject
+from telemetry.judging.records import Finding, Findings, Judgement, Record, Shared, Subject
 from telemetry.metrics.registry import Sampled
 
 DEFER_SECONDS = 3.0
 """How long a process waits for an older peer to open a due alert. Otherwise their incident titles could differ."""
+PEER_SECONDS = 12.0
+"""How long a starting process waits for a peer that restarts with it, and may have the record of a due alert."""
 STARTING_SECONDS = 600.0
 """Nothing expires this soon after a start, so that the judges can first confirm the stored records."""
 _JOB = slice(len(JOB))
@@ -31,7 +33,10 @@ class Ledger:
         self._lock = threading.Lock()
         self._books = {name: Book(alert) for name, alert in BY_NAME.items()}
         self._stamp = 0
-        self._expiry_due = math.inf
+        self._first_judged_at = math.inf
+        self._expiry_due = 0.0
+        self.awaits_peer = False
+        """Whether this process has peers, and none of them has answered yet."""
         self.older_seen_at = -math.inf
         """When a process that started earlier last answered."""
         for record in (each for each in stored if each.is_known):
@@ -52,10 +57,11 @@ class Ledger:
         with self._lock:
             # A clock that is set back must not make an open record look older than an earlier judgement.
             self._stamp = max(self._stamp, int(now))
+            self._first_judged_at = min(self._first_judged_at, now)
             for alert, found in findings.items():
                 book = self._books[alert.name]
                 if found is not None:
-                    defer = DEFER_SECONDS if alert.can_share and now - self.older_seen_at <= GAP_SECONDS else 0.0
+                    defer = self._defer_seconds(now) if alert.can_share else 0.0
                     if due := book.judge(found, self.thresholds, defer, now, self._stamp):
                         placed = self._placed(book, due, found, early, now) if alert.can_share else {}
                         book.begin(due, placed, self.thresholds.steady(alert), now)
@@ -64,9 +70,13 @@ class Ledger:
                     book.complete_at = None
             self._expire(now)
 
+    def _defer_seconds(self, now: float) -> float:
+        if self.awaits_peer and now - self._first_judged_at < PEER_SECONDS:
+            return PEER_SECONDS
+        return DEFER_SECONDS if now - self.older_seen_at <= GAP_SECONDS else 0.0
+
     def _expire(self, now: float) -> None:
-        self._expiry_due = min(self._expiry_due, now + STARTING_SECONDS)
-        if now >= self._expiry_due:
+        if now >= max(self._expiry_due, self._first_judged_at + STARTING_SECONDS):
             self._expiry_due = now + GAP_SECONDS
             for book in self._books.values():
                 book.expire(now)
@@ -151,15 +161,7 @@ class Ledger:
 
     def _samples(self, now: float, hold_seconds: float) -> Iterator[Sampled]:
         for name, book in self._books.items():
-            # A restored record is exported only after an evaluation. Until then, the rules use its last sample in
-            # Prometheus.
-            for subject, stamp in book.found_at.items():
-                if subject in book.open or now - stamp <= hold_seconds:
-                    record = book.open.get(subject) or book.ended[subject]
-                    # Of the series with one time, the rule must take the cause from the expired record.
-                    yield Sampled(
-                        series.ALERT, stamp + 0.5 if record.ending is Ending.EXPIRED else stamp, record.labels
-                    )
+            yield from (Sampled(series.ALERT, value, each.labels) for value, each in book.series(now, hold_seconds))
             if waiting := book.pending.keys() - book.unproven:
                 yield Sampled(series.ALERT_PENDING, len(waiting), (name,))
             if book.complete_at is not None and now - book.judged_at <= GAP_SECONDS:

@@ -74,6 +74,7 @@ class PeerReader:
         self._record(has_failed=False)
         board, now = self._reading.board, self._reading.clock.wall()
         board.ledger.learn(theirs.records, now)
+        board.ledger.awaits_peer &= theirs.started_at == board.started_at
         if 0 < theirs.started_at < board.started_at:
             board.ledger.older_seen_at = now
         return max(ROUND_SECONDS, len(theirs.records) / RECORDS_PER_SECOND)

@@ -123,6 +123,7 @@ class Board:
         self._listed: tuple[NodeCounts, NodeCounts] | None = None
         """The last node list, before and after adding the lost drivers."""
         self.ledger = Ledger(memory.records)
+        self.ledger.awaits_peer = bool(settings.peers)
         self._server_judge = Servers(self.ledger, memory.servers, memory.term)
         self._client_judge = Clients(self.ledger, self._server_judge, memory.clients)
         self.signs = self._client_judge.signs
