@@ -48,6 +48,8 @@ class Register:
             return Clear(subject, Ending.TURNED_OFF)
         if (0 < basis.index < job.created and not is_unasked) or (record.alert in _OF_RUNS) != (job.runs is not None):
             return Clear(subject, Ending.PURGED)
+        if job.groups and not any(each.wanted for each in job.groups.values()):
+            return Clear(subject, Ending.SCALED_TO_ZERO)
         if len(subject) == len(key):
             return JobCase(key, job, moment)
         if (group := job.groups.get(subject[2])) is None:

@@ -462,7 +462,7 @@ class Group:
         self.streaks = streaks_of(members, self.verdict.recovered_at, now) if self.wanted else {}
         self.ooms = [
             at
-            for each in self.members.values()
+            for each in members
             for failure in each.failures
             if failure.is_out_of_memory and now - (at := failure.at / NANOSECONDS) < OOM_SECONDS
         ]

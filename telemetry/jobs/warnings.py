@@ -47,8 +47,8 @@ def judge_warnings(
     lost: Iterable[Finding] = (),
 ) -> None:
     """Judge every warning. *down* has the groups with an outage and their jobs. *lost* are vanished periodic jobs."""
-    services = [each for each in troubled if each.job.runs is None]
-    groups = [one for each in services for one in groups_of(each)]
+    services = [each for each in troubled if any(group.wanted for group in each.job.groups.values())]
+    groups = [one for each in services for one in groups_of(each) if one.group.wanted]
     batches = [each for each in troubled if each.job.runs is not None]
     cases: dict[Alert, Sequence[JobCase]] = {each.alert: services for each in OF_DEPLOYMENTS}
     cases |= {each.alert: groups for each in OF_GROUPS} | {each.alert: batches for each in OF_RUNS}

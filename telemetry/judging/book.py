@@ -125,10 +125,11 @@ class Book:
         if (basis, unknown_since) != (record.basis, record.unknown_since):
             self.open[subject] = replace(record, basis=basis, unknown_since=unknown_since)
 
-    def expire(self, now: float) -> None:
+    def expire(self, now: float, *, is_starting: bool) -> None:
         """End the records whose time is over, also while the alert cannot be judged."""
         for record in list(self.open.values()):
-            if 0 < record.basis.expires_at <= now or 0 < record.unknown_since <= now - MEMORY_SECONDS:
+            is_due = 0 < record.basis.expires_at <= now or 0 < record.unknown_since <= now - MEMORY_SECONDS
+            if is_due and not is_starting:
                 self.end(replace(record, ended_at=now, ending=Ending.EXPIRED))
             elif not record.unknown_since and now - self.judged_at > GAP_SECONDS:
                 self.open[record.subject] = replace(record, unknown_since=now)
@@ -151,7 +152,7 @@ class Book:
         """
         mine, last = self.open.get(theirs.subject), self.ended.get(theirs.subject)
         if mine is None:
-            is_better = last is None or last.ended_at < theirs.opened_at
+            is_better = (last is None or last.ended_at < theirs.opened_at) and now - theirs.ended_at <= MEMORY_SECONDS
         else:
             has_evidence = theirs.ending is not None and not self._confirms(mine, now)
             is_better = theirs.ended_at > mine.opened_at and (has_evidence or is_reopened)
@@ -248,11 +249,11 @@ class Book:
                 yield from ((-1, each) for each in (record, replace(record, ending=None)))
 
     def forget(self, now: float) -> None:
-        """Drop the oldest ended records."""
-        while oldest := next(iter(self.ended.values()), None):
-            if len(self.ended) <= ENDED_MAX and now - oldest.ended_at <= MEMORY_SECONDS:
-                break
-            del self.ended[oldest.subject]
-            self._expired.discard(oldest.subject)
-            if oldest.subject not in self.open:
-                self.found_at.pop(oldest.subject, None)
+        """Drop the ended records that are old or too many."""
+        by_age = sorted(self.ended.values(), key=lambda each: -each.ended_at)
+        for place, record in enumerate(by_age):
+            if place >= ENDED_MAX or now - record.ended_at > MEMORY_SECONDS:
+                del self.ended[record.subject]
+                self._expired.discard(record.subject)
+                if record.subject not in self.open:
+                    self.found_at.pop(record.subject, None)

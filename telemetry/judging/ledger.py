@@ -34,7 +34,7 @@ class Ledger:
         self._books = {name: Book(alert) for name, alert in BY_NAME.items()}
         self._stamp = 0
         self._first_judged_at = math.inf
-        self._expiry_due = 0.0
+        self._expired_at = -math.inf
         self.awaits_peer = False
         """Whether this process has peers, and none of them has answered yet."""
         self.older_seen_at = -math.inf
@@ -65,7 +65,6 @@ class Ledger:
                     if due := book.judge(found, self.thresholds, defer, now, self._stamp):
                         placed = self._placed(book, due, found, early, now) if alert.can_share else {}
                         book.begin(due, placed, self.thresholds.steady(alert), now)
-                    book.forget(now)
                 if found is None or not is_complete:
                     book.complete_at = None
             self._expire(now)
@@ -76,10 +75,12 @@ class Ledger:
         return DEFER_SECONDS if now - self.older_seen_at <= GAP_SECONDS else 0.0
 
     def _expire(self, now: float) -> None:
-        if now >= max(self._expiry_due, self._first_judged_at + STARTING_SECONDS):
-            self._expiry_due = now + GAP_SECONDS
-            for book in self._books.values():
-                book.expire(now)
+        if abs(now - self._expired_at) < GAP_SECONDS:
+            return
+        self._expired_at = now
+        for book in self._books.values():
+            book.forget(now)
+            book.expire(now, is_starting=now - self._first_judged_at < STARTING_SECONDS)
 
     def _placed(
         self, book: Book, due: list[Finding], found: Sequence[Judgement], early: Sequence[Trouble], now: float

@@ -8,7 +8,7 @@ from telemetry.exporting.state.memory import Memory, decoded, encoded
 from telemetry.judging.alerts import CRASH_LOOPING, JOB_DOWN
 from telemetry.judging.causes import Cause, CauseKind, Signs, cause_in
 from telemetry.judging.ledger import Ledger
-from telemetry.judging.records import Finding
+from telemetry.judging.records import Clear, Finding
 from telemetry.nomad.diagnosis import Fault, Kind
 from telemetry.nomad.job_bodies import Task, TaskGroup
 from tests.telemetry.exporting.workload_life import START, Life
@@ -171,7 +171,7 @@ def test_the_younger_process_takes_the_incident_of_the_older_one():
     younger.judge({JOB_DOWN: found}, START)
     older.judge({JOB_DOWN: found[:3]}, START + 0.5)
     assert [] == younger.records()
-    younger.learn(older.current(START + 1), START + 1)
+    younger.learn(older.records(), START + 1)
     younger.judge({JOB_DOWN: found}, START + 3)
 
     assert [older.records()[0].about] * 3 + ["Job ns/d is down."] == [each.about for each in younger.records()]
@@ -183,8 +183,8 @@ def test_a_process_that_finds_a_failure_later_takes_the_record_of_the_other_one(
     found = [Finding(("ns", name, "g"), age_seconds=30) for name in "abc"]
     first.judge({JOB_DOWN: found[:1]}, START)
     later.judge({JOB_DOWN: []}, START)
-    later.learn(first.current(START + 1), START + 1)
-    assert [] == later.records()
+    later.learn(first.records(), START + 1)
+    later.judge({JOB_DOWN: [Clear(found[0].subject)]}, START + 1)
 
     later.judge({JOB_DOWN: found}, START + 2)
 
@@ -198,7 +198,7 @@ def test_a_job_whose_own_page_has_just_ended_stays_out_of_a_wave(earlier, quiet,
     found = [Finding(("ns", name, "g")) for name in "abcde"]
     for count in range(earlier + 1):
         ledger.judge({JOB_DOWN: found[:count]}, START + 40 * count)
-    ledger.judge({JOB_DOWN: []}, START + 200)
+    ledger.judge({JOB_DOWN: [Clear(each.subject) for each in found]}, START + 200)
 
     ledger.judge({JOB_DOWN: found}, START + 200 + quiet)
 

@@ -21,7 +21,7 @@ def deployment(version, status="successful", description=""):
 
 def warns(workload, at, version, *deployments, created=10):
     """Load the lists, and return whether NomadDeploymentFailed is open."""
-    job = Job("web", "default", "service", CreateIndex=created, JobModifyIndex=version, TaskGroups=[TaskGroup("g", 0)])
+    job = Job("web", "default", "service", CreateIndex=created, JobModifyIndex=version, TaskGroups=[TaskGroup("g", 1)])
     workload.load([job], [JobStub("web")], [], deployments, START + at)
     workload.judge(START + at)
     return bool(workload.ledger.open(alerts.DEPLOYMENT_FAILED))

@@ -15,7 +15,9 @@ from telemetry.exporting.state.memory import Memory, decoded, encoded
 from telemetry.jobs.deployments import versions_as_intended
 from telemetry.jobs.sight import Blindness, Sight
 from telemetry.jobs.workload import Workload
+from telemetry.judging.alerts import STEADY
 from telemetry.judging.ledger import Ledger
+from telemetry.judging.records import FLAPPING
 from tests.telemetry.exporting.simulated_group import DEADLINE, NEVER, START, SimulatedGroup
 
 FIRST = int(os.environ.get("OUTRIDER_FIRST_SEED", "0"))
@@ -235,7 +237,7 @@ def live_through(seed):
     random = Random(seed)
     nomad = SimulatedGroup(random)
     watcher, truth = Watcher(nomad), Truth(nomad)
-    log, judged, opened = [], Counter(), None
+    log, judged, opened, ended = [], Counter(), None, -NEVER
     for _ in range(SECONDS):
         if random.random() < 1 / 35:
             log.append((nomad.now, disturb(random, nomad, watcher, truth)))
@@ -258,13 +260,16 @@ def live_through(seed):
             judged["ends"] += 1
             has_returned = nomad.serves and now - truth.unknown < 30  # its tasks ran on without a client
             assert has_returned or max(truth.steady, truth.unwanted) >= opened, f"false resolved: {place}"
-            opened = None
+            opened, ended = None, now
         assert not fires or page == watcher.pages, f"the page changed its labels: {place}"
-        assert not (fires and truth.streak > 70 and now - truth.blind > 70), f"page does not end: {place}"
+        is_flapping = fires and any(label.startswith(FLAPPING) for labels in page for label in labels)
+        assert not is_flapping or opened - ended < 2 * STEADY["steady"] + 40, f"no relapse: {place}"
+        patience = 70 + STEADY["steady"] * is_flapping
+        assert not (fires and min(truth.streak, now - truth.blind) > patience), f"page does not end: {place}"
         is_past_its_page = (
             truth.graced == now and not nomad.others and not nomad.has_check and truth.replaced - truth.blind > 0
         )
-        assert not (fires and is_past_its_page), f"page outlives a recovery: {place}"
+        assert not (fires and is_past_its_page and not is_flapping), f"page outlives a recovery: {place}"
         judged["must"] += truth.must_page
     return judged
 

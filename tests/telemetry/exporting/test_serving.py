@@ -462,8 +462,8 @@ def test_the_labels_of_an_open_page_do_not_change():
     assert {("shop",): 1.0} == life.said(150.0)["down"]
 
 
-def test_a_system_job_is_not_missing_after_its_failed_allocation_was_collected():
-    """No event tells of that; the lists do."""
+def test_a_system_job_is_still_missing_after_its_failed_allocation_was_collected():
+    """Nomad does not run it on that client again."""
     life = Life()
     life.job(kind="system")
     life.allocation(2.0, "failed", NodeID="n1")
@@ -473,7 +473,7 @@ def test_a_system_job_is_not_missing_after_its_failed_allocation_was_collected()
     other = bodies.Allocation("a2", "default", "web", "g", "", "running", "run")
     life.workload.load([], [bodies.JobStub("web")], [other], [], START + 30.0)
 
-    assert {"outrider_jobs_left_out": 0.0, "wanted": 1, "running": 1, "pending": 0} == life.said(31.0)
+    assert (2, {("system",): 1.0}) == (life.said(31.0)["wanted"], life.said(31.0)["missing"])
 
 
 def test_a_job_that_cannot_be_placed_has_nomads_reason():

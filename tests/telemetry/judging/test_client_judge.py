@@ -3,9 +3,11 @@
 import pytest
 
 from telemetry.catalogue import verdicts
+from telemetry.judging import alerts
 from telemetry.judging.alerts import CLIENT_DOWN, MANY_CLIENTS_DOWN, ZONE_DOWN, Thresholds
 from telemetry.judging.causes import Visit
 from telemetry.judging.clients import CLIENTS_MAX
+from telemetry.judging.records import Ending
 from tests.telemetry.judging.region import Region
 
 
@@ -202,3 +204,37 @@ def test_the_page_waits_up_to_3_s_to_learn_whether_the_lost_clients_still_run(re
     }
 
     assert (title and f"{title}: at least 2 clients, 2 jobs") == region.wait(3).ledger.open(MANY_CLIENTS_DOWN)[()].about
+
+
+TEN = " ".join(f"c{number}" for number in range(10))
+
+
+def test_clients_with_one_name_do_not_replace_each_other():
+    region = Region().listed(TEN, Name="worker").wait(60)
+
+    assert () != tuple(region.listed(TEN[3:], "down").wait(30).open(alerts.MANY_CLIENTS_DOWN))
+
+
+@pytest.mark.parametrize("has_allocations", [True, False])
+def test_ineligible_clients_count_as_lost_if_they_still_ran_allocations(has_allocations):
+    region = Region().listed(TEN).listed(TEN[3:], SchedulingEligibility="ineligible").wait(60)
+    region.listed(TEN[3:], "down").wait()
+    region.clients.signs.occupied = set(region.clients.signs.cordoned) if has_allocations else ()
+
+    assert has_allocations == bool(region.wait(30).restart().wait(30).open(alerts.MANY_CLIENTS_DOWN))
+
+
+@pytest.mark.parametrize(("lost", "alert"), [("c1", alerts.CLIENT_DOWN), ("c1 c2 c3", alerts.MANY_CLIENTS_DOWN)])
+def test_the_alert_about_collected_clients_expires_after_an_hour(lost, alert):
+    region = Region().listed(TEN).wait(60).listed(lost, "down").wait(60)
+
+    assert region.listed(lost, None).wait(10).restart().wait(3_580).open(alert)
+    assert [Ending.EXPIRED] == [each.ending for each in region.wait(30).ledger.records()]
+
+
+def test_an_election_starts_the_probes_also_after_the_term_has_gone_back():
+    """The cluster was rebuilt."""
+    region = Region().listed(TEN).view("s1", leads=True, term=40).wait().view("s1", leads=True, term=2).wait()
+    region.clients.asked(dict.fromkeys(TEN.split(), True), region.now, has_route=True)
+
+    assert 10 == len(region.view("s1", leads=True, term=3).wait().clients.doubted)

@@ -5,12 +5,13 @@ from random import Random
 import pytest
 
 from telemetry.catalogue.verdicts import ALERT, ALERT_JUDGED, ALERT_PENDING
-from telemetry.judging.alerts import AT_RISK, JOB_DOWN, MEMORY_SECONDS, QUORUM_LOST, Thresholds
+from telemetry.judging.alerts import AT_RISK, GONE_SECONDS, JOB_DOWN, MEMORY_SECONDS, QUORUM_LOST, Thresholds
 from telemetry.judging.figures import BROKER_PAUSED
 from telemetry.judging.ledger import Ledger
-from telemetry.judging.records import Finding, Record
+from telemetry.judging.records import EXPIRED, FLAPPING, Basis, Clear, Ending, Finding, Gone, Record
 
 WEB, DB = ("shop", "web", "app"), ("shop", "web", "db")
+STOPS = (Clear(WEB, Ending.STOPPED), Clear(DB, Ending.STOPPED))
 
 
 def judged(ledger, alert, seconds, *findings):
@@ -39,14 +40,14 @@ def test_each_outage_within_a_day_gets_the_next_number_also_after_a_restart():
     """The groups of a job share it, and a quick relapse keeps it."""
     ledger = Ledger()
     judged(ledger, JOB_DOWN, [1], Finding(WEB))
-    judged(ledger, JOB_DOWN, [2])
+    judged(ledger, JOB_DOWN, [2], *STOPS)
     ledger = Ledger(ledger.records())
 
     assert ["2"] == judged(ledger, JOB_DOWN, [122], Finding(DB))
     assert ["2", "2"] == judged(ledger, JOB_DOWN, [123], Finding(DB), Finding(WEB))
-    judged(ledger, JOB_DOWN, [124])
+    judged(ledger, JOB_DOWN, [124], *STOPS)
     assert ["2"] == judged(ledger, JOB_DOWN, [243], Finding(WEB))
-    judged(ledger, JOB_DOWN, [244, 245 + MEMORY_SECONDS])
+    judged(ledger, JOB_DOWN, [244, 245 + MEMORY_SECONDS], *STOPS)
     assert [] == ledger.records()
 
 
@@ -69,9 +70,83 @@ def test_the_series_of_a_record_through_blindness_a_restart_and_its_end():
 
     assert {ALERT: 100} == values(ledger, 5_000)
     assert {} == values(Ledger(ledger.records()), 102)
-    judged(ledger, QUORUM_LOST, [110])
+    judged(ledger, QUORUM_LOST, [110], Clear())
     assert {ALERT: 100, ALERT_JUDGED: 110} == values(ledger, 110)
     assert {} == values(ledger, 200)
+
+
+def opened(alert=JOB_DOWN, subject=WEB, **finding):
+    ledger = Ledger()
+    judged(ledger, alert, [1_000], Finding(subject, "It broke.", **finding))
+    return ledger
+
+
+def firing(ledger, now):
+    """Return the cause of each series that the rule takes for open."""
+    samples = ledger.samples(now, 75)
+    last = max((value for metric, value, _ in samples if metric is ALERT_JUDGED), default=0)
+    return [labels[-3] for metric, value, labels in samples if metric is ALERT and value >= last]
+
+
+@pytest.mark.parametrize("ending", [each for each in Ending if each is not Ending.EXPIRED])
+def test_only_a_clear_ends_a_record_and_says_why(ending):
+    ledger = opened()
+    judged(ledger, JOB_DOWN, range(1_001, 80_000, 500), Clear(DB))
+    assert ["It broke."] == firing(ledger, 79_501)
+
+    judged(ledger, JOB_DOWN, [80_000], Clear(WEB, ending))
+
+    assert ([], [ending]) == (firing(ledger, 80_000), [each.ending for each in ledger.records()])
+
+
+@pytest.mark.parametrize(
+    ("said", "basis", "seconds"),
+    [
+        ([], Basis(), MEMORY_SECONDS),
+        (None, Basis(), MEMORY_SECONDS),
+        ([Finding(WEB, may_open=False)], Basis(), MEMORY_SECONDS),
+        ([Gone(WEB)], Basis(), GONE_SECONDS),
+        ([Finding(WEB, basis=Basis(expires_at=6_000))], Basis(expires_at=6_000), 5_000),
+    ],
+    ids=["unknown", "blind", "suspected", "gone", "dated"],
+)
+def test_a_record_expires_with_a_text_that_says_so(said, basis, seconds):
+    """A restart does not extend its life."""
+    ledger, seen = opened(basis=basis), []
+    for now in range(1_050, 1_000 + int(seconds) + 550, 50):
+        ledger = Ledger(ledger.records()) if now == 2_000 else ledger
+        ledger.judge({JOB_DOWN: said}, now)
+        seen += [(now, *firing(ledger, now))] if now > 900 + seconds else []
+
+    expired_at = next(now for now, *causes in seen if causes == [f"{EXPIRED} It broke."])
+    assert 0 <= expired_at - 1_000 - seconds <= 150
+    assert [(expired_at + 350,)] == [each for each in seen if each[0] == expired_at + 350]
+    assert [Ending.EXPIRED] == [each.ending for each in ledger.records()]
+
+
+def test_a_job_that_keeps_relapsing_has_two_records_and_the_second_is_flapping():
+    """It is bad for 50 s and good for 60 s, six times."""
+    ledger, records = Ledger(), {}
+    for now in range(1_000, 2_100):
+        is_bad = now < 1_660 and (now - 1_000) % 110 < 50
+        ledger.judge({JOB_DOWN: [Finding(WEB) if is_bad else Clear(WEB)]}, now)
+        records |= {each.opened_at: each for each in ledger.records()}
+
+    assert [(1_050, False), (1_900, True)] == [(e.ended_at, e.cause.startswith(FLAPPING)) for e in records.values()]
+
+
+@pytest.mark.parametrize(
+    ("ending", "is_confirmed", "stays"),
+    [(None, False, True), (Ending.RECOVERED, True, True), (Ending.RECOVERED, False, False)],
+)
+def test_a_peer_ends_a_record_only_with_evidence_that_this_process_lacks(ending, is_confirmed, stays):
+    """Release 0.3.0 stores no ending, and ends what it does not find."""
+    ledger = opened()
+    judged(ledger, JOB_DOWN, [1_100], *[Finding(WEB)] * is_confirmed)
+
+    ledger.learn([Record(JOB_DOWN.name, WEB, 1_000, 1, ended_at=1_099, ending=ending)], 1_100)
+
+    assert stays == bool(ledger.open(JOB_DOWN))
 
 
 def test_a_record_of_another_release_is_left_out():
@@ -90,16 +165,17 @@ def test_two_processes_give_each_outage_one_new_identity(seed):
     away, back_at, began, until, outages = 0, 0, None, 0, []
     for now in range(1_000, 3_000):
         if now >= until:
-            began, until = None if began else now, now + draw.choice((8, 20, 100)) + 120 * bool(began)
+            began, until = None if began else now, now + draw.choice((16, 20, 100)) + 120 * bool(began)
             outages += [set()] if began else []
         if now > back_at + 5 and draw.random() < 0.05:
             away, back_at = draw.randrange(2), now + draw.choice((15, 150))
             ledgers[away] = draw.choice((ledgers[away], Ledger(ledgers[away].records()), Ledger()))
         seeing = [ledger for number, ledger in enumerate(ledgers) if number != away or now >= back_at]
-        found = [Finding(WEB, owner=(str(now // 7), "", ""), age_seconds=now - began, wait_seconds=5)] if began else []
+        bad = Finding(WEB, owner=(str(now // 7), "", ""), age_seconds=now - (began or 0), wait_seconds=5)
+        found = [bad] if began else STOPS
         for ledger in seeing:
             for other in seeing:
-                ledger.learn(other.current(now), now)
+                ledger.learn(other.records(), now)
         for ledger in seeing:
             ledger.judge({JOB_DOWN: found}, now)
         shown = {

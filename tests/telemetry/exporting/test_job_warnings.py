@@ -1,0 +1,265 @@
+"""Each warning about a job opens at its threshold with its cause, and one fault is one warning."""
+
+import pytest
+
+from telemetry.jobs.cases import JobCase, Moment
+from telemetry.jobs.jobs import Known
+from telemetry.jobs.owner import Owner
+from telemetry.jobs.run_warnings import OF_RUNS
+from telemetry.jobs.runs import Runs
+from telemetry.judging import alerts, figures
+from telemetry.judging.alerts import Thresholds
+from telemetry.judging.causes import Signs
+from telemetry.judging.ledger import Ledger
+from telemetry.judging.records import FLAPPING, Record
+from telemetry.nomad import job_bodies as bodies
+from telemetry.nomad.diagnosis import failures
+from tests.telemetry.exporting.batch_life import HOURLY, HOURLY_ALONE, Batch
+from tests.telemetry.exporting.workload_life import START, Life
+
+OOM = {"oom_killed": "true"}
+
+
+def serving(count=2, groups="g", **job):
+    """Return a job of the team "pay" whose allocations run."""
+    life = Life()
+    specs = [bodies.TaskGroup(name, count, job.pop("scaling", None)) for name in groups]
+    life.job(meta={"outrider_team": "pay"}, TaskGroups=specs, **job)
+    for group in groups:
+        for slot in range(count):
+            life.allocation(1.0, "running", name=f"{group}{slot}", slot=slot, group=group, NodeID=f"n{slot}")
+    life.workload.judge(START + 50)
+    return life
+
+
+def warned(life, since, until, signs=None):
+    """Judge every five seconds, and return the open records by alert."""
+    for now in (*range(since, until, 5), until):
+        life.workload.judge(START + now, signs=signs)
+    return {alerts.BY_NAME[each.alert]: each for each in life.workload.ledger.records() if not each.ended_at}
+
+
+def crash(life, at, times=3, name="g0", **more):
+    life.allocation(at, "pending", name=name, failed=[at - each for each in range(times)][::-1], NodeID="n0", **more)
+
+
+FAULTS = [
+    (alerts.CRASH_LOOPING, {}, lambda life: crash(life, 100), 0, "task t: exit code 1."),
+    (alerts.OUT_OF_MEMORY, {}, lambda life: crash(life, 100, 1, details=OOM), 0, "within an hour: 1."),
+    (alerts.ALLOCATIONS_UNKNOWN, {}, lambda life: life.allocation(100, "unknown", name="g0"), 60, "clients: 1."),
+    (
+        alerts.DEPLOYMENT_FAILED,
+        {},
+        lambda life: life.deployment(100, "failed", description="rolling back to job version 3"),
+        0,
+        "version 3",
+    ),
+    (alerts.DEPLOYMENT_STUCK, {}, lambda life: life.deployment(100, "paused"), 905, "15 minutes. It is paused"),
+    (
+        alerts.DEPLOYMENT_STUCK,
+        {},
+        lambda life: life.deployment(100, "running", healthy=1, DesiredCanaries=1),
+        3_605,
+        "promoted",
+    ),
+    (
+        alerts.NOT_STARTING,
+        {},
+        lambda life: life.allocation(100, "pending", name="b", slot=2, created=100),
+        245,
+        "4 minutes",
+    ),
+    (alerts.ALLOCATIONS_MISSING, {}, lambda life: life.allocation(100, "failed", name="g0"), 120, "allocations: 1."),
+    (
+        alerts.SYSTEM_MISSING,
+        {"kind": "system"},
+        lambda life: life.allocation(100, "failed", name="g0", NodeID="n0"),
+        60,
+        "allocations: 1.",
+    ),
+    (alerts.AT_MAXIMUM, {"scaling": bodies.Limits(2, Enabled=True)}, lambda _: None, 3_505, "60 minutes"),
+]
+
+
+@pytest.mark.parametrize(("alert", "job", "fault", "seconds", "fact"), FAULTS, ids=[each[0].name for each in FAULTS])
+def test_a_warning_opens_at_its_threshold_and_goes_to_the_team(alert, job, fault, seconds, fact):
+    life = serving(**job)
+    fault(life)
+
+    assert not (seconds and warned(life, 100, 95 + seconds))
+    [(found, record)] = warned(life, 100 + seconds, 100 + seconds).items()
+    assert (alert, "pay") == (found, record.owner[0])
+    assert fact in record.cause
+
+
+def test_two_failures_are_no_crash_loop():
+    life = serving()
+    crash(life, 100, 2)
+
+    assert {} == warned(life, 100, 150)
+
+
+@pytest.mark.parametrize(("is_enabled", "expected"), [(True, alerts.CRASH_LOOPING), (False, alerts.DEPLOYMENT_FAILED)])
+def test_a_crash_loop_reports_the_deployment_that_it_fails(is_enabled, expected):
+    """It also reports the missing allocation. A warning that is turned off hides no other."""
+    life = serving()
+    life.workload.ledger.thresholds = Thresholds({(alerts.CRASH_LOOPING.name, "enabled"): is_enabled})
+    life.deployment(90, "running")
+    crash(life, 100)
+    warned(life, 100, 110)
+    life.deployment(110, "failed")
+
+    assert {expected, alerts.CRASH_LOOPING} == {*warned(life, 110, 900)}
+
+
+def test_a_week_old_deployment_hides_no_new_crash_loop():
+    life, week = serving(), 7 * 86_400
+    life.deployment(100, "failed")
+    warned(life, 100, 100)
+    crash(life, week)
+
+    assert {alerts.DEPLOYMENT_FAILED, alerts.CRASH_LOOPING} == {*warned(life, week, week + 300)}
+
+
+def test_the_warning_about_one_group_hides_nothing_in_another():
+    life = serving(groups="gh")
+    crash(life, 100)
+    life.allocation(100, "failed", name="h0", group="h")
+
+    found = warned(life, 100, 300)
+
+    assert {alerts.CRASH_LOOPING: "g", alerts.ALLOCATIONS_MISSING: "h"} == {a: e.subject[2] for a, e in found.items()}
+
+
+def test_kills_that_a_page_has_reported_open_no_warning_after_the_recovery():
+    life = serving(1)
+    crash(life, 100, 1, details=OOM)
+    assert [alerts.JOB_DOWN] == [*warned(life, 100, 200)]
+    life.allocation(200, "running", name="g0", started=200, failed=[100], details=OOM)
+
+    assert {} == warned(life, 200, 400)
+
+
+def test_a_new_version_that_replaces_every_allocation_ends_the_warning_about_memory():
+    life = serving()
+    life.allocation(100, "running", name="g0", started=101, failed=[100], details=OOM)
+    life.job(150, count=2)
+    assert [alerts.OUT_OF_MEMORY] == [*warned(life, 100, 200)]
+    for slot in range(2):
+        life.allocation(200, "complete", name=f"g{slot}", slot=slot, desired="stop")
+        life.allocation(200, "running", name=f"new{slot}", slot=slot, created=200)
+
+    assert {} == warned(life, 200, 240)
+
+
+@pytest.mark.parametrize(
+    ("other", "missing", "warns"),
+    [
+        (alerts.MANY_CLIENTS_DOWN, {"n0"}, False),
+        (alerts.MANY_CLIENTS_DOWN, {"n9"}, True),
+        (figures.BROKER_PAUSED, (), False),
+    ],
+)
+def test_missing_allocations_that_another_alert_explains_are_not_reported(other, missing, warns):
+    """Lost clients explain only the allocations that were lost with them."""
+    life = serving()
+    life.workload.ledger = Ledger([Record(other.name, (), START, 1)])
+    life.allocation(100, "lost", name="g0", desired="stop", NodeID="n0")
+
+    assert warns == (alerts.ALLOCATIONS_MISSING in warned(life, 100, 300, Signs(missing=missing)))
+
+
+def test_a_failed_set_up_is_one_failure_of_the_allocation():
+    """Nomad writes the event into each task."""
+    states = {
+        task: bodies.TaskState(
+            "dead", Events=[bodies.TaskEvent("Setup Failure", at, DisplayMessage="no", FailsTask=True)]
+        )
+        for at, task in enumerate(("web", "proxy", "logs"), 1)
+    }
+
+    assert 1 == len([*failures(bodies.Allocation("a", "default", "web", "g", "", "failed", "run", TaskStates=states))])
+
+
+def of_runs(batch, at, record=None, **owner):
+    """Return the cause of each finding about *batch*, by alert."""
+    batch.runs.look(START + at)
+    job = Known(1, Owner(**owner), "batch", runs=batch.runs)
+    case = JobCase(("default", "job"), job, Moment(START + at, Thresholds(), Signs()))
+    found = {
+        rule.alert: rule.bad(case, record if record and record.alert == rule.alert.name else None) for rule in OF_RUNS
+    }
+    return {alert: each.cause for alert, each in found.items() if each}
+
+
+def test_each_warning_about_runs_has_its_threshold():
+    late, waits, slow, blocks = Batch(Periodic=HOURLY), Batch(), Batch(), Batch(Periodic=HOURLY_ALONE)
+    waits.evaluate("job", queued=1)
+    slow.allocation(0, "job", "running", created=0.001)
+    blocks.run(0, 1, "running")
+
+    assert ({}, [alerts.RUN_MISSED]) == (of_runs(late, 3_720), [*of_runs(late, 3_721)])
+    assert ({}, [alerts.RUN_NOT_STARTING]) == (of_runs(waits, 600), [*of_runs(waits, 601)])
+    assert ({}, [alerts.RUN_BLOCKING]) == (of_runs(blocks, 7_200), [*of_runs(blocks, 7_201)])
+    assert {} == of_runs(slow, 300, max_runtime_seconds=300) == of_runs(slow, 9_000)
+    assert "`outrider_max_runtime` is 5 minutes" in of_runs(slow, 301, max_runtime_seconds=300)[alerts.RUN_SLOW]
+
+
+@pytest.mark.parametrize(("usual", "limit"), [(300, 900), (5, 600)])
+def test_a_run_is_slow_at_a_multiple_of_the_usual_duration(usual, limit):
+    batch = Batch(Periodic=HOURLY)
+    for began in (3_600, 7_200, 10_800):
+        batch.run(began, began + usual)
+    batch.run(14_400, 14_401, "running")
+
+    assert ({}, [alerts.RUN_SLOW]) == (of_runs(batch, 14_400 + limit), [*of_runs(batch, 14_401 + limit)])
+
+
+@pytest.mark.parametrize(
+    ("outcomes", "states"),
+    [("sFss", ".F.."), ("FFs", "FF."), ("FsFsFsssF", "F.!!!!!.F"), ("FssFs", "F..!!")],
+)
+@pytest.mark.parametrize("forgets", [False, True], ids=["running", "collected and restarted"])
+def test_a_periodic_job_is_bad_until_its_next_success_and_longer_after_a_relapse(outcomes, states, forgets):
+    """`F` is the warning, and `!` the warning that says "flapping"."""
+    batch, seen, record = Batch(Periodic=HOURLY), "", None
+    for number, outcome in enumerate(outcomes, 1):
+        at = 3_600 * number
+        name = batch.run(at, at + 5, "failed" if outcome == "F" else "complete")
+        batch.runs.look(START + at + 20)
+        if forgets:
+            stored = batch.runs.stored(("default", "job"), Owner())
+            batch.collect(name)
+            batch.runs = Runs()
+            batch.runs.restore(stored, START + at + 30)
+            batch.merge(batch.runs, at + 30)
+        cause = of_runs(batch, at + 60, record).get(alerts.RUN_FAILED)
+        record = (
+            None if cause is None else record or Record(alerts.RUN_FAILED.name, ("default", "job"), START + at + 60, 1)
+        )
+        seen += "." if cause is None else "!" if cause.startswith(FLAPPING) else "F"
+
+    assert states == seen
+
+
+def test_a_run_that_a_drain_kills_has_failed():
+    """Nomad marks it as complete."""
+    batch = Batch(Periodic=HOURLY)
+    killed = {"main": bodies.TaskState("dead", Events=[bodies.TaskEvent("Killing"), bodies.TaskEvent("Killed")])}
+    batch.run(3_600, 3_700, desired="stop", DesiredTransition=bodies.Transition(Migrate=True), states=killed)
+
+    assert "killed by a drain" in of_runs(batch, 3_720)[alerts.RUN_FAILED]
+
+
+def test_a_collected_run_that_nobody_saw_is_not_missed():
+    """The job's summary counts one child more than the state does."""
+    batch = Batch(Periodic=HOURLY)
+    first = batch.run(3_600, 3_605)
+    batch.merge(batch.runs, 3_700).look(START + 3_700)
+    stored = batch.runs.stored(("default", "job"), Owner())
+    batch.collect(first, batch.run(7_200, 7_205))
+    batch.runs = Runs()
+    batch.runs.restore(stored, START + 8_000)
+    batch.merge(batch.runs, 8_000)
+
+    assert ({}, [alerts.RUN_MISSED]) == (of_runs(batch, 8_000), [*of_runs(batch, 10_930)])
