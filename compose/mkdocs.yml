@@ -20,6 +20,7 @@ nav:
   - On call:
       - When you are paged: on-call/paged.md
       - Incidents: on-call/incidents.md
+      - When an alert ends: on-call/ends.md
       - Find the cause: on-call/why.md
       - Dashboards: on-call/dashboards.md
       - My alert did not arrive: on-call/no-alert.md

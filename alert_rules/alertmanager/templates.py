@@ -9,6 +9,7 @@ import re
 from importlib.resources import files
 
 from alert_rules.choices.settings import RuleSettings
+from telemetry.judging.records import EXPIRED, FLAPPING
 
 TEMPLATES_FILE = "outrider.tmpl"
 """The template file's path, relative to alertmanager.yml."""
@@ -37,6 +38,11 @@ _VARIABLES = {
     # a separate notification.
     "SHARED": "(and .GroupLabels.about (not .GroupLabels.alertname))",
     "IS_OVER": '"Every alert of this incident has ended. A job that is down again has its own notification."',
+    # $isExpired: nothing fires, and at least one alert has ended without a recovery.
+    "EXPIRY": f"""$isExpired := false }}}}{{{{ if not .Alerts.Firing }}}}{{{{ range .Alerts }}}}
+{{{{- if match "{EXPIRED[:-1]}[.]" .Annotations.description }}}}{{{{ $isExpired = true }}}}{{{{ end }}}}{{{{ end }}}}{{{{ end""",
+    "HAS_EXPIRED": '"This is no recovery. The alert expired, because Outrider cannot find out whether the problem is over."',
+    "IS_FLAPPING": f'(match "{FLAPPING[:-1]}[.]" (index (or .Alerts.Firing .Alerts) 0).Annotations.description)',
     # $began, and for alerts that have ended also $ended and $duration.
     "DURATION": """$began := (index .Alerts 0).StartsAt }}{{ $ended := (index .Alerts 0).EndsAt }}
 {{- range .Alerts }}{{ if .StartsAt.Before $began }}{{ $began = .StartsAt }}{{ end }}{{ if .EndsAt.After $ended }}{{ $ended = .EndsAt }}{{ end }}{{ end }}

@@ -4,9 +4,8 @@ from alert_rules.choices.settings import Severity
 from alert_rules.model import budget
 from alert_rules.model.budget import Onset
 from alert_rules.model.groups import Group
-from alert_rules.model.records import carrying, judged
-from alert_rules.model.rule_types import Part
-from alert_rules.model.spec import AlertSpec, Number, Special
+from alert_rules.model.records import CAUSE, Fallback, cause_or, judged
+from alert_rules.model.spec import AlertSpec, Number, Special, decided
 from alert_rules.recording.evidence import current
 from alert_rules.texts.views import TELEMETRY
 from telemetry.apis.certificate import SHORT_SECONDS, WARNING_SECONDS, WARNING_SHARE
@@ -28,30 +27,6 @@ _NEEDS_ACLS = "Needs ACLs, which the drill's cluster with an exporter does not h
 
 SEES_NO_JOB = "starting|denied|unreachable|no leader|unreadable"
 """The `reason` values of `outrider_jobs_blind` that mean that the exporter has no current data on any job."""
-
-_REMEDIES = {
-    "starting": "Read the exporter's log. The exporter has not finished reading the jobs.",
-    "denied": "Give the exporter a token that has the policy from generated/policy.hcl. The current token expired, was revoked or lacks permissions.",
-    "unreachable": (
-        "Check the exporter's server addresses, its TLS settings and the firewall. The exporter cannot reach any Nomad"
-        " server."
-    ),
-    "no leader": "Check the Nomad servers. They report that the cluster has no leader.",
-    "unreadable": "Read the exporter's log. The exporter cannot parse a response from Nomad.",
-    "clock": "Check the clocks of the Nomad servers. Their time was set back, so alerts can come and end late.",
-    "checks": (
-        "Check the exporter's token. Also check that the Nomad servers can reach the clients. The exporter cannot read the"
-        " results of Nomad's health checks."
-    ),
-    "consul": "Check Consul's address and token in outrider.yaml. The exporter cannot read Consul's health checks.",
-    "older release": "Upgrade and restart `outrider serve`. It decides no alerts about jobs. If it is up to date, read its log.",
-}
-"""The fix for each `reason` of `outrider_jobs_blind`, and for a process that evaluates no job alerts."""
-_REMEDY = (
-    '{{ with index $labels "__name__" }}'
-    + "".join(f'{{{{ if eq . "{reason}" }}}}{remedy} {{{{ end }}}}' for reason, remedy in _REMEDIES.items())
-    + "Reason: {{ . }}.{{ else }}Check why the exporter is restarting.{{ end }}"
-)
 
 _JUDGES_JOBS = 'outrider_alert_judged_seconds{alert=~"NomadJob.+"}'
 _SERVERS_GONE = '(avg by (cluster, region) (up{role="server"}) <= 0.5 or outrider_verdict_quorum_lost == 1)'
@@ -107,38 +82,29 @@ EXPORTER_DOWN = AlertSpec(
 )
 
 _UNWATCHED = f"""
-(outrider_jobs_blind and on ({_EXPORTER}) present_over_time(outrider_jobs_blind{{reason!="no leader"}}[$restart]))
-or label_replace(outrider_exporter_source_denied{{source="workload"}} == 1, "reason", "denied", "", "")
-or label_replace(
-  0 * {current("outrider_jobs_left_out")} unless on ({_EXPORTER}) ({_JUDGES_JOBS} or outrider_jobs_blind),
-  "reason", "older release", "", ""
+(
+  (outrider_jobs_blind and on ({_EXPORTER}) present_over_time(outrider_jobs_blind{{reason!="no leader"}}[$restart]))
+  or outrider_exporter_source_denied{{source="workload"}} == 1
+  or (
+    {current("outrider_jobs_left_out")}
+    unless on ({_EXPORTER}) (outrider_alert_judged_seconds{{alert="OutriderJobsUnwatched"}} or outrider_jobs_blind)
+  )
+  or up{{role="exporter"}} < max_over_time(up{{role="exporter"}}[$gap])
 )
-or up{{role="exporter"}} < max_over_time(up{{role="exporter"}}[$gap])
+unless on (cluster, region) ({_SERVERS_GONE} unless on (cluster, region) {QUORUM_HOLDS})
 """
 
-JOBS_UNWATCHED = AlertSpec(
-    alert="OutriderJobsUnwatched",
+JOBS_UNWATCHED = decided(
+    alerts.JOBS_UNWATCHED,
     group=Group.EXPORTER,
-    why="An election or a restart of the exporter does not reset `for`. An outage of the servers has its own page. "
-    "`source_denied` covers an exporter that has no `outrider_jobs_blind`.",
-    expr=f"""
-    {carrying(_UNWATCHED, _EXPORTER, "reason")}
-    unless on (cluster, region) $servers_in_outage > 0
-    """,
-    parts=(
-        Part(
-            "servers_in_outage",
-            f"""
-            group by (cluster, region) ({_SERVERS_GONE} unless on (cluster, region) {QUORUM_HOLDS})
-            or 0 * group by (cluster, region) (up{{role="exporter"}})
-            """,
-            "1 while most servers are gone, and `serve` does not find them alive; otherwise 0.",
-        ),
+    fallback=Fallback(
+        condition=_UNWATCHED,
+        why="A `serve` that keeps restarting, or is older than the rules, opens no record. An outage of the servers has"
+        " its own page.",
+        onset=_NOTICED,
     ),
     onset=_NOTICED,
-    hold_seconds=RESTART_SECONDS,
     hold_why="Longer than the exporter needs to start and read the jobs.",
-    unit=Unit.BOOLEAN,
     numbers=(
         Number(
             name="gap",
@@ -146,15 +112,14 @@ JOBS_UNWATCHED = AlertSpec(
             unit=Unit.SECONDS,
             least=1.0,
             is_window=True,
-            why="How long the alert's condition stays true after the exporter dies. Keep it at or below `for`, or a"
+            why="How long the fall-back's condition stays true after the exporter dies. Keep it at or below `for`, or a"
             " dead exporter fires both this alert and OutriderExporterDown.",
         ),
     ),
-    severity=Severity.WARNING,
     summary=f"The exporter {_NAMED} cannot monitor the jobs of region {{{{ $labels.region }}}}.",
     description=f"""
-    {_REMEDY} If a job goes down now, you may not be paged. Job alerts that are already firing do not
-    resolve.
+    {cause_or("Read the exporter's log. The exporter keeps restarting, or is older than the rules.")} If a job goes down
+    now, you may not be paged. Job alerts that are already firing do not resolve.
     """,
     dashboard=TELEMETRY,
     panels=(_SIGHT, "Reasons for blindness", "Servers reached by the exporter"),
@@ -195,81 +160,44 @@ BLIND = AlertSpec(
     fault="exporter-dead-for-long",
 )
 
-NAMESPACES_UNWATCHED = AlertSpec(
-    alert="OutriderNamespacesUnwatched",
+NAMESPACES_UNWATCHED = decided(
+    alerts.NAMESPACES_UNWATCHED,
     group=Group.EXPORTER,
-    why="Jobs in a namespace that the token cannot read get no alerts.",
-    expr=f"max by ({_EXPORTER}) (outrider_jobs_partial)",
     onset=_NOTICED,
-    hold_seconds=RESTART_SECONDS,
     hold_why="Somebody may be changing the policy.",
-    keep_firing_seconds=RESTART_SECONDS,
-    oldest_nomad=None,
-    works_with_exporter=True,
-    severity=Severity.WARNING,
     summary=f"The exporter {_NAMED} monitors only some namespaces.",
-    description="""
-    Give the exporter a token that has the policy from generated/policy.hcl. Namespaces that the current token can read:
-    {{ $value }}. No alerts fire for jobs in the other namespaces of region {{ $labels.region }}. If this is intended,
-    set `rules.OutriderNamespacesUnwatched.enabled` to `false` in outrider.yaml.
+    description=f"""
+    Give the exporter a token that has the policy from generated/policy.hcl. {CAUSE} No alerts fire for jobs in the
+    other namespaces of region {{{{ $labels.region }}}}. If this is intended, set
+    `rules.OutriderNamespacesUnwatched.enabled` to `false` in outrider.yaml.
     """,
     dashboard=TELEMETRY,
     panels=(_SIGHT,),
     no_fault=_NEEDS_ACLS,
 )
 
-EXPORTER_DENIED = AlertSpec(
-    alert="OutriderExporterDenied",
+EXPORTER_DENIED = decided(
+    alerts.EXPORTER_DENIED,
     group=Group.EXPORTER,
-    why="OutriderJobsUnwatched reports a token that cannot read the jobs either.",
-    expr=f"""
-    $denied_sources > 0
-    unless on ({_EXPORTER}) (
-      outrider_jobs_blind{{reason="denied"}} or outrider_exporter_source_denied{{source="workload"}} == 1
-    )
-    """,
-    parts=(
-        Part(
-            "denied_sources",
-            f"sum by ({_EXPORTER}) (outrider_exporter_source_denied)",
-            "Sources in Nomad's API that an exporter's token cannot read.",
-        ),
-    ),
     onset=Onset(scrapes=1, seconds=LIST_SECONDS),
-    hold_seconds=RESTART_SECONDS,
     hold_why="With a new token, the exporter needs one polling round to read every source again.",
-    oldest_nomad=None,
-    works_with_exporter=True,
-    severity=Severity.WARNING,
     summary=f"The exporter {_NAMED} has a token with too few permissions.",
-    description="""
-    Give the exporter a token that has the policy from generated/policy.hcl. The current token cannot read
-    {{ $value }} of the exporter's data sources. `outrider check` names them.
-    Alerts that need these sources fire late or not at all.
+    description=f"""
+    Give the exporter a token that has the policy from generated/policy.hcl. {CAUSE} Alerts that need these sources fire
+    late or not at all. `outrider check` names the missing rules.
     """,
     dashboard=TELEMETRY,
     panels=("Reasons for blindness",),
     no_fault=_NEEDS_ACLS,
 )
 
-JOBS_SKIPPED = AlertSpec(
-    alert="OutriderJobsSkipped",
+JOBS_SKIPPED = decided(
+    alerts.JOBS_SKIPPED,
     group=Group.EXPORTER,
-    why="One alert for each namespace, so that a silence for one team's job hides no blindness to other jobs.",
-    expr=carrying("outrider_jobs_skipped", "cluster, region, namespace, reason", "cause"),
     onset=_NOTICED,
-    hold_seconds=RESTART_SECONDS,
     hold_why="After a start or a large deployment, the exporter is behind for a moment.",
-    keep_firing_seconds=RESTART_SECONDS,
-    unit=Unit.COUNT,
-    oldest_nomad=None,
-    works_with_exporter=True,
-    severity=Severity.WARNING,
     summary="Some jobs in namespace {{ $labels.namespace }} are not fully monitored (Nomad cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
-    description="""
-    Run `outrider check`. {{ index $labels "__name__" }} Affected jobs: {{ $value }}. If one of them fails, you may
-    not be notified.
-    """,
+    description=f"Run `outrider check`. {CAUSE} If one of them fails, you may not be notified.",
     dashboard=TELEMETRY,
     panels=("Reasons for blindness",),
     no_fault="Needs a job past a limit, or thousands of checks.",

@@ -20,8 +20,18 @@ FAILED = decided(
     group=Group.BATCH,
     onset=Onset(scrapes=1, seconds=EVENT_SECONDS + SETTLED_SECONDS),
     hold_why="The run is over, and Nomad does not retry it.",
+    numbers=(
+        Number(
+            name="failures",
+            default=alerts.RUN_FAILED.numbers["failures"],
+            unit=Unit.COUNT,
+            least=1.0,
+            why="A run that Nomad keeps retrying counts as failed after more failures. With Nomad's defaults, a run ends"
+            " after eight.",
+        ),
+    ),
     summary=job_summary("A run of {job} failed"),
-    description=f"{CAUSE} Nomad will not retry a failed run. {WHY} {_LOGS}",
+    description=f"{CAUSE} {WHY} {_LOGS}",
     panels=("Last run", "Task restarts and failures"),
     fault="batch-job-failed",
 )
@@ -67,7 +77,10 @@ SLOW = decided(
         ),
     ),
     summary=job_summary("A run of {job} is taking far longer than usual"),
-    description=f"{CAUSE} The alert fires at $times times the longest of the last ten successful runs. {_LOOK}",
+    description=f"""
+    {CAUSE} Without `outrider_max_runtime`, the alert fires at $times times the longest of the last ten successful runs.
+    {_LOOK}
+    """,
     panels=("Run duration", "CPU usage by allocation"),
     fault="batch-job-hangs",
 )

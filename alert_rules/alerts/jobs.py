@@ -3,8 +3,7 @@
 Nomad's own metrics suffice only for tasks that ran out of memory. They do not say how many allocations a job wants, and
 they count a restart by an operator like a crash.
 
-One job is one notification: no warning begins while it is down, or while another warning about it fires. So a crash loop
-that makes a deployment fail is not reported twice.
+`telemetry/jobs/warnings.py` decides which warning reports a fault, so that one fault is one notification.
 """
 
 from dataclasses import replace
@@ -32,7 +31,7 @@ OF_A_JOB = f"cluster, region, namespace, exported_job, {_OWNER}"
 OF_A_GROUP = f"cluster, region, namespace, exported_job, task_group, {_OWNER}"
 
 WARNINGS = tuple(alert.name for alert in GENERAL)
-"""A job has at most one of these warnings at a time."""
+"""The warnings whose fault another warning can report."""
 
 
 _JOB = "-namespace {{ $labels.namespace }} {{ $labels.exported_job }}"

@@ -1,4 +1,4 @@
-"""The rule for every alert that `outrider serve` decides: a record is open until a newer evaluation omits it.
+"""The rule for every alert that `outrider serve` decides: a record is open until a newer evaluation leaves it behind.
 
 Some of these alerts fall back to Nomad's metrics while no `serve` process evaluates them.
 """
@@ -11,7 +11,7 @@ from alert_rules.model.groups import Group
 from alert_rules.model.rule_types import Recorded
 from alert_rules.queries.dialect import ABOUT, INCIDENT, TOGETHER
 from alert_rules.queries.matchers import quoted
-from alert_rules.queries.series import BY_METRICS, DISPROVED, FALLBACK, labels_of, subject_of
+from alert_rules.queries.series import BY_METRICS, DISPROVED, FALLBACK, judges_of, labels_of, subject_of
 from telemetry.catalogue.workload import OWNER
 from telemetry.judging.definition import Alert
 from telemetry.scrape.duration import format_duration
@@ -59,6 +59,11 @@ def open_records(alert: Alert) -> str:
     last = f'last_over_time(outrider_alert_judged_seconds{{alert="{alert.name}"}}[$memory] offset $overlap)'
     if alert in DISPROVED:
         last += f" or last_over_time({DISPROVED[alert].name}[$memory])"
+    if alert.is_own:
+        # Only the process itself can end such a record. It does not outlive the process's scrape target.
+        same = "on (cluster, region, instance)"
+        target = 'present_over_time(up{role="exporter"}[$restart])'
+        return f"(last_over_time({record}[$memory]) >= {same} group_left () ({last} or {same} 0 * {target}) and {same} {target})"
     return f"""(
       last_over_time({record}[$memory])
       >= on (cluster, region) group_left () (max by (cluster, region) ({last}) or 0 * outrider:servers_expected)
@@ -77,7 +82,7 @@ def record_rule(alert: Alert, defaults: Mapping[str, str]) -> str:
         # labels would create duplicate series.
         records = f"max without (instance, datacenter) {records}"
     for theirs, ours in (("agent", "instance"), ("zone", "datacenter")):
-        if ours in identity:
+        if ours in identity and not alert.is_own:
             records = f'label_replace({records}, "{ours}", "$1", "{theirs}", "(.*)")'
     identity += [TOGETHER, ABOUT] if alert.can_share else []
     if "job" in alert.subject:
@@ -127,7 +132,7 @@ class Fallback:
         subject, condition = ", ".join(labels_of(alert)), BY_METRICS[alert]
 
         def flag(expr: str, name: str) -> str:
-            zero = f"({name} == 1)" if alert.subject else "outrider:servers_expected"
+            zero = f"({name} == 1)" if alert.subject or alert.is_own else "outrider:servers_expected"
             return f"group by ({subject}) ({expr}) or 0 * {zero}"
 
         yield from self.steps
@@ -154,8 +159,9 @@ class Fallback:
     def operand(self, alert: Alert, hold_seconds: float) -> str:
         """Return the fall-back's `or` clause. `group` drops the metric name, which would be printed as the cause."""
         subject, labels = ", ".join(subject_of(alert)), ", ".join(labels_of(alert))
+        judges = ", ".join(judges_of(alert))
         due = f"{FALLBACK[alert].name} == 1" if alert in FALLBACK else self._held(alert, hold_seconds)
-        return f" or on ({subject}) group by ({labels}) ({due} unless on (cluster, region) {self._judged(alert)})"
+        return f" or on ({subject}) group by ({labels}) ({due} unless on ({judges}) {self._judged(alert)})"
 
     def _held(self, alert: Alert, hold_seconds: float) -> str:
         name, seconds = BY_METRICS[alert].name, hold_seconds + self.wait_seconds

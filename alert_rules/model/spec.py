@@ -270,6 +270,12 @@ def decided(alert: Alert, **fields: Any) -> AlertSpec:
         implied |= {"dashboard": JOB, "special": replace(fields.pop("special", Special()), is_owned=True)}
     if any(figure.alert is alert for figure in FIGURES):
         implied["onset"] = Onset(scrapes=1, seconds=ROUND_SECONDS)
+    if "steady" in alert.numbers:
+        why = "An alert that begins this soon after a recovery is flapping, and ends only after this much health. `0s` turns that off."
+        steady = Number(
+            name="steady", default=alert.numbers["steady"], unit=Unit.SECONDS, most=judging.MEMORY_SECONDS, why=why
+        )
+        fields["numbers"] = (*fields.get("numbers", ()), steady)
     severity = Severity.CRITICAL if alert.is_critical else Severity.WARNING
     return AlertSpec(alert=alert.name, severity=severity, hold_seconds=alert.hold_seconds, **implied, **fields)
 

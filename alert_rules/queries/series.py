@@ -402,10 +402,16 @@ LOSS_CONFIRMED = _flag(
 LOSS_LASTS = _flag("outrider:client_loss_lasts", "1 until the lost clients are back or replaced; otherwise 0.")
 
 
+def judges_of(alert: Alert) -> tuple[str, ...]:
+    """Return the labels that the processes which judge one record of *alert* have in common."""
+    # Both processes see the same skipped jobs, so those are one alert for the region.
+    return (*_REGION, "instance") if alert.is_own and not alert.subject else _REGION
+
+
 def subject_of(alert: Alert) -> tuple[str, ...]:
     """Return the labels that say what a notification of *alert* is about."""
     renamed = {"job": "exported_job", "agent": "instance", "zone": "datacenter"}
-    return (*_REGION, *(renamed.get(name, name) for name in alert.subject))
+    return (*judges_of(alert), *(renamed.get(name, name) for name in alert.subject))
 
 
 def labels_of(alert: Alert) -> tuple[str, ...]:

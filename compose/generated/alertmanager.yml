@@ -245,5 +245,5 @@ inhibit_rules:
   - cluster
   - region
 time_intervals:
-- name: outrider/demo/built-baddf5f2
+- name: outrider/demo/built-cd0de46d
   time_intervals: []

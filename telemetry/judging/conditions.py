@@ -91,6 +91,7 @@ def of_storage(plugins: Troubles | None, volumes: Troubles | None, ledger: Ledge
             basis = Basis(tuple(sorted(bad | unread)))
             said.append(Finding((plugin,), " ".join(causes.get(plugin, ())), basis=basis))
         elif not unread:
+            # Nomad lists a plugin until its jobs are purged and its volumes are gone.
             is_listed = any(plugin in each.is_sound for each in read.values())
-            said.append(Clear((plugin,)) if is_listed else Gone((plugin,)))
+            said.append(Clear((plugin,), Ending.RECOVERED if is_listed else Ending.REMOVED))
     return {alerts.CSI_UNHEALTHY: said}

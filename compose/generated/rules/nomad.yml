@@ -3408,6 +3408,40 @@ groups:
   interval: 5s
   rules:
 
+  # 1 while Nomad's own metrics meet the condition of OutriderJobsUnwatched; 0 afterwards. A `serve` that keeps
+  # restarting, or is older than the rules, opens no record. An outage of the servers has its own page.
+  - record: outrider:jobs_unwatched_by_metrics
+    expr: |-
+      group by (cluster, region, instance) (
+        (
+          (
+            outrider_jobs_blind{cluster="demo"}
+            and on (cluster, region, instance) present_over_time(outrider_jobs_blind{cluster="demo", reason!="no leader"}[37s500ms])
+          )
+          or outrider_exporter_source_denied{cluster="demo", source="workload"} == 1
+          or (
+            outrider_jobs_left_out{cluster="demo"}
+            and present_over_time(outrider_jobs_left_out{cluster="demo"}[22s])
+            unless on (cluster, region, instance) (
+              outrider_alert_judged_seconds{cluster="demo", alert="OutriderJobsUnwatched"}
+              or outrider_jobs_blind{cluster="demo"}
+            )
+          )
+          or up{cluster="demo", role="exporter"} < max_over_time(up{cluster="demo", role="exporter"}[1m])
+        )
+        unless on (cluster, region) (
+          (
+            avg by (cluster, region) (up{cluster="demo", role="server"}) <= 0.5
+            or outrider_verdict_quorum_lost{cluster="demo"} == 1
+          )
+          unless on (cluster, region) (
+            present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadQuorumLost"}[22s])
+            unless on (cluster, region) outrider_alert{cluster="demo", alert=~"NomadQuorumLost|NomadNoLeader"}
+          )
+        )
+      )
+      or 0 * (outrider:jobs_unwatched_by_metrics{cluster="demo"} == 1)
+
   # OutriderJobsUnwatched reports a token that may not read the jobs either.
   - alert: OutriderTestJobDenied
     expr: |-
@@ -3459,77 +3493,41 @@ groups:
       __dashboardUid__: outrider-telemetry
       __panelId__: '256574'
 
-  # 1 while most servers are gone, and `serve` does not find them alive; otherwise 0.
-  - record: outrider:servers_in_outage
-    expr: |-
-      group by (cluster, region) (
-        (
-          avg by (cluster, region) (up{cluster="demo", role="server"}) <= 0.5
-          or outrider_verdict_quorum_lost{cluster="demo"} == 1
-        )
-        unless on (cluster, region) (
-          present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadQuorumLost"}[22s])
-          unless on (cluster, region) outrider_alert{cluster="demo", alert=~"NomadQuorumLost|NomadNoLeader"}
-        )
-      )
-      or 0 * group by (cluster, region) (up{cluster="demo", role="exporter"})
-
-  # An election or a restart of the exporter does not reset `for`. An outage of the servers has its own page.
-  # `source_denied` covers an exporter that has no `outrider_jobs_blind`.
+  # A record of `outrider serve` is open unless a newer judgement lacks it.
   - alert: OutriderJobsUnwatched
     expr: |-
       topk without (__name__) (
         1,
-        max by (cluster, region, instance, __name__) (
+        max by (cluster, region, instance, incident, __name__) (
           label_join(
-            (
-              outrider_jobs_blind{cluster="demo"}
-              and on (cluster, region, instance) present_over_time(outrider_jobs_blind{cluster="demo", reason!="no leader"}[37s500ms])
-            )
-            or label_replace(
-              outrider_exporter_source_denied{cluster="demo", source="workload"} == 1,
-              "reason", "denied", "", ""
-            )
-            or label_replace(
-              0
-                * (
-                  outrider_jobs_left_out{cluster="demo"}
-                  and present_over_time(outrider_jobs_left_out{cluster="demo"}[22s])
-                )
-              unless on (cluster, region, instance) (
-                outrider_alert_judged_seconds{cluster="demo", alert=~"NomadJob.+"}
-                or outrider_jobs_blind{cluster="demo"}
-              ),
-              "reason", "older release", "", ""
-            )
-            or up{cluster="demo", role="exporter"} < max_over_time(up{cluster="demo", role="exporter"}[1m]),
-            "__name__", " / ", "reason"
+            last_over_time(outrider_alert{cluster="demo", alert="OutriderJobsUnwatched"}[1d])
+              >= on (cluster, region, instance) group_left () (
+                last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="OutriderJobsUnwatched"}[1d] offset 12s)
+                or on (cluster, region, instance) 0 * present_over_time(up{cluster="demo", role="exporter"}[37s500ms])
+              )
+            and on (cluster, region, instance) present_over_time(up{cluster="demo", role="exporter"}[37s500ms]),
+            "__name__", " / ", "argument", "cause"
           )
         )
       )
-      unless on (cluster, region) outrider:servers_in_outage{cluster="demo"} > 0
-    for: 1m
+      or on (cluster, region, instance) group by (cluster, region, instance) (
+        outrider:jobs_unwatched_by_metrics{cluster="demo"} == 1
+        and outrider:jobs_unwatched_by_metrics{cluster="demo"} offset 1m == 1
+        unless min_over_time(outrider:jobs_unwatched_by_metrics{cluster="demo"}[1m])
+          == 0
+        unless on (cluster, region, instance) present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="OutriderJobsUnwatched"}[1m30s])
+      )
     labels:
       severity: warning
     annotations:
       summary: The exporter {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} cannot monitor the jobs of region
         {{ $labels.region }}.
-      description: '{{ with index $labels "__name__" }}{{ if eq . "starting" }}Read the exporter''s log. The exporter has
-        not finished reading the jobs. {{ end }}{{ if eq . "denied" }}Give the exporter a token that has the policy from generated/policy.hcl.
-        The current token expired, was revoked or lacks permissions. {{ end }}{{ if eq . "unreachable" }}Check the exporter''s
-        server addresses, its TLS settings and the firewall. The exporter cannot reach any Nomad server. {{ end }}{{ if eq
-        . "no leader" }}Check the Nomad servers. They report that the cluster has no leader. {{ end }}{{ if eq . "unreadable"
-        }}Read the exporter''s log. The exporter cannot parse a response from Nomad. {{ end }}{{ if eq . "clock" }}Check the
-        clocks of the Nomad servers. Their time was set back, so alerts can come and end late. {{ end }}{{ if eq . "checks"
-        }}Check the exporter''s token. Also check that the Nomad servers can reach the clients. The exporter cannot read the
-        results of Nomad''s health checks. {{ end }}{{ if eq . "consul" }}Check Consul''s address and token in outrider.yaml.
-        The exporter cannot read Consul''s health checks. {{ end }}{{ if eq . "older release" }}Upgrade and restart `outrider
-        serve`. It decides no alerts about jobs. If it is up to date, read its log. {{ end }}Reason: {{ if match "[^ -_a-~]"
-        . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}.{{ else }}Check why the exporter is restarting.{{
-        end }} If a job goes down now, you may not be paged. Job alerts that are already firing do not resolve. `outrider
-        why` shows an overview of the cluster''s problems.'
+      description: '{{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{
+        if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ else }}Read the exporter''s
+        log. The exporter keeps restarting, or is older than the rules.{{ end }} If a job goes down now, you may not be paged.
+        Job alerts that are already firing do not resolve. `outrider why` shows an overview of the cluster''s problems.'
       incident_url: http://127.0.0.1:4650/incident?alert=OutriderJobsUnwatched&cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderJobsUnwatched.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -3564,21 +3562,35 @@ groups:
       __dashboardUid__: outrider-telemetry
       __panelId__: '628172'
 
-  # Jobs in a namespace that the token cannot read get no alerts.
+  # A record of `outrider serve` is open unless a newer judgement lacks it.
   - alert: OutriderNamespacesUnwatched
-    expr: max by (cluster, region, instance) (outrider_jobs_partial{cluster="demo"})
-    for: 1m
-    keep_firing_for: 1m
+    expr: |-
+      topk without (__name__) (
+        1,
+        max by (cluster, region, instance, incident, __name__) (
+          label_join(
+            last_over_time(outrider_alert{cluster="demo", alert="OutriderNamespacesUnwatched"}[1d])
+              >= on (cluster, region, instance) group_left () (
+                last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="OutriderNamespacesUnwatched"}[1d] offset 12s)
+                or on (cluster, region, instance) 0 * present_over_time(up{cluster="demo", role="exporter"}[37s500ms])
+              )
+            and on (cluster, region, instance) present_over_time(up{cluster="demo", role="exporter"}[37s500ms]),
+            "__name__", " / ", "argument", "cause"
+          )
+        )
+      )
     labels:
       severity: warning
     annotations:
       summary: The exporter {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} monitors only some namespaces.
-      description: 'Give the exporter a token that has the policy from generated/policy.hcl. Namespaces that the current token
-        can read: {{ $value }}. No alerts fire for jobs in the other namespaces of region {{ $labels.region }}. If this is
-        intended, set `rules.OutriderNamespacesUnwatched.enabled` to `false` in outrider.yaml. `outrider why` shows an overview
-        of the cluster''s problems.'
+      description: Give the exporter a token that has the policy from generated/policy.hcl. {{ with reReplaceAll "(?s)^.*?
+        / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll
+        "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} No alerts fire for jobs in the other namespaces of region {{ $labels.region
+        }}. If this is intended, set `rules.OutriderNamespacesUnwatched.enabled` to `false` in outrider.yaml. `outrider why`
+        shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=OutriderNamespacesUnwatched&cluster={{ $labels.cluster | urlquery
-        }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
+        }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}&incident={{ $labels.incident
+        | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderNamespacesUnwatched.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -3586,28 +3598,33 @@ groups:
       __dashboardUid__: outrider-telemetry
       __panelId__: '628172'
 
-  # Sources in Nomad's API that an exporter's token cannot read.
-  - record: outrider:denied_sources
-    expr: sum by (cluster, region, instance) (outrider_exporter_source_denied{cluster="demo"})
-
-  # OutriderJobsUnwatched reports a token that cannot read the jobs either.
+  # A record of `outrider serve` is open unless a newer judgement lacks it.
   - alert: OutriderExporterDenied
     expr: |-
-      outrider:denied_sources{cluster="demo"} > 0
-      unless on (cluster, region, instance) (
-        outrider_jobs_blind{cluster="demo", reason="denied"}
-        or outrider_exporter_source_denied{cluster="demo", source="workload"} == 1
+      topk without (__name__) (
+        1,
+        max by (cluster, region, instance, incident, __name__) (
+          label_join(
+            last_over_time(outrider_alert{cluster="demo", alert="OutriderExporterDenied"}[1d])
+              >= on (cluster, region, instance) group_left () (
+                last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="OutriderExporterDenied"}[1d] offset 12s)
+                or on (cluster, region, instance) 0 * present_over_time(up{cluster="demo", role="exporter"}[37s500ms])
+              )
+            and on (cluster, region, instance) present_over_time(up{cluster="demo", role="exporter"}[37s500ms]),
+            "__name__", " / ", "argument", "cause"
+          )
+        )
       )
-    for: 1m
     labels:
       severity: warning
     annotations:
       summary: The exporter {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} has a token with too few permissions.
-      description: Give the exporter a token that has the policy from generated/policy.hcl. The current token cannot read
-        {{ $value }} of the exporter's data sources. `outrider check` names them. Alerts that need these sources fire late
-        or not at all. `outrider why` shows an overview of the cluster's problems.
+      description: Give the exporter a token that has the policy from generated/policy.hcl. {{ with reReplaceAll "(?s)^.*?
+        / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll
+        "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} Alerts that need these sources fire late or not at all. `outrider
+        check` names the missing rules. `outrider why` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=OutriderExporterDenied&cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderExporterDenied.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -3615,26 +3632,34 @@ groups:
       __dashboardUid__: outrider-telemetry
       __panelId__: '994930'
 
-  # One alert for each namespace, so that a silence for one team's job hides no blindness to other jobs.
+  # A record of `outrider serve` is open unless a newer judgement lacks it.
   - alert: OutriderJobsSkipped
     expr: |-
       topk without (__name__) (
         1,
-        max by (cluster, region, namespace, reason, __name__) (
-          label_join(outrider_jobs_skipped{cluster="demo"}, "__name__", " / ", "cause")
+        max by (cluster, region, namespace, reason, incident, __name__) (
+          label_join(
+            last_over_time(outrider_alert{cluster="demo", alert="OutriderJobsSkipped"}[1d])
+              >= on (cluster, region, instance) group_left () (
+                last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="OutriderJobsSkipped"}[1d] offset 12s)
+                or on (cluster, region, instance) 0 * present_over_time(up{cluster="demo", role="exporter"}[37s500ms])
+              )
+            and on (cluster, region, instance) present_over_time(up{cluster="demo", role="exporter"}[37s500ms]),
+            "__name__", " / ", "argument", "cause"
+          )
         )
       )
-    for: 1m
-    keep_firing_for: 1m
     labels:
       severity: warning
     annotations:
       summary: Some jobs in namespace {{ $labels.namespace }} are not fully monitored (Nomad cluster {{ $labels.cluster }},
         region {{ $labels.region }}).
-      description: 'Run `outrider check`. {{ index $labels "__name__" }} Affected jobs: {{ $value }}. If one of them fails,
-        you may not be notified. `outrider why` shows an overview of the cluster''s problems.'
+      description: Run `outrider check`. {{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll
+        "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }}
+        If one of them fails, you may not be notified. `outrider why` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=OutriderJobsSkipped&cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}
+        $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&incident={{ $labels.incident | urlquery
+        }}
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderJobsSkipped.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&viewPanel=994930
@@ -4393,13 +4418,13 @@ groups:
       summary: A run of Nomad job {{ $labels.exported_job }} failed (namespace {{ $labels.namespace }}, cluster {{ $labels.cluster
         }}, region {{ $labels.region }}).
       description: '{{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{
-        if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} Nomad will not retry
-        a failed run. `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
-        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause. {{ with reReplaceAll "(?s) / .*"
-        "" (index $labels "__name__") }}`nomad alloc logs -stderr -namespace {{ template "word" $labels.namespace }} -job
-        {{ if match "^-" . }}-- {{ end }}{{ template "word" . }}` shows the logs of that run.{{ end }}{{ define "word" }}{{
-        if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0"
-        }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+        if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} `outrider why -namespace
+        {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
+        }}` shows the likely cause. {{ with reReplaceAll "(?s) / .*" "" (index $labels "__name__") }}`nomad alloc logs -stderr
+        -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" . }}-- {{ end }}{{ template "word" . }}`
+        shows the logs of that run.{{ end }}{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]"
+        . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{
+        end }}'
       affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadBatchJobFailed&cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery
@@ -4498,10 +4523,10 @@ groups:
       summary: A run of Nomad job {{ $labels.exported_job }} is taking far longer than usual (namespace {{ $labels.namespace
         }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
       description: '{{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{
-        if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} The alert fires at
-        3 times the longest of the last ten successful runs. `outrider why -namespace {{ template "word" $labels.namespace
-        }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely
-        cause. `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
+        if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} Without `outrider_max_runtime`,
+        the alert fires at 3 times the longest of the last ten successful runs. `outrider why -namespace {{ template "word"
+        $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}`
+        shows the likely cause. `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
         }}-- {{ end }}{{ template "word" $labels.exported_job }}` lists the runs.{{ define "word" }}{{ if not (match "[^\\w./-]"
         .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll
         "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'

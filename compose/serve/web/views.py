@@ -6,7 +6,7 @@ from functools import cached_property
 from urllib.parse import quote, urlencode
 
 from alert_rules.alerts import BY_NAME as SPECS
-from alert_rules.queries.series import subject_of
+from alert_rules.queries.series import judges_of, subject_of
 from alert_rules.texts.views import dashboard_address
 from compose.inspection.why.answer import Answer
 from compose.inspection.why.gather import CannotExplain, Gatherer
@@ -18,7 +18,7 @@ from compose.serve.service import Service
 from compose.serve.web.visitors import Rights
 from telemetry.judging.alerts import BY_NAME, JOB_DOWN
 from telemetry.judging.causes import counted
-from telemetry.judging.records import Record
+from telemetry.judging.records import Ending, Record
 from telemetry.shared.address import watcher
 
 CHANGES_MAX = 8
@@ -81,15 +81,16 @@ class RegionView:
         return first.about.removesuffix(".") or " ".join((first.alert, *first.subject[:1]))
 
     def tone(self, incident: Incident) -> str:
-        """Return "resolved", "critical" or "warning"."""
+        """Return "resolved", "expired", "critical" or "warning"."""
         is_page = self.board.ledger.thresholds.is_page
         pages = [is_page(BY_NAME[each.alert], each.owner[1]) for each in incident.records if not each.ended_at]
-        return "critical" if any(pages) else "warning" if pages else "resolved"
+        ended = "expired" if any(each.ending is Ending.EXPIRED for each in incident.records) else "resolved"
+        return "critical" if any(pages) else "warning" if pages else ended
 
     def state(self, record: Record) -> str:
         """Return the current state of the job of *record*. It may be down again in another incident."""
         if record.ended_at:
-            return "is down again" if record.job in self._down else "resolved"
+            return "is down again" if record.job in self._down else _end_of(record)
         return BY_NAME[record.alert].phrase
 
     def unalerted(self, incident: Incident) -> list[tuple[str, int, int]]:
@@ -117,7 +118,7 @@ class RegionView:
         events = (
             (at, word, each)
             for each in incident.records
-            for at, word in ((each.opened_at, "fired"), (each.ended_at, "resolved"))
+            for at, word in ((each.opened_at, "fired"), (each.ended_at, _end_of(each)))
         )
         return sorted((each for each in events if each[0]), key=lambda each: each[0])
 
@@ -162,5 +163,17 @@ class RegionView:
         }
 
     def _labels(self, record: Record) -> dict[str, str]:
-        named = zip(subject_of(BY_NAME[record.alert]), (self.cluster, self.region, *record.subject), strict=True)
-        return {name: value for name, value in named if name != "task_group"}
+        alert = BY_NAME[record.alert]
+        named = zip(subject_of(alert)[len(judges_of(alert)) :], record.subject, strict=True)
+        return {"cluster": self.cluster, "region": self.region} | {
+            name: value for name, value in named if name != "task_group"
+        }
+
+
+def _end_of(record: Record) -> str:
+    """Return how a record ended, in words."""
+    if record.ending is Ending.EXPIRED:
+        return "expired without a recovery"
+    return (
+        "resolved" if record.ending in {None, Ending.RECOVERED} else f"ended ({record.ending and record.ending.value})"
+    )

@@ -83,8 +83,8 @@ class Rights:
 
     def reads(self, record: Record) -> bool:
         """Return whether the visitor may see *record*."""
-        if record.job:
-            return self.reads_jobs(record.job[0])
+        if "namespace" in BY_NAME[record.alert].subject:
+            return self.reads_jobs(record.subject[0])
         path = next((each.source.path for each in FIGURES if each.alert.name == record.alert), None)
         return self._allows(path) if path else self.reads_agents
 

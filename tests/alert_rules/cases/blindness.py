@@ -23,6 +23,11 @@ def _judges(values: str, instance: str = "e1") -> dict[str, str]:
 _OLDER = _SERVERS | _up("1x300") | {'outrider_jobs_left_out{instance="e1"}': "0x300"}
 
 
+def _sees(instance: str) -> dict[str, str]:
+    """Return a process that judges its own sight."""
+    return {f'outrider_alert_judged_seconds{{instance="{instance}",alert="OutriderJobsUnwatched"}}': "1+5x300"}
+
+
 def _runs(values: str = "1x300", instance: str = "e1") -> dict[str, str]:
     """Return an exporter that answers throughout, and has read the jobs where *values* has a sample."""
     return _up("1x300", instance) | _judges(values, instance)
@@ -75,8 +80,9 @@ _UNWATCHED = (
         alert="OutriderJobsUnwatched",
         name="the reason changes, with an election in between, beside an exporter that sees",
         series=_SERVERS
-        | _runs()
+        | _up("1x300")
         | _runs(instance="e2")
+        | _sees("e2")
         | _denied("workload", "0x300", "e2")
         | _blind("no leader", 12, 60, "e2")
         | _blind("unreachable", 12, 14)
@@ -84,6 +90,15 @@ _UNWATCHED = (
         | _blind("denied", 21, 60),
         fires=(fires(125.0, instance="e1", value=1), fires(295.0, instance="e1")),
         silent=(55.0, 115.0, 310.0),
+    ),
+    Case(
+        alert="OutriderJobsUnwatched",
+        name="the fall-back does not overrule the process, but reports its peer",
+        series=_SERVERS
+        | _blind("denied", 12)
+        | _blind("denied", 12, instance="e2")
+        | {'outrider_alert_judged_seconds{instance="e1",alert="OutriderJobsUnwatched"}': "1+5x60"},
+        fires=(fires(125.0, instance="e2"), fires(295.0, instance="e2")),
     ),
     Case(
         alert="OutriderJobsUnwatched",
@@ -102,20 +117,20 @@ _UNWATCHED = (
     Case(
         alert="OutriderJobsUnwatched",
         name="Prometheus has no server among its targets",
-        series=_runs() | _blind("consul", 12) | {'up{role="client",instance="c1"}': "0x300"},
+        series=_up("1x300") | _blind("consul", 12) | {'up{role="client",instance="c1"}': "0x300"},
         fires=(fires(125.0, instance="e1"),),
     ),
     Case(
         alert="OutriderJobsUnwatched",
         name="the quorum is lost",
-        series=_SERVERS | _runs() | _blind("unreachable", 12, 13) | _blind("no leader", 14) | _denied("nodes"),
+        series=_SERVERS | _up("1x300") | _blind("unreachable", 12, 13) | _blind("no leader", 14) | _denied("nodes"),
         silent=(125.0, 295.0),
     ),
     Case(
         alert="OutriderJobsUnwatched",
         name="no majority of the servers answers Prometheus either",
         series={'up{role="server",instance="s1"}': "1x11 0x288", 'up{role="server",instance="s2"}': "1x300"}
-        | _runs()
+        | _up("1x300")
         | _blind("unreachable", 12),
         silent=(125.0, 295.0),
     ),
@@ -214,25 +229,6 @@ CASES = (
         fires=(fires(245.0, instance="e1", reason="unwritable"),),
         silent=(235.0, 675.0),
     ),
-    Case(
-        alert="OutriderJobsSkipped",
-        name="a second job is skipped, and two exporters agree",
-        series={
-            'outrider_jobs_skipped{instance="e1", namespace="a", reason="skipped", cause="Job x."}': "_x12 1x20 stale",
-            'outrider_jobs_skipped{instance="e2", namespace="a", reason="skipped", cause="Job x."}': "_x12 1x24 stale",
-            'outrider_jobs_skipped{instance="e1", namespace="a", reason="skipped", cause="Job y."}': "_x33 2x20 stale",
-        },
-        fires=(fires(140.0, namespace="a", value=1), fires(200.0, namespace="a", value=2)),
-        silent=(115.0, 360.0),
-    ),
-    Case(
-        alert="OutriderJobsSkipped",
-        name="behind for a moment",
-        series={
-            'outrider_jobs_skipped{instance="e1", namespace="a", reason="behind", cause="Late."}': "_x12 9x8 stale"
-        },
-        silent=(95.0, 140.0),
-    ),
     *(
         Case(
             alert="OutriderCredentialExpiring",
@@ -257,38 +253,6 @@ CASES = (
         name="one write fails",
         series={'outrider_history_failing{instance="e1", reason="unwritable"}': "_x12 1x24 stale"},
         silent=(175.0, 245.0),
-    ),
-    Case(
-        alert="OutriderNamespacesUnwatched",
-        name="the token allows two namespaces, across a restart",
-        series={'outrider_jobs_partial{instance="e1"}': "_x12 2x27 stale _x5 2x20 stale"},
-        fires=(fires(125.0, instance="e1", value=2), fires(215.0), fires(245.0), fires(385.0)),
-        silent=(115.0, 405.0),
-    ),
-    Case(
-        alert="OutriderNamespacesUnwatched",
-        name="the policy is corrected at once",
-        series={'outrider_jobs_partial{instance="e1"}': "_x12 2x8 stale"},
-        silent=(95.0, 125.0),
-    ),
-    Case(
-        alert="OutriderExporterDenied",
-        name="two sources are denied, and a second exporter is denied everything",
-        series=_denied("nodes")
-        | _denied("self")
-        | _denied("autopilot", "0x300")
-        | _denied("workload", "0x300")
-        | _blind("consul", 1)
-        | _denied("nodes", instance="e2")
-        | _blind("denied", 12, instance="e2"),
-        fires=(fires(125.0, instance="e1", value=2),),
-        silent=(115.0,),
-    ),
-    Case(
-        alert="OutriderExporterDenied",
-        name="the jobs are denied, too",
-        series=_denied("nodes") | _denied("workload"),
-        silent=(125.0, 295.0),
     ),
     Case(
         alert="OutriderDiscoveryStale",

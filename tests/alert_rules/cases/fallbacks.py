@@ -19,13 +19,14 @@ _HOLDS = {
     alerts.MANY_CLIENTS_DOWN: 20,
     alerts.CLIENT_DOWN: 25,
     alerts.DRAIN_STUCK: 3_600,
+    alerts.JOBS_UNWATCHED: 60,
 }
 _SERVER, _CLIENT = (f'up{{role="{role}",instance="{role}",datacenter="x"}}' for role in ("server", "client"))
 _HISTORY = 130
 
 
 def _labels(alert):
-    return dict.fromkeys(labels_of(alert)[2:], "x")
+    return dict.fromkeys(labels_of(alert)[2:], "e" if alert.is_own else "x")
 
 
 def _of(series, alert, **labels):
@@ -70,7 +71,8 @@ def _of_alert(alert):
     usual = {shown: since(hold, before=0)} | ({DISPROVED[alert].name: None} if alert in DISPROVED else {})
     options = {"labels": _labels(alert), "severity": BY_NAME[alert.name].severity.value, "interval": step}
     rows = _holding(alert, 1, False, step) if is_held else (row("open", 1), row("closed", False, {shown: 0}))
-    left = row("a dead serve left it open", 8, record(alert, 5, 10, zone="x", incident="2"))
+    target = {'up{role="exporter",instance="e"}': 1} if alert.is_own else {}
+    left = row("a dead serve left it open", 8, record(alert, 5, 10, zone="x", incident="2"), target)
     yield from table(alert.name, usual, *rows, left, *_giving_way(alert, 1, False), seconds=hold + 150, **options)
     if alert in _PAGES:
         yield from table(alert.name, usual, *_stalling(alert, 1, False), seconds=_HISTORY, gap_seconds=60, **options)

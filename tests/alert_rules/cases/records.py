@@ -77,6 +77,7 @@ def edges(alert):
     yield "serve died before its first complete evaluation", _with(its, "0 stale"), 120, True
     yield "the record is confirmed after two missed scrapes", ahead | _with(its, "_x7 38 _ _ 39"), 50, True
     yield "the record is confirmed after five missed scrapes", ahead | _with(its, "_x4 23 _x5 53"), 50, False
+    yield "the record has expired while no process judges it", _with(its, "3x5 -1x3 stale"), 120, False
     yield "the record is gone after it was confirmed", ahead | record(alert, 20, 50), 50, False
     stepped = "603 8+5x3 stale"
     yield "the clock is set back, and serve dies", _with(judged, stepped) | record(alert, 10, 25), 120, True
@@ -161,17 +162,46 @@ def _dead(alert):
 _SIBLINGS = ((alerts.QUORUM_LOST, alerts.NO_LEADER), (alerts.ZONE_DOWN, alerts.MANY_CLIENTS_DOWN))
 _UNSCRAPED = NOT_NEW | dict.fromkeys(up(END), "0x60")
 
+
+def _of_own(alert):
+    """Yield the cases of an alert about one process."""
+    named = {} if alert.subject else {"instance": "e"}
+    e, f = ({f'up{{role="exporter",instance="{name}"}}': "1x60"} for name in "ef")
+    its, dead = record(alert, 20), judges(alert, 0, 50) | record(alert, 20, 50)
+
+    def case(name, series, loud=(), quiet=(), **labels):
+        made = _case(alert, name, series, loud, quiet)
+        subject = dict.fromkeys(alert.subject, "x") | named | labels
+        return _without_fallback(alert, replace(made, fires=tuple(fires(at, **subject) for at in loud)))
+
+    yield case("it is open", e | judges(alert) | its, (30,), (15,), value=33, carries=" / Seen by e.")
+    yield case("serve has no complete judgement yet", e | _with(its, "0 stale"), (5, 120))
+    yield case("the process ends it", e | judges(alert) | record(alert, 20, 50), (60,), (65, 150))
+    yield case("the process restarts", e | dead, (150,))
+    yield case("another process sees no fault", e | f | dead | judges(alert, process="f"), (150,))
+    yield case("only another alert is still evaluated", e | dead | judges(replace(alert, name="Other")), (150,))
+    yield case("another alert is open", e | judges(alert) | record(replace(alert, name="Other"), 20), quiet=(50,))
+    yield case("the process has moved", _with(e, "1x9 stale") | f | dead, (80,), (90,))
+    days = _with(e, "1x20") | _with(its | judges(alert), "3 stale")
+    yield replace(case("it outlasts serve by a day", days, (79_200,), (108_000,)), interval=7_200.0)
+    days = _with(e, "1x20") | _with(its, "3 stale") | _with(judges(alert), "3 7203 stale")
+    yield replace(case("an ended alert stays ended", days, quiet=(79_200,)), interval=7_200.0)
+
+
+_SHARED = [alert for alert in alerts.BY_NAME.values() if not alert.is_own]
+
 CASES = (
-    *(case for alert in alerts.BY_NAME.values() for case in _of_records(alert)),
+    *(case for alert in _SHARED for case in _of_records(alert)),
+    *(case for alert in alerts.BY_NAME.values() if alert.is_own for case in _of_own(alert)),
     *(
         _without_fallback(alert, case)
-        for alert in alerts.BY_NAME.values()
+        for alert in _SHARED
         for case in (*_of_edges(alert), *_of_days(alert), *_of_labels(alert))
     ),
     *(
         case
         for alert in BY_METRICS
-        if alert is not alerts.DRAIN_STUCK
+        if alert is not alerts.DRAIN_STUCK and not alert.is_own
         for case in (*_of_handovers(alert), *_of_subjects(alert))
     ),
     *(
@@ -194,5 +224,5 @@ CASES = (
 )
 
 NUMBERS = {name: dict(alert.numbers) for name, alert in alerts.BY_NAME.items() if not alert.has_fallback}
-NUMBERS[alerts.JOB_DOWN.name] = {"memory": 86_400.0}
+NUMBERS[alerts.JOB_DOWN.name] = {"memory": 86_400.0, "steady": 300.0}
 """Only `memory` reaches a rule. `serve` applies the other numbers."""

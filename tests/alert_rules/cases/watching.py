@@ -1,6 +1,6 @@
 """Each branch of the alerts that combine Nomad's metrics with what `serve` sees."""
 
-from tests.alert_rules.case_table import GAP, fresh, given, of, row, since, table, until
+from tests.alert_rules.case_table import GAP, given, of, row, since, table, until, window
 from tests.alert_rules.cases.server_conditions import C1, S1, S2, S3
 
 DAY = 86_400
@@ -22,10 +22,6 @@ def _judged(alert, process="e"):
 
 def _open(alert):
     return of("outrider_alert", "e", alert=alert)
-
-
-def _skipped(process, cause):
-    return of("outrider_jobs_skipped", process, namespace="n", reason="r", cause=cause)
 
 
 def _second(series):
@@ -86,37 +82,29 @@ CASES = (
     *_certificates("NomadCertificateAlmostExpired", DAY, 0.02, severity="critical", seconds=20, interval=20),
     *_certificates("NomadCertificateExpiring", 14 * DAY, 0.04, seconds=240, interval=120),
     *table(
-        "OutriderJobsUnwatched",
-        {_SERVE: 1, _judged("NomadJobDown", "f"): 1, C1: until(30, then=0)},
-        row("it is denied", (1, "denied"), {_DENIED: 1}),
-        row("it is denied other data", False, {_DENIED: 0, _DENIED.replace("workload", "nodes"): 1}),
-        row("it has no leader", False, {_blind("no leader"): 1}),
-        row(
-            "it failed, and then had no leader",
-            (1, "no leader"),
-            {_blind("no leader"): since(25), _blind("x"): until(30)},
-        ),
-        row("that was long ago", False, {_blind("no leader"): since(40), _blind("x"): until(45)}),
-        *fresh(_JOBS, ((0, "older release"), False), {_judged("Other"): 1}, value=3),
-        row("it evaluates jobs", False, {_JOBS: 0, _judged("NomadJobDown"): 1}),
-        row("it cannot evaluate jobs without a leader", False, {_JOBS: 0, _blind("no leader"): 1}),
-        row("an older release is denied", (1, "denied"), {_JOBS: 0, _DENIED: 1}),
-        row("it restarts", 0, {_SERVE: until(45, then=0), _DENIED: until(45)}),
-        row("it is dead", False, {_SERVE: until(70, then=0), _DENIED: until(70)}),
-        row("half of the servers are down", False, _UNREACHABLE, {_judged("Other"): 1}),
+        "outrider:jobs_unwatched_by_metrics",
+        {_SERVE: 1, _judged("OutriderJobsUnwatched", "f"): 1, C1: until(30, then=0)},
+        row("it is denied", 1, {_DENIED: 1}),
+        row("it is denied other data", None, {_DENIED: 0, _DENIED.replace("workload", "nodes"): 1}),
+        row("it has no leader", None, {_blind("no leader"): 1}),
+        row("it failed, and then had no leader", 1, {_blind("no leader"): since(25), _blind("x"): until(30)}),
+        row("that was long ago", None, {_blind("no leader"): since(40), _blind("x"): until(45)}),
+        row("it has just recovered", 0, {_DENIED: until(5, then=0)}),
+        *window("last sample of an older release", _JOBS, 22, (1, 0), {_judged("Other"): 1}, value=3, then=GAP),
+        row("the older release is gone", None, {_JOBS: until(10, 3)}),
+        row("it judges its own sight", None, {_JOBS: 0, _judged("OutriderJobsUnwatched"): 1}),
+        row("it cannot evaluate jobs without a leader", None, {_JOBS: 0, _blind("no leader"): 1}),
+        row("an older release is denied", 1, {_JOBS: 0, _DENIED: 1}),
+        row("it restarts", 1, {_SERVE: until(45, then=0), _DENIED: until(45)}),
+        row("it is dead", None, {_SERVE: until(75, then=0), _DENIED: until(75)}),
+        row("half of the servers are down", None, _UNREACHABLE, {_judged("Other"): 1}),
         row("a third of the servers is down", 1, _UNREACHABLE, {S3: 1, of("outrider_verdict_quorum_lost", "e"): 0}),
-        row("it reports a lost quorum", False, {_DENIED: 1, of("outrider_verdict_quorum_lost", "e"): 1}),
+        row("it reports a lost quorum", None, {_DENIED: 1, of("outrider_verdict_quorum_lost", "e"): 1}),
         row("the region has its quorum", 1, _CUT_OFF, {_judged("NomadQuorumLost"): until(15), _open("Other"): 1}),
-        row("it no longer evaluates the quorum", False, _CUT_OFF, {_judged("NomadQuorumLost"): until(30)}),
-        *(row(f"{each} is open", False, _CUT_OFF, {_open(each): 1}) for each in _LEADERLESS),
+        row("it no longer evaluates the quorum", None, _CUT_OFF, {_judged("NomadQuorumLost"): until(35)}),
+        *(row(f"{each} is open", None, _CUT_OFF, {_open(each): 1}) for each in _LEADERLESS),
         seconds=80,
         labels={"instance": "e"},
-    ),
-    *table(
-        "OutriderJobsSkipped",
-        {_skipped("e", "many"): 3, _skipped("f", "many"): 1, _skipped("g", "few"): 2},
-        row("the process that skips most jobs gives the cause", (3, "many")),
-        labels={"namespace": "n", "reason": "r"},
     ),
     *table(
         "NomadMetricsMissing",
