@@ -1,17 +1,19 @@
 """What `outrider serve` costs with 5,000 clients, 20,000 jobs, 80,000 allocations and 2,000 groups with Nomad checks.
 
 The baseline is a tenth of that size. CPU is measured from the end of one comparison with the lists to the end of the next,
-with a scrape every 5 s. Run: `python -m tests.bench.workload_bench [nomad|consul]`.
+with a scrape every 5 s. Run: `python -m tests.bench.workload_bench [nomad|consul] [--against COMMIT]`.
+With `--against`, the baseline is that release at the full size, which runs at the same time.
 """
 
+import argparse
 import contextlib
 import multiprocessing
 import re
 import signal
 import subprocess
-import sys
 import tempfile
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import psutil
@@ -23,6 +25,7 @@ from tests.bench.figures import figure, progress, sized
 from tests.bench.large_cluster import ALLOCATIONS_EACH, CHECKS, FAILS, LISTS, serve
 from tests.harness.ports import free_ports
 from tests.harness.waiting import wait_until
+from tests.integration.upgrade import code_of
 
 JOBS = sized((2_000, 20_000), (8,))
 """The first size is the baseline of the last."""
@@ -108,8 +111,8 @@ def scrape(port: int) -> tuple[str, float]:
     return body, time.perf_counter() - began
 
 
-def run(provider: str, jobs: int) -> dict[tuple[str, str], float]:
-    """Return the figures of a cluster whose checks *provider* runs."""
+def run(provider: str, jobs: int, commit: str = "") -> dict[tuple[str, str], float]:
+    """Return the figures of a cluster whose checks *provider* runs, with the code of *commit* or today's."""
     progress(f"reading {jobs} jobs with checks in {provider}")
     context = multiprocessing.get_context("spawn")
     addresses, counts = context.Queue(), context.Array("q", 3)
@@ -125,7 +128,8 @@ def run(provider: str, jobs: int) -> dict[tuple[str, str], float]:
         file.write_text("\n".join(lines + [f'consul_checks: {{server: "{consul}"}}'] * (provider == "consul")))
         options = ["-f", str(file), "-listen", f"127.0.0.1:{port}", "-log-level", "WARNING"]
         options += ["-state-dir", str(folder)]
-        process = stack.enter_context(subprocess.Popen([*default_agent_command(), "serve", *options]))
+        command = code_of(commit, folder / "code") if commit else default_agent_command()
+        process = stack.enter_context(subprocess.Popen([*command, "serve", *options]))
         stack.callback(process.terminate)
         found = measure(jobs, process, port, counts)
         history = Store(folder / "history@bench@global.sqlite")
@@ -135,8 +139,16 @@ def run(provider: str, jobs: int) -> dict[tuple[str, str], float]:
 
 def main() -> None:
     """Print the figures."""
-    for provider in sys.argv[1:] or ("nomad", "consul"):
-        runs = [run(provider, jobs) for jobs in JOBS]
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("provider", nargs="*")
+    parser.add_argument("--against", metavar="COMMIT")
+    given = parser.parse_args()
+    for provider in given.provider or ("nomad", "consul"):
+        if given.against:
+            with ThreadPoolExecutor() as pool:
+                runs = list(pool.map(run, [provider] * 2, JOBS[-1:] * 2, (given.against, "")))
+        else:
+            runs = [run(provider, jobs) for jobs in JOBS]
         for (name, unit), value in runs[-1].items():
             print(figure(f"workload.{provider}.{name}", value, unit, runs[0][name, unit]))
 
