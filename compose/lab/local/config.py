@@ -38,6 +38,7 @@ _NOT_REMEMBERED = {
     "has_test_job",
     "vault_url",
     "docker_socket",
+    "consul_address",
 }
 """Settings that control how a command drives the cluster. They are not saved: each command supplies them."""
 

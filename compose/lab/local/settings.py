@@ -182,6 +182,8 @@ class LocalSettings:
     """For a real Nomad: the Vault that gives tasks their secrets, and protects the servers' keyring."""
     docker_socket: Path | None = None
     """For a real Nomad: the Docker daemon of the first client."""
+    consul_address: str = ""
+    """For a real Nomad: the Consul agent of the first client. Clients that share an agent remove each other's services."""
 
     def __post_init__(self) -> None:
         if not 1 <= self.servers <= SERVERS_MAX:
@@ -340,8 +342,9 @@ def client_config(settings: LocalSettings, client: LocalAgent) -> str:
     socket = settings.docker_socket if client == settings.client_agents[0] else None
     endpoint = _quote(f"unix://{socket}")
     docker = f'\nplugin "docker" {{\n  config {{\n    endpoint = {endpoint}\n  }}\n}}\n' if socket else ""
-    return f"""{_common(settings, client, prometheus_metrics=True)}
-{_client_blocks(settings, has_docker=socket is not None)}{docker}"""
+    consul = settings.consul_address if client == settings.client_agents[0] else ""
+    return f"""{_common(settings, client, prometheus_metrics=True, consul=consul)}
+{_client_blocks(settings, has_docker=socket is not None, has_consul=bool(consul))}{docker}"""
 
 
 def _vault_block(settings: LocalSettings) -> str:
@@ -375,14 +378,14 @@ keyring "transit" {{
 """
 
 
-def _client_blocks(settings: LocalSettings, *, has_docker: bool = False) -> str:
+def _client_blocks(settings: LocalSettings, *, has_docker: bool = False, has_consul: bool = False) -> str:
     """Return the configuration blocks that make an agent a client."""
     servers = ", ".join(_quote(_rpc_address(settings, server)) for server in settings.server_agents)
     return f"""client {{
   enabled = true
   servers = [{servers}]
   network_interface = "lo"
-{"" if settings.nomad is None else _alone(settings, has_docker=has_docker)}}}
+{"" if settings.nomad is None else _alone(settings, has_docker=has_docker, has_consul=has_consul)}}}
 
 plugin "raw_exec" {{
   config {{
@@ -392,19 +395,21 @@ plugin "raw_exec" {{
 """
 
 
-_QUIET = """
+def _quiet(consul: str) -> str:
+    """Return the options that disable a real Nomad's update check and its peer discovery through Consul."""
+    address = f"  address          = {_quote(consul)}\n" if consul else ""
+    return f"""
 disable_update_check = true
 
-consul {
-  auto_advertise   = false
+consul {{
+{address}  auto_advertise   = false
   client_auto_join = false
   server_auto_join = false
-}
+}}
 """
-"""Disables a real Nomad's update check and its peer discovery through Consul."""
 
 
-def _alone(settings: LocalSettings, *, has_docker: bool) -> str:
+def _alone(settings: LocalSettings, *, has_docker: bool, has_consul: bool) -> str:
     """Return the options that isolate a real Nomad client from its environment.
 
     Fingerprinting clouds, Consul and Vault takes minutes on some networks. The docker driver removes another Nomad's
@@ -414,7 +419,7 @@ def _alone(settings: LocalSettings, *, has_docker: bool) -> str:
     chroot = f"  chroot_env {{\n{files}  }}\n" if files else ""
     return f"""  options = {{
     "driver.allowlist"     = "raw_exec{",exec" if files else ""}{",docker" if has_docker else ""}"
-    "fingerprint.denylist" = "consul,env_aws,env_azure,env_digitalocean,env_gce{"" if settings.vault_url else ",vault"}"
+    "fingerprint.denylist" = "{"" if has_consul else "consul,"}env_aws,env_azure,env_digitalocean,env_gce{"" if settings.vault_url else ",vault"}"
   }}
 {chroot}"""
 
@@ -424,7 +429,9 @@ def _rpc_address(settings: LocalSettings, server: LocalAgent) -> str:
     return f"{LOOPBACK}:{settings.rpc_routes.get(server.name, server.rpc)}"
 
 
-def _common(settings: LocalSettings, agent: LocalAgent, *, prometheus_metrics: bool, name: str = "") -> str:
+def _common(
+    settings: LocalSettings, agent: LocalAgent, *, prometheus_metrics: bool, name: str = "", consul: str = ""
+) -> str:
     """Return the configuration that servers and clients share."""
     ports = "\n".join(f"  {name} = {port}" for name, port in agent.ports.items() if _knows(settings, name))
     # Like Nomad, our agent advertises a loopback address only if it is set explicitly.
@@ -466,7 +473,7 @@ telemetry {{
   disable_hostname           = true
   collection_interval        = "{collection:g}s"
 }}
-{acl}{_tls_block(settings, agent)}{_vault_block(settings)}{"" if settings.nomad is None else _QUIET}"""
+{acl}{_tls_block(settings, agent)}{_vault_block(settings)}{"" if settings.nomad is None else _quiet(consul)}"""
 
 
 def _knows(settings: LocalSettings, port: str) -> bool:
