@@ -60,6 +60,7 @@ drill-nomad: tools ## The same on a real Nomad. VERSION=1.11.3 ONLY=kill-leader
 
 drill-random: MINUTES := 30
 drill-random: newer-tools ## Random jobs, operations and faults on a real Nomad, against the promises. SEED=7 MINUTES=10
+	@compose/fetch-nomad 1.7.3 consul >/dev/null || true
 	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/outrider drill --random $(SEED) --minutes $(MINUTES) --nomad "$$program" --tools .outrider/stacks $(ARGS)
 
 drill-incidents: tools needs-root ## Twenty cascades with a known cause, and a working day, on a real Nomad. SEED=7

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from compose.lab.drill.randomized.record import WITH_LEADER, Host, Kind, Listing, Record
 from compose.lab.drill.randomized.spans import Spans, union
-from compose.lab.drill.randomized.truth import MARGIN, RECOVERY, during, surely_during
+from compose.lab.drill.randomized.truth import MARGIN, RECOVERY, Sight, during, surely_during
 
 _MANY = 2
 _SHARE = 0.2
@@ -29,6 +29,11 @@ _YOUNGER seconds newer than the lost client, and may register up to _REPLACED_AH
 _HEARTBEAT = 30.0
 """A client is lost up to this long before Nomad lists it as down."""
 _FAILOVER_TTL = 300.0
+_FORGOTTEN = 3_600.0
+"""The alert about a client that Nomad no longer lists expires after this time."""
+_SEEN = 10.0
+"""`serve` reads the clients within this time."""
+_SAME_LIST = 0.5
 _KILLED = (Kind.SERVER_KILLED, Kind.CLIENT_KILLED)
 
 
@@ -43,7 +48,8 @@ class ManyClients:
     """Finds when too many clients were missing. With *is_certain*, doubtful losses do not count."""
 
     def __init__(self, record: Record, *, is_certain: bool) -> None:
-        self._record = record = _with_unlisted_losses(record, is_certain=is_certain)
+        record = _with_unlisted_losses(record, is_certain=is_certain)
+        self._record = replace(record, listings=with_collected(record, is_certain=is_certain))
         self._is_certain = is_certain
         self._joined: dict[str, float] = {}
         for listing in sorted(record.listings, key=lambda listing: listing.start):
@@ -79,7 +85,7 @@ class ManyClients:
     def _unreplaced(self, losses: Sequence[_Loss], ready: Sequence[Listing], time: float) -> list[_Loss]:
         """Match each loss with the oldest client that can replace it, and return the unmatched losses."""
         free = sorted(self._joined[each.client] for each in ready)
-        # Match purged clients first, because a new client may already be the replacement for one of them.
+        # Match forgotten clients first, because a new client may already be the replacement for one of them.
         gone = [] if self._is_certain else self._gone(time)
         missing = []
         for loss in (*gone, *losses):
@@ -90,7 +96,7 @@ class ManyClients:
         return missing
 
     def _gone(self, time: float) -> list[_Loss]:
-        """Return the losses of clients that Nomad has purged by *time*."""
+        """Return the losses of clients that Outrider has forgotten by *time*."""
         listed = {each.client for each in self._record.listings if each.start <= time < each.end}
         last = {loss.client: loss for loss in self._losses if loss.end <= time}
         return [loss for name, loss in last.items() if name not in listed]
@@ -100,6 +106,31 @@ class ManyClients:
         ahead = _REPLACED_AHEAD + (_HEARTBEAT if self._is_certain else -MARGIN)
         first = min(each.start for each in self._record.listings if each.client == loss.client)
         return joined >= first + younger and joined >= loss.start - ahead
+
+
+def joins(record: Record) -> list[float]:
+    """Return when clients registered while the monitoring ran, including those that Nomad had collected."""
+    ends = {(each.client, each.end) for each in record.listings}
+    return [
+        each.start for each in record.listings if each.start > record.watched and (each.client, each.start) not in ends
+    ]
+
+
+def with_collected(record: Record, *, is_certain: bool) -> tuple[Listing, ...]:
+    """Return the listings, with each client that Nomad collected or purged still down, until it returns or expires.
+
+    Outrider may not have seen a client's last state. Then it is not certain, and the state before it is possible.
+    """
+    unseen, listings = Sight(record).unseen, list(record.listings)
+    for last in (each for each in record.listings if each.status == "down"):
+        starts = (each.start for each in record.listings if each.client == last.client and each.start >= last.end)
+        # Any new client may be its replacement, and that stays true if the new client is lost too.
+        replaced = [at for at in joins(record) if is_certain and at > last.start - _REPLACED_AHEAD - _HEARTBEAT]
+        end = min([*starts, *replaced, record.seconds, last.end + _FORGOTTEN])
+        is_seen = unseen.after(last.start, _SEEN) <= last.end
+        if end > last.end + _SAME_LIST and (is_seen or not is_certain):
+            listings.append(Listing(last.client, "down", last.end, end, last.is_eligible or not is_seen))
+    return tuple(listings)
 
 
 def _with_unlisted_losses(record: Record, *, is_certain: bool) -> Record:

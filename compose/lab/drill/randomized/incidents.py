@@ -9,7 +9,7 @@ from compose.lab.drill.randomized.record import CRITICAL, Notice
 
 @dataclass(slots=True)
 class Incident:
-    """The firing notices with one key, alert, job and group."""
+    """The firing notices with one key, alert, job, group and client."""
 
     notices: list[Notice] = field(default_factory=list)
     closed: float = math.inf
@@ -25,9 +25,19 @@ class Incident:
         return self.first.alert
 
     @property
+    def subject(self) -> tuple[str, str, str]:
+        """Its alert, job and group."""
+        return self.alert, self.first.job, self.first.group
+
+    @property
     def opened(self) -> float:
         """When the first notice arrived."""
         return self.first.at
+
+    @property
+    def is_flapping(self) -> bool:
+        """Whether any of its notices says so."""
+        return any(notice.is_flapping for notice in self.notices)
 
     @property
     def is_page(self) -> bool:
@@ -41,7 +51,7 @@ def incidents_of(notices: Iterable[Notice]) -> list[Incident]:
     current: dict[tuple[str, ...], Incident] = {}
     # One webhook can resolve an alert while another of the same incident fires, so the firing ones are read first.
     for notice in sorted(notices, key=lambda notice: (notice.at, not notice.is_firing)):
-        key = notice.key, notice.alert, notice.job, notice.group
+        key = notice.key, notice.alert, notice.job, notice.group, notice.client
         if notice.is_firing:
             if key not in current:
                 current[key] = Incident()

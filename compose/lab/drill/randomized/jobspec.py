@@ -1,6 +1,7 @@
 """Turns a drawn job into the JSON that Nomad registers. Every task is a shell that reports to the witness."""
 
 from dataclasses import dataclass, field
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from compose.lab.drill.randomized.record import (
@@ -13,12 +14,13 @@ from compose.lab.drill.randomized.record import (
     ZONES,
     Group,
     Job,
+    JobType,
 )
 from compose.lab.local.settings import LOOPBACK
 
 _SECOND = 1_000_000_000
 _SCRIPT = """exec 3<>/dev/tcp/{host}/{port} || exit 9
-echo "$DRILL_TASK $NOMAD_ALLOC_ID $NOMAD_ALLOC_INDEX $DRILL_CLIENT" >&3
+echo "$DRILL_TASK $NOMAD_ALLOC_ID $NOMAD_ALLOC_INDEX $DRILL_CLIENT $DRILL_RELEASE $DRILL_RUN" >&3
 read -r code <&3 || exit 9
 exit $code"""
 """The script uses only builtins, so a running task costs no CPU, and its connection closes however it dies."""
@@ -27,6 +29,8 @@ _NEEDS: dict[str, dict[str, Any]] = {
     "vault": {"Vault": {}},
     "docker": {"Driver": "docker", "Config": {"image": f"{REGISTRY}/app:1"}},
 }
+_ANY_CONSUL = {"LTarget": "${attr.consul.version}", "Operand": "semver", "RTarget": ">= 1.7.0"}
+"""Replaces Nomad's own constraint, which excludes the Consul that conda-forge has."""
 _TEMPLATE = {
     "EmbeddedTmpl": f'{{{{ with nomadVar "{VARIABLE}" }}}}{{{{ .value }}}}{{{{ end }}}}',
     "DestPath": "local/value",
@@ -42,6 +46,8 @@ class Release:
 
     number: int = 0
     is_bad: bool = False
+    is_preview: bool = False
+    """Whether a canary without the service's tags waits for its promotion."""
     slow_seconds: float = 0.0
     alerts_off: bool = False
     severity: str = ""
@@ -74,13 +80,22 @@ def body(job: Job, number: int, release: Release, ports: Ports) -> dict[str, Any
             "ID": job.name,
             "Name": job.name,
             "Namespace": job.namespace,
-            "Type": "service",
+            **_schedule(job),
             "Datacenters": list(ZONES),
             "Meta": {name: value for name, value in meta.items() if value},
             "Constraints": pinned if job.client else no_spares,
             "TaskGroups": groups,
         }
     }
+
+
+def _schedule(job: Job) -> dict[str, Any]:
+    if not job.is_periodic:
+        return {"Type": job.type.value}
+    yesterday = datetime.now(UTC) - timedelta(days=1)
+    # The drill forces the runs of a nightly job, so its schedule must not be due during any drill.
+    cron = "* * * * *" if job.type is JobType.MINUTELY else f"0 3 {min(yesterday.day, 28)} * *"
+    return {"Type": "batch", "Periodic": {"Enabled": True, "SpecType": "cron", "Spec": cron}}
 
 
 def _group(job: Job, number: int, group: Group, release: Release, ports: Ports) -> dict[str, Any]:
@@ -93,6 +108,7 @@ def _group(job: Job, number: int, group: Group, release: Release, ports: Ports) 
                 "DRILL_TASK": f"{number} {group.name} {name} {int(release.is_bad)} {release.slow_seconds:.1f}",
                 "DRILL_CLIENT": "${node.unique.name}",
                 "DRILL_RELEASE": str(release.number),
+                "DRILL_RUN": "${NOMAD_JOB_ID}" if job.is_periodic else "-",
             },
             "Lifecycle": lifecycle,
             "KillSignal": "SIGTERM",
@@ -112,13 +128,14 @@ def _group(job: Job, number: int, group: Group, release: Release, ports: Ports) 
         "Name": group.name,
         "Count": release.counts.get(group.name, group.count),
         "Tasks": tasks,
-        "Services": [_service(name, f"{number}/{group.name}", ports) for name in group.services],
+        "Services": [_service(job, name, f"{number}/{group.name}", ports) for name in group.services],
+        "Constraints": [_ANY_CONSUL] if job.uses_consul else None,
         "EphemeralDisk": {"SizeMB": 10},
-        **_policies(job, group),
+        **_policies(job, group, release),
     }
 
 
-def _service(name: str, place: str, ports: Ports) -> dict[str, Any]:
+def _service(job: Job, name: str, place: str, ports: Ports) -> dict[str, Any]:
     check = {
         "Name": f"{name}-ready",
         "Type": "http",
@@ -126,10 +143,17 @@ def _service(name: str, place: str, ports: Ports) -> dict[str, Any]:
         "Interval": round(CHECK_SECONDS * _SECOND),
         "Timeout": 4 * _SECOND,
     }
-    return {"Name": name, "Provider": "nomad", "Address": LOOPBACK, "PortLabel": str(ports.http), "Checks": [check]}
+    return {
+        "Name": name,
+        "Provider": "consul" if job.uses_consul else "nomad",
+        "Address": LOOPBACK,
+        "PortLabel": str(ports.http),
+        "Checks": [check],
+        **({"Tags": ["live"], "CanaryTags": ["preview"]} if job.has_canary_tags else {}),
+    }
 
 
-def _policies(job: Job, group: Group) -> dict[str, Any]:
+def _policies(job: Job, group: Group, release: Release) -> dict[str, Any]:
     health = {
         # Each allocation of a primary and replica pair fails one check.
         "HealthCheck": "checks" if len(group.services) == 1 else "task_states",
@@ -140,7 +164,7 @@ def _policies(job: Job, group: Group) -> dict[str, Any]:
         **health,
         "MaxParallel": job.max_parallel,
         "ProgressDeadline": 2 * job.healthy_deadline * _SECOND,
-        "Canary": int(job.canary),
+        "Canary": int(job.canary or release.is_preview),
         "AutoPromote": job.canary,
         "AutoRevert": job.auto_revert,
     }
@@ -153,6 +177,10 @@ def _policies(job: Job, group: Group) -> dict[str, Any]:
     reschedule: dict[str, Any] = {"Attempts": 0, "Unlimited": False}
     if job.reschedule_delay is not None:
         reschedule = {"Unlimited": True, "Delay": job.reschedule_delay * _SECOND, "DelayFunction": "constant"}
+    if job.type is JobType.SYSTEM:
+        return {"RestartPolicy": restart}
+    if job.is_periodic:
+        return {"RestartPolicy": restart, "ReschedulePolicy": reschedule}
     return {
         "Update": update,
         "Migrate": {**health, "MaxParallel": 1},

@@ -1,12 +1,12 @@
 """Checks the received notifications against the promises, without knowing how the promises are implemented."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from enum import Enum
 from itertools import chain
 
 from alert_rules.promised import PROMISES
-from compose.lab.drill.randomized import job_incidents
+from compose.lab.drill.randomized import flapping, job_incidents, warning_judge
 from compose.lab.drill.randomized.cluster_judge import (
     ABOUT_LEADER,
     BLIND,
@@ -88,28 +88,37 @@ def limits(record: Record, judgement: Judgement) -> Iterator[tuple[Excuse, Viola
 def judge(record: Record, excuses: frozenset[Excuse] = EXCUSES) -> Judgement:
     """Return the violations in *record*, oldest first, with statistics about the judged outages and pages."""
     sight = Sight(record, excuses)
-    truths = {job.key: [GroupTruth(record, job, group, sight) for group in job.groups] for job in record.jobs}
+    serving = [job for job in record.jobs if not job.is_periodic]
+    truths = {job.key: [GroupTruth(record, job, group, sight) for group in job.groups] for job in serving}
+    incidents = incidents_of(record.notices)
+    relapses = {truth: flapping.Relapses(truth, sight, incidents) for truth in chain.from_iterable(truths.values())}
+    held = {truth: each.held() for truth, each in relapses.items()}
 
     def may_page(job: Job, time: float) -> list[str]:
-        return [truth.group.name for truth in truths[job.key] if _true_pages(truth, record.slower).has(time)]
+        return [
+            truth.group.name
+            for truth in truths.get(job.key, ())
+            if (_true_pages(truth, record.slower) | held[truth]).has(time)
+        ]
 
     is_careful = Excuse.LATE_RESOLVED in excuses
     readers = {name: Reader(record.jobs, may_page, is_careful=is_careful) for name in (OPERATORS, OWNERS)}
     for message in sorted(record.messages, key=lambda message: message.at):
         readers[message.receiver].read(message)
     got = {name: reader.pages for name, reader in readers.items()}
-    incidents = incidents_of(record.notices)
     cluster = ClusterJudge(record, sight, incidents)
     violations = [
         # In Slack, the late "resolved" of an earlier incident looks like the end of the current one.
         *_silent_blindness(record, sight, [*got[OPERATORS], *incidents]),
         *cluster.violations(),
         *_wrong_grouping(record, sight, readers),
+        *warning_judge.violations(record, sight, incidents),
     ]
     fates: list[Fate] = []
     delays: list[float] = []
     for truth in chain.from_iterable(truths.values()):
         violations += job_incidents.violations(record, truth, incidents)
+        violations += relapses[truth].violations()
         for receiver in (OPERATORS, OWNERS) if truth.job.team == TEAM else (OPERATORS,):
             its = [page for page in got[receiver] if (page.job, page.group) == (truth.job.key, truth.group.name)]
             case = _Case(
@@ -122,6 +131,7 @@ def judge(record: Record, excuses: frozenset[Excuse] = EXCUSES) -> Judgement:
                 record.slower,
                 [*readers[receiver].threads.values()],
                 record.ends_later,
+                held,
             )
             violations += case.violations()
             if receiver == OPERATORS:
@@ -181,6 +191,8 @@ class _Case:
     slower: float
     threads: Sequence[Thread]
     ends_later: float
+    held: Mapping[GroupTruth, Spans]
+    """When a true relapse keeps each group's page open."""
 
     def violations(self) -> Iterator[Violation]:
         yield from self._missed()
@@ -254,8 +266,9 @@ class _Case:
         """Return whether *page* covers *outage*.
 
         A job list from before the outage does not count, although such a list stays open for minutes after a recovery.
+        It does count while a relapse keeps the page open.
         """
-        return not page.is_listed or page.opened >= self._began(outage)
+        return not page.is_listed or page.opened >= self._began(outage) or self.held[self.truth].has(outage.start)
 
     def is_shared(self, outage: Outage, deadline: float) -> bool:
         """Return whether an incident paged in time, stayed open, and named the job.
@@ -275,7 +288,8 @@ class _Case:
         """Check that each page had a long enough outage, and resolved after it."""
         # An incident update still lists a recovered job until the resolved alert reaches Alertmanager.
         stale = self.ends_later * self._is_update(page)
-        if not _true_pages(self.truth, _DELIVERY + self.slower + stale).has(page.opened):
+        true = _true_pages(self.truth, _DELIVERY + self.slower + stale)
+        if not (true | self.held[self.truth] if page.is_listed else true).has(page.opened):
             what = f"a page came without an outage of {DUE - MARGIN:.0f} s"
             yield self._violation(Promise.NO_FALSE_PAGE, page.opened - PAGED_WITHIN, page.opened, what)
             return
@@ -283,8 +297,10 @@ class _Case:
             _DELIVERY + GROUP_INTERVAL + EXPIRY * bool(self.sight.prometheus_away.within(page.opened, page.closed))
         )
         lingers += UPDATE * page.is_listed + self.ends_later
-        outages = (each for truth in (self.of_job if page.is_listed else [self.truth]) for each in truth.possible)
-        explained = Spans((each.start, self.truth.blind.after(each.end, lingers + self.slower)) for each in outages)
+        truths = self.of_job if page.is_listed else [self.truth]
+        causes = [(each.start, each.end) for truth in truths for each in truth.possible]
+        causes += [span for truth in truths for span in self.held[truth]]
+        explained = Spans((start, self.truth.blind.after(end, lingers + self.slower)) for start, end in causes)
         lost_at = self.sight.end_is_lost_at(page.opened, Spans((each.start, each.end) for each in self.truth.certain))
         for start, _ in list(Spans([(page.opened, min(page.closed, self.end, lost_at))]) - explained)[:1]:
             what = f"the page of {page.opened:.0f} s is still open long after the outage"

@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
-from compose.lab.drill.randomized.record import CRITICAL, WARNING, Notice
+from compose.lab.drill.randomized.record import CLIENT_DOWN, CRITICAL, FLAPPING, WARNING, Notice
 from compose.lab.local.receiver import read_records
 
 
@@ -28,4 +28,6 @@ def read_notices(files: Mapping[str, Path], began: float) -> Iterator[Notice]:
                         if job
                         else " ".join(alert.annotations.get(part, "") for part in ("summary", "description")),
                         stack=stack,
+                        client=labels.get("instance", "") if labels["alertname"] == CLIENT_DOWN else "",
+                        is_flapping=any(FLAPPING in text for text in alert.annotations.values()),
                     )

@@ -1,16 +1,17 @@
 """Draws the jobs and the steps of a drill from a seed.
 
 Each job has one track of faults and one of operations. The steps of a track follow each other, and tracks overlap by
-chance. `scenes` draws the steps on clients, servers and the monitoring.
+chance. `scenes` draws the steps on clients, servers and the monitoring, and `lasting` the faults of other job types.
 """
 
 import random
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from itertools import cycle
+from itertools import cycle, islice
 
 from msgspec.structs import replace
 
+from compose.lab.drill.randomized import lasting
 from compose.lab.drill.randomized.record import (
     CLIENTS,
     CRITICAL,
@@ -35,6 +36,9 @@ WARM_UP_SECONDS = 35.0
 """The delay before the first fault, so that the jobs have started serving."""
 _CALM_SECONDS = 60.0
 """If a scene breaks a job, no other step touches that job for this long before and after."""
+_WHOLE_SECONDS = 1_800.0
+"""A plan of this length has every kind of step."""
+_LATE_SECONDS = 200.0
 NAMES = (
     "billing", "search", "mailer", "ledger", "gateway", "resizer", "indexer", "checkout", "catalog", "reports",
     "uploads", "pricing", "tickets", "ratings", 'quo"te', "a&b<c>", "zählung+1", "team/api", "{{.x}}*", "back\\slash",
@@ -70,6 +74,7 @@ class Abilities:
     disconnect: bool = True
     pairs: bool = True
     cuts: bool = True
+    consul: bool = True
 
     @property
     def left_out(self) -> list[str]:
@@ -79,6 +84,7 @@ class Abilities:
             ("primary and replica", self.pairs or not self.checks),
             ("disconnect policies", self.disconnect),
             ("network cuts, which need root, nft, ip and setpriv", self.cuts),
+            ("Consul's checks, which need a real Nomad and `compose/fetch-nomad 1.7.3 consul`", self.consul),
         )
         return [name for name, is_supported in parts if not is_supported]
 
@@ -91,6 +97,8 @@ class Plan:
     steps: tuple[Step, ...]
     old_fault: Step
     """Breaks a job before the monitoring starts."""
+    others: tuple[Job, ...] = ()
+    """The jobs of `lasting`, which have no tracks."""
 
 
 def draw(seed: int, seconds: float, abilities: Abilities) -> Plan:
@@ -99,7 +107,10 @@ def draw(seed: int, seconds: float, abilities: Abilities) -> Plan:
     jobs = _jobs(rng, abilities)
     old = rng.choice([job for job in jobs if job.namespace != LATE_NAMESPACE])
     old_fault = _crash(old, Kind.OLD_BROKEN_JOB, 0.0, _seconds(rng, Kind.OLD_BROKEN_JOB))
-    steps = [step for step in cluster_steps(rng, WARM_UP_SECONDS, seconds) if abilities.cuts or step.kind not in CUTS]
+    is_long = seconds >= lasting.LEAST_SECONDS
+    others = lasting.jobs(has_checks=abilities.checks, has_consul=abilities.consul) if is_long else ()
+    drawn = cluster_steps(rng, WARM_UP_SECONDS, seconds, lambda scenes: lasting.steps(seed, others, scenes, seconds))
+    steps = [step for step in drawn if abilities.cuts or step.kind not in CUTS]
     free = [job for job in jobs if job is not old and job.namespace != LATE_NAMESPACE and not job.auto_revert]
     steps += [each for step in steps if step.kind is Kind.STATE_LOST for each in _changes_while_paged(rng, free, step)]
     for job in jobs:
@@ -110,10 +121,24 @@ def draw(seed: int, seconds: float, abilities: Abilities) -> Plan:
             *_track(rng, job, _faults(job), (first + rng.uniform(0, 120), seconds), (60, 200)),
             *_track(rng, job, _operations(job), (first + rng.uniform(0, 300), seconds), (60, 330)),
         ]
+        own = [step for step in own if not is_long or step.at + step.seconds < seconds]
         steps += [step for step in own if not any(step.is_near(other, _CALM_SECONDS) for other in taken)]
         if job is not old:
             steps.append(Step(at=registered, kind=Kind.REGISTER, target=job.key))
-    return Plan(jobs, tuple(sorted(steps, key=lambda step: step.at)), old_fault)
+    steps += _missing(rng, free, steps, seconds) if seconds >= _WHOLE_SECONDS else []
+    return Plan(jobs, tuple(sorted(steps, key=lambda step: step.at)), old_fault, others)
+
+
+def _missing(rng: random.Random, jobs: Sequence[Job], steps: Sequence[Step], end: float) -> list[Step]:
+    """Return a step of each kind that no track has drawn, at a time when its job has no other step."""
+    added: list[Step] = []
+    for job in jobs:
+        for choice in (*_faults(job), *_operations(job)):
+            if all(step.kind is not choice[0] for step in (*steps, *added)):
+                own = [step for step in (*steps, *added) if step.target == job.key]
+                tries = _track(rng, job, [choice], (_LATE_SECONDS, end - _LATE_SECONDS), (1, 10))
+                added += islice((step for step in tries if not any(step.is_near(other, 0) for other in own)), 1)
+    return added
 
 
 def _crash(job: Job, kind: Kind, at: float, seconds: float) -> Step:

@@ -26,6 +26,9 @@ PRIMARY = "db-primary"
 REPLICA = "db-replica"
 """The primary's check passes on the allocation with index 0, and the replica's check on all others."""
 
+CLIENT_DOWN = "NomadClientDown"
+FLAPPING = "is flapping"
+
 VARIABLE = "nomad/jobs"
 """Every task of a namespace may read this variable."""
 REGISTRY = "registry.test"
@@ -37,6 +40,15 @@ class Story(Enum):
     MIXED = "mixed"
     CASCADES = "cascades"
     WORKING_DAY = "working-day"
+
+
+class JobType(Enum):
+    """How a job runs. Both periodic types have runs that end by themselves."""
+
+    SERVICE = "service"
+    SYSTEM = "system"
+    MINUTELY = "periodic, every minute"
+    NIGHTLY = "periodic, forced by the drill"
 
 
 class Cascade(Enum):
@@ -73,6 +85,9 @@ class Kind(Enum):
     SEVERITY = "severity changed in meta"
     DRAIN = "drain"
     GC = "system gc"
+    CANARY_WAITS = "canary waits for promotion"
+    RUN_FORCED = "run forced"
+    CLIENTS_RETIRED = "terminated clients made ineligible"
 
     CRASH_ONCE = "crash once"
     CRASH = "crash until healed"
@@ -80,6 +95,11 @@ class Kind(Enum):
     SIDECAR_CRASH = "dead sidecar"
     PRESTART_HANGS = "hanging prestart task"
     CHECK_FAILS = "failing check"
+    LEAVES_CONSUL = "instance leaves Consul's catalog"
+    DEAD_ON_CLIENT = "system job dead on one client"
+    RUNS_FAIL = "runs fail"
+    RUNS_ALTERNATE = "every other run fails"
+    RUN_KILLED = "run hangs until a drain kills it"
     MASS_CRASH = "more than ten jobs crash"
     CLIENT_KILLED = "client killed with its tasks"
     CLIENT_PAUSED = "client paused"
@@ -100,6 +120,7 @@ class Kind(Enum):
     CLIENTS_REPLACED = "clients replaced without a drain"
     CLIENTS_LOST = "many clients killed"
     ZONE_LOST = "zone killed"
+    MACHINE_LOST = "leader and client killed together"
     ONE_SERVE_KILLED = "one serve killed"
     STATE_LOST = "one serve restarted without its state"
     MONITORING_RESTARTED = "all monitoring restarted"
@@ -121,8 +142,8 @@ class Kind(Enum):
     SERVER_REPLACED = "server replaced"
 
 
-PARTS = frozenset({Kind.SERVER_KILLED, Kind.CLIENT_TERMINATED})
-"""Kinds that are never planned directly. Other steps record them to name the affected hosts."""
+PARTS = frozenset({Kind.SERVER_KILLED, Kind.CLIENT_TERMINATED, Kind.RUN_FORCED})
+"""Kinds that are never planned directly. Other steps record them to name the affected hosts and runs."""
 MIXED = frozenset(Kind) - {Kind.CASCADE, Kind.REBOOT, Kind.ROLLING_RESTART, Kind.SERVER_REPLACED}
 """The kinds of the default plan."""
 CUTS = frozenset({
@@ -143,7 +164,7 @@ class Group(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Job(msgspec.Struct, frozen=True, kw_only=True):
-    """A service job and its policies. Durations are in seconds; `client` names the only client that may run it."""
+    """A job and its policies. Durations are in seconds; `client` names the only client that may run it."""
 
     namespace: str
     name: str
@@ -160,6 +181,14 @@ class Job(msgspec.Struct, frozen=True, kw_only=True):
     healthy_deadline: int = 60
     disconnects: bool = False
     reads_variable: bool = False
+    type: JobType = JobType.SERVICE
+    uses_consul: bool = False
+    has_canary_tags: bool = False
+
+    @property
+    def is_periodic(self) -> bool:
+        """Whether the job has runs, and serves nothing."""
+        return self.type in {JobType.MINUTELY, JobType.NIGHTLY}
 
     @property
     def key(self) -> str:
@@ -170,8 +199,8 @@ class Job(msgspec.Struct, frozen=True, kw_only=True):
 class Step(msgspec.Struct, frozen=True, kw_only=True):
     """An operation or a fault that begins `at` and is undone after `seconds`.
 
-    `target` is a job's key or names a process or a zone. `part` is a task, a service, a severity or an order.
-    A crashing task lives for `runs` seconds.
+    `target` is a job's key or names a process or a zone. `part` is a task, a service, a severity, an order,
+    a client or the number of a release. A crashing task lives for `runs` seconds.
     """
 
     at: float
@@ -204,6 +233,7 @@ class Life(msgspec.Struct, frozen=True, kw_only=True):
     """One run of a task's process.
 
     `crashed` is False if Nomad stopped the process, if its client died, or if it was still running at the end.
+    `run` names the run of a periodic job, and `succeeded` says that its task finished.
     """
 
     job: str
@@ -215,6 +245,9 @@ class Life(msgspec.Struct, frozen=True, kw_only=True):
     start: float
     end: float
     crashed: bool = False
+    succeeded: bool = False
+    run: str = ""
+    release: int = 0
 
 
 class Mark(msgspec.Struct, frozen=True):
@@ -265,6 +298,10 @@ class Notice(msgspec.Struct, frozen=True, kw_only=True):
     group: str = ""
     text: str = ""
     stack: str = ""
+    client: str = ""
+    """Set only for NomadClientDown."""
+    is_flapping: bool = False
+    """Whether its text says so."""
 
     @property
     def is_shared(self) -> bool:

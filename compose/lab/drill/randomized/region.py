@@ -6,6 +6,7 @@ from collections.abc import Callable, Collection
 from dataclasses import replace
 
 from compose.lab.drill.pause import Pause
+from compose.lab.drill.randomized.consul import Consul, ConsulPorts
 from compose.lab.drill.randomized.firewall import Caller
 from compose.lab.drill.randomized.record import CLIENTS, SERVES, ZONES, Host, Story
 from compose.lab.drill.randomized.stage import EXPORTER, Stage, StageSettings
@@ -31,6 +32,9 @@ class Region(Stage):
         self.spares: list[str] = []
         """The clients without jobs that were started and not terminated, oldest first."""
         self._unused = [each.name for each in self.local.client_agents if each.name not in CLIENTS]
+        self._terminated: list[str] = []
+        program, ports = settings.consul, ConsulPorts(settings.ports)
+        self.consul = Consul(program, self.local.directory / "consul", ports, pause, clock) if program else None
 
     def _local_settings(self) -> LocalSettings:
         local = replace(
@@ -44,6 +48,10 @@ class Region(Stage):
         )
         if stand_ins := self._settings.stand_ins:
             local = replace(local, vault_url=stand_ins.vault.url, docker_socket=stand_ins.docker.path)
+        if self._settings.consul:
+            ports = ConsulPorts(self._settings.ports)
+            checks = {"consul_checks": {"server": f"{LOOPBACK}:{ports.server}"}}
+            local = replace(local, consul_address=f"{LOOPBACK}:{ports.agent}", more_settings=checks)
         if self._settings.story is Story.CASCADES:
             local = replace(local, client_collection_seconds=10.0)  # A client measures its disk in this interval.
         if self._settings.firewall is None:
@@ -57,6 +65,16 @@ class Region(Stage):
         self._write_secrets()
         self._start(self.servers, lambda: bool(self._cluster.leader()) and self._cluster.probes.has_token())
         self._configure()
+        if self.consul:
+            self.consul.start()
+
+    def close(self) -> None:
+        """Stop every process and task, and Consul."""
+        try:
+            super().close()
+        finally:
+            if self.consul:
+                self.consul.stop()
 
     def start_clients(self) -> None:
         """Start the first clients, and return once they are ready."""
@@ -80,7 +98,17 @@ class Region(Stage):
     def terminate(self, spare: str) -> None:
         """Kill a spare client for good."""
         self.spares.remove(spare)
+        self._terminated.append(spare)
         self.kill_with_tasks(spare)
+
+    def retire_terminated(self) -> None:
+        """Make the terminated clients that Nomad lists as down ineligible, as an operator does before a collection."""
+        for node in self.ask(lambda api: api.get("/v1/nodes")):
+            if node["Name"] in self._terminated and node["Status"] == "down":
+                self._retire(node["ID"])
+
+    def _retire(self, node: str) -> None:
+        self.ask(lambda api: api.put(f"/v1/node/{node}/eligibility", {"NodeID": node, "Eligibility": "ineligible"}))
 
     def wait_down(self, client: str) -> None:
         """Return once Nomad lists a client as down."""

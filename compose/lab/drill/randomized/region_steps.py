@@ -29,6 +29,7 @@ class RegionSteps:
 
     def changes(self) -> dict[Kind, Change]:
         """Return the implementation of each kind of step."""
+        consul = self._region.consul
         return {
             Kind.OLD_DEAD_CLIENT: self._old_dead_client,
             Kind.CLIENT_TERMINATED: self._terminated,
@@ -37,6 +38,9 @@ class RegionSteps:
             Kind.CLIENTS_REPLACED: self._replace,
             Kind.CLIENTS_LOST: self._lose_clients,
             Kind.ZONE_LOST: self._kill_zone,
+            Kind.MACHINE_LOST: self._kill_machine,
+            Kind.CLIENTS_RETIRED: self._retire,
+            **({Kind.LEAVES_CONSUL: lambda _: consul.without_agent()} if consul else {}),
             Kind.ONE_SERVE_KILLED: self._kill_serve,
             Kind.STATE_LOST: self._kill_serve,
             Kind.MONITORING_RESTARTED: lambda _: self._without_monitoring(),
@@ -113,6 +117,15 @@ class RegionSteps:
         alive = {*self._region.servers, *CLIENTS, *self._region.spares}
         hosts = [host for host in self._region.hosts if host.zone == step.target and host.name in alive]
         return self._parts((Kind.SERVER_KILLED if host.is_server else Kind.CLIENT_KILLED, host.name) for host in hosts)
+
+    def _kill_machine(self, step: Step) -> AbstractContextManager[None]:
+        self._region.leader()
+        return self._parts([(Kind.CLIENT_KILLED, step.target), (Kind.LEADER_KILLED, "")])
+
+    @contextmanager
+    def _retire(self, _: Step) -> Iterator[None]:
+        self._region.retire_terminated()
+        yield
 
     @contextmanager
     def _kill_serve(self, step: Step) -> Iterator[None]:

@@ -11,6 +11,7 @@ from compose.lab.drill.randomized.pages import JOB_DOWN, names, words
 from compose.lab.drill.randomized.record import MIXED, PRESTART, Job, Kind, Message, Record
 from compose.lab.drill.randomized.truth import Sight
 from compose.lab.drill.randomized.violations import Violation
+from compose.lab.drill.randomized.warning_judge import still_open
 
 _BEFORE_SECONDS = 45.0
 _AFTER_SECONDS = 30.0
@@ -49,6 +50,11 @@ def time_line(record: Record, violation: Violation) -> list[Event]:
     for message in record.messages:
         if first <= message.at <= last and _is_relevant(message, job):
             events.append((message.at, f"{message.receiver} got: {words(message.title)}"))
+    for notice in record.notices if job else ():
+        if first <= notice.at <= last and notice.job == violation.job and notice.alert != JOB_DOWN:
+            events.append(
+                (notice.at, f"the pager got: {notice.alert} {'fires' if notice.is_firing else 'is resolved'}")
+            )
     return sorted(events)
 
 
@@ -69,7 +75,7 @@ def _lasting(record: Record, job: str) -> Iterator[tuple[float, float, str, str]
     for life in record.lives:
         if life.job == job:
             task = f"{life.group}.{life.task} {life.alloc[:8]}"
-            fate = "crashes" if life.crashed else "ends" if life.task == PRESTART else "is stopped"
+            fate = "crashes" if life.crashed else "ends" if life.succeeded or life.task == PRESTART else "is stopped"
             yield life.start, life.end, f"{task} starts on {life.client}", f"{task} {fate}"
     for mark in record.marks if job else ():
         yield mark.start, mark.end, f"Nomad: {mark.client} is not ready", f"Nomad: {mark.client} is ready"
@@ -99,6 +105,8 @@ def _summary(record: Record, judgement: Judgement) -> Iterator[str]:
         each = ", ".join("never" if seconds == math.inf else f"{seconds:.0f} s" for seconds in times)
         yield f"{alerts}: {len(times)} had to page" + (f" ({each})" if each else "")
     yield f"blind: {judgement.blind_seconds:.0f} of {record.seconds:.0f} s"
+    if left := sorted({f"{each.alert} {each.first.job or each.first.client}".strip() for each in still_open(record)}):
+        yield f"open at the end: {', '.join(left)}"
     kinds = Counter(violation.promise.value for violation in judgement.violations)
     counts = ", ".join(f"{count} {kind}" for kind, count in kinds.items())
     yield f"violations: {len(judgement.violations)}" + (f" ({counts})" if counts else "")

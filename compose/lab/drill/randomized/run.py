@@ -13,7 +13,9 @@ import msgspec
 from alert_rules.choices.settings import RuleSettings
 from alert_rules.rule_set import rule_set
 from compose.lab.drill.pause import Pause, Stopped
-from compose.lab.drill.randomized import jobspec
+from compose.lab.drill.randomized import jobspec, lasting
+from compose.lab.drill.randomized.consul import find_consul
+from compose.lab.drill.randomized.incidents import Incident
 from compose.lab.drill.randomized.pager import read_notices
 from compose.lab.drill.randomized.pages import JOB_DOWN
 from compose.lab.drill.randomized.plan import Abilities, draw
@@ -25,6 +27,7 @@ from compose.lab.drill.randomized.stage import StageSettings, mailbox
 from compose.lab.drill.randomized.steps import Steps
 from compose.lab.drill.randomized.story_plans import draw_story
 from compose.lab.drill.randomized.story_steps import StorySteps, small_disks
+from compose.lab.drill.randomized.warning_judge import DEPLOYMENT_FAILED, still_open
 from compose.lab.drill.randomized.witness import Witness
 from compose.tools import Tool, find_tool, has_start_delay
 from telemetry.apis.nomad_api import ApiFailure
@@ -32,6 +35,9 @@ from telemetry.shared.clock import Clock
 
 _SAVE_SECONDS = 60.0
 _JOIN_SECONDS = 20.0
+_SETTLE_SECONDS = 600.0
+"""The longest wait for the last "resolved". A flapping page needs five minutes, and its incident's update five more."""
+_LOOK_SECONDS = 10.0
 _MAY_BE_REFUSED = frozenset({Kind.RESTART, Kind.ALLOC_STOP, Kind.PRESTART_HANGS})
 """These steps name an allocation, which may be gone or unreachable. Any other rejected step aborts the drill."""
 
@@ -61,21 +67,27 @@ class RandomDrill:
         self._clock = clock
         self._zero, self._began = clock.monotonic(), clock.wall()
         self._watched = 0.0
-        abilities = replace(abilities_of(version), cuts=settings.firewall is not None)
+        consul = find_consul() if version else None
+        abilities = replace(abilities_of(version), cuts=settings.firewall is not None, consul=consul is not None)
         self._plan = (
             draw(seed, seconds, abilities)
             if settings.story is Story.MIXED
             else draw_story(settings.story, seed, seconds)
         )
-        self._stage = Region(settings, pause, clock)
-        self._witness = Witness(self._plan.jobs, settings.witness_ports, self._now)
+        self._jobs = (*self._plan.jobs, *self._plan.others)
+        needs_consul = any(job.uses_consul for job in self._jobs)
+        self._stage = Region(replace(settings, consul=consul if needs_consul else None), pause, clock)
+        self._witness = Witness(self._jobs, settings.witness_ports, self._now)
         self._prober = Prober(self._stage.servers.values(), self._now, pause, has_variables=_is_at_least(version, 1, 4))
-        self._steps = Steps(self._plan.jobs, self._stage, self._witness, self._request, self._now, pause)
+        self._steps = Steps(self._jobs, self._stage, self._witness, self._request, self._now, pause)
         self._steps.add(RegionSteps(self._stage, self._steps, settings.firewall, pause).changes())
         self._notes = [f"left out: {name}" for name in abilities.left_out]
+        if settings.story is Story.MIXED and not self._plan.others:
+            self._notes.append(f"left out: {lasting.WHAT}, which need {lasting.LEAST_SECONDS / 60:.0f} minutes")
         if not has_start_delay(find_tool(Tool.ALERTMANAGER, settings.tools)):
             self._notes.append('Alertmanager is older than 0.30: after its restart it can send a false "resolved"')
         self._threads: list[threading.Thread] = []
+        self._performing: list[threading.Thread] = []
         self._failure = ""
 
     def run(self, file: Path, say: Callable[[str], None]) -> Record:
@@ -104,6 +116,9 @@ class RandomDrill:
                     self._expect_checks()
                     record = self._save(file)
                     say(f"{record.seconds:5.0f} s: {len(record.acts)} steps, {len(record.messages)} notifications")
+                if self._plan.others:
+                    say("the plan is over; waiting until every alert has resolved")
+                    self._settle(file)
             return self._save(file)
         finally:
             self._pause.stop()
@@ -125,6 +140,19 @@ class RandomDrill:
         self._stage.start_monitoring()
         self._watched = self._now()
 
+    def _settle(self, file: Path) -> None:
+        """Let the steps end, repair the jobs, and wait for the last "resolved"."""
+        deadline = self._now() + _SETTLE_SECONDS
+        self._pause.until(lambda: not any(thread.is_alive() for thread in self._performing), _SETTLE_SECONDS)
+        failed = {each.first.job for each in self._still_open(file) if each.alert == DEPLOYMENT_FAILED}
+        self._spawn(self._steps.repair_all, failed)
+        self._pause(_LOOK_SECONDS)
+        while self._now() < deadline and self._still_open(file):
+            self._pause(_LOOK_SECONDS)
+
+    def _still_open(self, file: Path) -> list[Incident]:
+        return [incident for each in self.by_stack(self._save(file)) for incident in still_open(each)]
+
     def _expect_checks(self) -> None:
         """Abort the drill if Nomad runs no service checks, because the judge assumes that they pass."""
         if any(group.services for job in self._plan.jobs for group in job.groups) and not self._witness.is_checked:
@@ -135,10 +163,10 @@ class RandomDrill:
         return self._clock.monotonic() - self._zero
 
     def _request(self, job: Job, release: jobspec.Release) -> dict[str, Any]:
-        body = jobspec.body(job, self._plan.jobs.index(job), release, self._settings.witness_ports)
+        body = jobspec.body(job, self._jobs.index(job), release, self._settings.witness_ports)
         return jobspec.with_disconnect(body, has_block=_is_at_least(self._version, 1, 8)) if job.disconnects else body
 
-    def _spawn(self, work: Callable[..., None], *arguments: object) -> None:
+    def _spawn(self, work: Callable[..., None], *arguments: object) -> threading.Thread:
         def guarded() -> None:
             try:
                 work(*arguments)
@@ -153,11 +181,12 @@ class RandomDrill:
         thread = threading.Thread(target=guarded, name="drill", daemon=True)
         thread.start()
         self._threads.append(thread)
+        return thread
 
     def _start_steps(self) -> None:
         for step in self._plan.steps:
             self._pause(self._watched + step.at - self._now())
-            self._spawn(self._perform, step)
+            self._performing.append(self._spawn(self._perform, step))
 
     def _perform(self, step: Step) -> None:
         try:
@@ -173,7 +202,7 @@ class RandomDrill:
             nomad=self._version,
             began=self._began,
             seconds=self._now(),
-            jobs=self._plan.jobs,
+            jobs=self._jobs,
             acts=self._steps.acts(),
             lives=self._witness.lives(),
             marks=self._prober.marks(),

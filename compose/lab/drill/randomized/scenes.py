@@ -6,7 +6,7 @@ any time.
 """
 
 import random
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from enum import Enum
 from itertools import count
 
@@ -22,6 +22,8 @@ _SCALING = {Kind.SCALE_OUT, Kind.SCALE_IN, Kind.CLIENTS_REPLACED}
 _APART_SECONDS = 15.0
 """Time for a restarted process to recover before another step changes it."""
 _TRIES = 500
+_RETIRED_SECONDS = 180.0
+"""No scene blinds Outrider for long before this time."""
 
 Scene = tuple[float, list[Step]]
 """A length, and steps whose times count from the scene's start."""
@@ -32,9 +34,12 @@ class Claim(Enum):
 
     CLIENTS = (
         Kind.CLIENT_KILLED, Kind.CLIENT_PAUSED, Kind.DRAIN, Kind.CLIENTS_LOST, Kind.ZONE_LOST, Kind.CLIENTS_CUT,
-        *_SCALING,
+        Kind.MACHINE_LOST, *_SCALING,
     )  # fmt: skip
-    SERVERS = (Kind.LEADER_KILLED, Kind.QUORUM_LOST, Kind.ZONE_LOST, Kind.QUORUM_LOST_TWICE, Kind.CLIENTS_LOST)
+    SERVERS = (
+        Kind.LEADER_KILLED, Kind.QUORUM_LOST, Kind.ZONE_LOST, Kind.QUORUM_LOST_TWICE, Kind.CLIENTS_LOST,
+        Kind.MACHINE_LOST,
+    )  # fmt: skip
     MONITORING = (
         Kind.TOKEN_REVOKED, Kind.TOKEN_STRIPPED, Kind.EXPORTER_KILLED, Kind.EXPORTER_RESTARTED, Kind.EXPORTER_RELOADED,
         Kind.PROMETHEUS_RESTARTED, Kind.ALERTMANAGER_RESTARTED, Kind.ONE_SERVE_KILLED, Kind.STATE_LOST,
@@ -50,20 +55,26 @@ def claims(kind: Kind) -> list[Claim]:
     return [claim for claim in Claim if kind in claim.value]
 
 
-def cluster_steps(rng: random.Random, first: float, end: float) -> list[Step]:
-    """Return the steps between *first* and *end*."""
+def cluster_steps(
+    rng: random.Random, first: float, end: float, beside: Callable[[list[Step]], list[Step]]
+) -> list[Step]:
+    """Return the steps between *first* and *end*. *beside* adds steps to the scenes, before small steps take the room."""
     steps = list(_scenes(rng, first, end))
+    steps += beside(steps)
     for start in range(0, round(end), _ROUND_SECONDS):
         last = min(start + _ROUND_SECONDS, end)
         for step in _small_steps(rng):
             if rng.random() < (last - start) / _ROUND_SECONDS and start + first + step.seconds < last:
                 tries = (replace(step, at=rng.uniform(start + first, last - step.seconds)) for _ in range(_TRIES))
-                if found := next((each for each in tries if _fits(each, steps)), None):
+                if found := next((each for each in tries if fits(each, steps)), None):
                     steps.append(found)
-    return steps
+    # A collected client's alert stays open for an hour, so an operator first declares that the client is gone for good.
+    retired = min([_RETIRED_SECONDS, *(step.at - _APART_SECONDS for step in steps if step.kind is Kind.GC)])
+    return [*steps, _step(Kind.CLIENTS_RETIRED, at=retired)]
 
 
-def _fits(step: Step, others: list[Step]) -> bool:
+def fits(step: Step, others: list[Step]) -> bool:
+    """Return whether no other step changes the same part of the cluster at about the same time."""
     near = (other for other in others if step.is_near(_whole(other), _APART_SECONDS))
     return not any(other.kind in claim.value for other in near for claim in claims(step.kind))
 
@@ -94,15 +105,22 @@ def _step(kind: Kind, seconds: float = 0.0, *, at: float = 0.0, target: str = ""
 def _seeing(rng: random.Random) -> list[Scene]:
     """Return the scenes that do not blind Outrider. Each starts with a pause to recover from the previous scene."""
     between = rng.uniform
+    lost = _step(Kind.CLIENTS_LOST, between(60, 80), at=20, part=rng.choice(("", WITH_LEADER)))
+    zone = _step(Kind.ZONE_LOST, between(65, 80), at=20, target=rng.choice(ZONES))
+    cut = _step(Kind.CLIENTS_CUT, between(60, 75), at=20)
+    replaced = _step(Kind.CLIENTS_REPLACED, between(55, 65), at=20, part=rng.choice((NEW_FIRST, OLD_FIRST)))
+    hidden = _step(Kind.CLIENTS_HIDDEN, between(60, 75), at=15)
+    dropped = _step(Kind.ANSWERS_DROPPED, between(50, 65), at=20)
     return [
-        (115, [_step(Kind.CLIENTS_LOST, between(60, 80), at=20, part=rng.choice(("", WITH_LEADER)))]),
-        (115, [_step(Kind.ZONE_LOST, between(65, 80), at=20, target=rng.choice(ZONES))]),
-        (125, [_step(Kind.CLIENTS_CUT, between(60, 75), at=20)]),
-        (115, [_step(Kind.CLIENTS_REPLACED, between(55, 65), at=20, part=rng.choice((NEW_FIRST, OLD_FIRST)))]),
-        (120, [_step(Kind.SCALE_OUT, 30, at=10), _step(Kind.SCALE_IN, 10, at=55)]),
-        (95, [_step(Kind.CLIENTS_HIDDEN, between(60, 75), at=15)]),
-        (90, [_step(Kind.ANSWERS_DROPPED, between(50, 65), at=20)]),
-        (140, [_step(Kind.STATE_LOST, between(0, 5), at=75, target=rng.choice(SERVES))]),
+        (115, [lost]),
+        (115, [zone]),
+        (125, [cut]),
+        (115, [replaced]),
+        (120, [_step(Kind.SCALE_OUT, 30, at=10), _step(Kind.SCALE_IN, 10, at=55), dropped]),
+        # The machine stays dead for longer than its jobs may take to page. Its client is not in the zone that dies.
+        (150, [_step(Kind.MACHINE_LOST, 110, at=20, target=CLIENTS[ZONES.index(zone.target) - 1])]),
+        (35, [_step(Kind.GC, at=10), _step(Kind.EXPORTER_RESTARTED, at=15)]),
+        (140, [hidden, _step(Kind.STATE_LOST, between(0, 5), at=75, target=rng.choice(SERVES))]),
     ]
 
 

@@ -68,6 +68,8 @@ class StageSettings:
     story: Story = Story.MIXED
     stand_ins: StandIns | None = None
     """The fake Docker and Vault servers. Every story except the mixed story needs them."""
+    consul: Path | None = None
+    """The program of a real Consul, if the plan has a job that needs it."""
 
     @property
     def witness_ports(self) -> Ports:

@@ -5,9 +5,10 @@ Each kind is a context manager: it makes the change, yields while the change las
 
 import signal
 import threading
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from dataclasses import replace
+from itertools import cycle
 from typing import Any
 from urllib.parse import quote
 
@@ -16,12 +17,12 @@ import msgspec
 from compose.lab.drill.pause import Pause
 from compose.lab.drill.randomized.jobspec import Release
 from compose.lab.drill.randomized.plan import LATE_NAMESPACE
-from compose.lab.drill.randomized.record import PRESTART, Act, Job, Kind, Step
+from compose.lab.drill.randomized.record import CLIENTS, PRESTART, Act, Job, JobType, Kind, Step
 from compose.lab.drill.randomized.scenes import Claim, claims
 from compose.lab.drill.randomized.stage import EXPORTER, Stage
 from compose.lab.drill.randomized.witness import Witness
 from compose.lab.local.settings import LocalRole
-from telemetry.apis.nomad_api import ApiFailure
+from telemetry.apis.nomad_api import ApiError, ApiFailure
 
 NEVER = 1e9
 """The timestamp of an event that has not happened yet."""
@@ -30,6 +31,7 @@ _REPAIR_SECONDS = 25.0
 _ALLOCATION_SECONDS = 10.0
 """The retry limit for a request about one allocation, whose client may be unreachable for minutes."""
 _MASS = 13
+_RESULTS = {Kind.RUNS_FAIL: (False,), Kind.RUNS_ALTERNATE: (False, True), Kind.RUN_KILLED: (None,)}
 
 Change = Callable[[Step], AbstractContextManager[object]]
 
@@ -72,6 +74,8 @@ class Steps:
             Kind.ALLOC_STOP: self._end_allocation,
             Kind.STOP: self._stop,
             Kind.PURGE: self._stop,
+            Kind.CANARY_WAITS: self._preview,
+            Kind.RUN_FORCED: self._force_run,
         }
         self._of_tasks: dict[Kind, Change] = {
             Kind.CRASH_ONCE: self._crash,
@@ -80,6 +84,8 @@ class Steps:
             Kind.CRASH_BESIDE_SIDECAR: self._crash,
             Kind.SIDECAR_CRASH: self._crash,
             Kind.PRESTART_HANGS: self._hang,
+            Kind.DEAD_ON_CLIENT: self._crash_on_client,
+            **dict.fromkeys(_RESULTS, self._end_runs),
             Kind.CHECK_FAILS: lambda step: witness.broken((step.target, step.group, step.part)),
         }
         self._of_cluster: dict[Kind, Change] = {
@@ -119,7 +125,13 @@ class Steps:
                     stack.enter_context(self._claims[claim])
                 self._recorded(step, self._of_cluster[step.kind])
             if step.kind is Kind.MASS_CRASH:
-                self._repair(list(self._jobs))
+                self._repair([key for key, job in self._jobs.items() if job.type is JobType.SERVICE])
+
+    def repair_all(self, failed: Collection[str]) -> None:
+        """Repair each job that is not whole or whose deployment has *failed*, as an operator does before leaving."""
+        for key, job in self._jobs.items():
+            if job.type is JobType.NIGHTLY or key in failed or not self._is_back(job, whole=True):
+                self._mend(job)
 
     def add(self, changes: Mapping[Kind, Change]) -> None:
         """Add kinds of steps on the cluster."""
@@ -157,10 +169,21 @@ class Steps:
     def _repair(self, keys: list[str]) -> None:
         """Deploy the jobs that do not come back by themselves, as after a failed deployment or without rescheduling."""
         self._pause(_REPAIR_SECONDS)
-        for key in keys:
-            is_back = all(self._witness.allocations(key, group.name) for group in self._jobs[key].groups)
-            if not is_back and not self._operating[key].locked():
-                self.perform(Step(at=self._now(), kind=Kind.DEPLOY, target=key))
+        for job in (self._jobs[key] for key in keys):
+            if not self._is_back(job, whole=job.type is JobType.SYSTEM) and not self._operating[job.key].locked():
+                self._mend(job)
+
+    def _is_back(self, job: Job, *, whole: bool) -> bool:
+        """Return whether each group runs at all, or with all its allocations. A nightly job never comes back by itself."""
+        if job.is_periodic:
+            return job.type is JobType.MINUTELY
+        counts = {group.name: len(CLIENTS) if job.type is JobType.SYSTEM else group.count for group in job.groups}
+        return all(
+            len(self._witness.allocations(job.key, name)) >= (count if whole else 1) for name, count in counts.items()
+        )
+
+    def _mend(self, job: Job) -> None:
+        self.perform(Step(at=self._now(), kind=Kind.RUN_FORCED if job.is_periodic else Kind.DEPLOY, target=job.key))
 
     # Operations on jobs.
 
@@ -211,6 +234,26 @@ class Steps:
         self._stage.ask(lambda api: api.put(f"{path}/revert", body, params))
         self._releases[step.target] = before
 
+    @contextmanager
+    def _preview(self, step: Step) -> Iterator[None]:
+        """Start a canary that gets no traffic, and promote it later. If Nomad refuses, deploy without a canary."""
+        path, params = self._at_job(step.target, "/deployment")
+        with self._witness.previewing(step.target, int(step.part)):
+            self._submit(step.target, Release(int(step.part), is_preview=True))
+            yield
+            try:
+                deployment = (self._stage.ask(lambda api: api.get(path, params)) or {}).get("ID", "collected")
+                body = {"DeploymentID": deployment, "All": True}
+                self._stage.ask(lambda api: api.put(f"/v1/deployment/promote/{deployment}", body, params))
+            except ApiError:
+                self._submit(step.target, Release(next(self._numbers)))
+
+    @contextmanager
+    def _force_run(self, step: Step) -> Iterator[None]:
+        path, params = self._at_job(step.target, "/periodic/force")
+        self._stage.ask(lambda api: api.put(path, {}, params))
+        yield
+
     def _scale(self, step: Step) -> AbstractContextManager[None]:
         # Nomad's endpoint for scaling refuses while a deployment runs.
         return self.changed(step.target, counts={step.group: 0 if step.kind is Kind.ZERO else 3})
@@ -240,6 +283,21 @@ class Steps:
             yield
 
     @contextmanager
+    def _crash_on_client(self, step: Step) -> Iterator[None]:
+        part = step.target, step.group, self._jobs[step.target].groups[0].tasks[0]
+        with self._witness.broken(part, step.runs, step.part):
+            self._witness.crash(part, step.part)
+            yield
+
+    @contextmanager
+    def _end_runs(self, step: Step) -> Iterator[None]:
+        job = self._jobs[step.target]
+        with self._witness.ending_runs((job.key, step.group, step.part), cycle(_RESULTS[step.kind])):
+            if job.type is JobType.NIGHTLY:
+                self.perform(Step(at=self._now(), kind=Kind.RUN_FORCED, target=job.key))
+            yield
+
+    @contextmanager
     def _hang(self, step: Step) -> Iterator[None]:
         """Stop or crash an allocation, and make the prestart task of its replacement hang."""
         with self._witness.broken((step.target, step.group, PRESTART)):
@@ -252,7 +310,7 @@ class Steps:
 
     @contextmanager
     def _mass_crash(self, step: Step) -> Iterator[None]:
-        firsts = [(key, job.groups[0]) for key, job in self._jobs.items()]
+        firsts = [(key, job.groups[0]) for key, job in self._jobs.items() if job.type is JobType.SERVICE]
         running = [(key, group) for key, group in firsts if self._witness.allocations(key, group.name)]
         with ExitStack() as stack:
             for key, group in running[:_MASS]:

@@ -38,6 +38,8 @@ RECOVERY = 15.0
 A group counts as working once it has served for SERVED. An outage ends once the group has served for STEADY. The loss
 of an allocation is backdated by LOST_BEFORE. After a fault, Outrider needs RECOVERY to see the cluster again.
 """
+LOST_WITH_LEADER = 40.0
+"""A job that died with the leader pages within 100 s, which is the usual promise from this long after the death."""
 RESEND = 65.0
 """Prometheus resends an alert after a minute plus an evaluation, even if Alertmanager did not accept it."""
 _WRITE_GAP = 2.5
@@ -55,7 +57,11 @@ _ROLLING = 180.0
 """An operation may stop allocations this long after it was made."""
 
 _UNWANTED = {Kind.STOP, Kind.PURGE, Kind.ZERO, Kind.REMOVE_GROUP}
-_DEPLOYING = {Kind.DEPLOY, Kind.SLOW_DEPLOY, Kind.BAD_DEPLOY, Kind.REVERT, Kind.ALERTS_OFF, Kind.SEVERITY}
+_DEPLOYING = {
+    Kind.DEPLOY, Kind.SLOW_DEPLOY, Kind.BAD_DEPLOY, Kind.REVERT, Kind.ALERTS_OFF, Kind.SEVERITY, Kind.CANARY_WAITS,
+}  # fmt: skip
+_UNREACHABLE = {Kind.CHECK_FAILS, Kind.LEAVES_CONSUL}
+"""Faults that keep users from a service whose tasks run."""
 _OF_WHOLE_JOB = {*_DEPLOYING, Kind.STOP, Kind.PURGE}
 _REPLACING = {*_DEPLOYING, Kind.ALLOC_STOP, Kind.DRAIN}
 _CLIENT_AWAY = {Kind.CLIENT_KILLED, Kind.CLIENT_PAUSED}
@@ -103,6 +109,7 @@ class Sight:
         self.serves_blind = self.no_serve | self.cut | during(record, *EXPORTER_BLIND)
         self.unseen = (self.leaderless | self.serves_blind).moved(0, RECOVERY)
         self.blind = self.mute | self.unseen
+        self.serve_restarts = during(record, Kind.EXPORTER_KILLED, Kind.EXPORTER_RESTARTED, *ONE_SERVE_AWAY)
         self._both_forget = self.prometheus_away & during(record, Kind.ALERTMANAGER_RESTARTED).moved(0, RESEND)
 
     def end_is_lost_at(self, opened: float, outages: Spans) -> float:
@@ -126,24 +133,35 @@ class GroupTruth:
         self._allocs: dict[str, list[Life]] = defaultdict(list)
         for life in sorted(self.lives, key=lambda life: life.start):
             self._allocs[life.alloc].append(life)
-        self._away = _away(record)
+        self._away = away_clients(record)
+        self._lost_with_leader = {} if job.disconnects else _lost_with_leader(record, sight)
         self._unseen, self._leaderless = sight.unseen, sight.leaderless
         self._any_away = union(self._away.values())
         marked = Spans((mark.start - LOST_BEFORE, mark.end + RECOVERY) for mark in record.marks)
         self.blind = sight.blind | (marked if job.disconnects else Spans())
         """Periods in which the group need not page: Outrider is blind, or the allocations' status may be `unknown`."""
         self.alerts_off = Spans((act.made, act.undoing) for act in self.acts if act.kind is Kind.ALERTS_OFF)
+        self.released = Spans((act.began, act.ended) for act in self.acts if act.kind in {*_UNWANTED, Kind.ALERTS_OFF})
+        """When a person may have ended the group's alerts."""
         self.serving = self._serving(
             {alloc: self._running(alloc) for alloc in self._allocs}, self._failing(lambda act: (act.made, act.undoing))
         )
         """When the group served, judging only by its tasks."""
-        self.certain = self._certain(LOST_BEFORE)
-        self.unresolvable = self._certain(0.0)
+        self.certain = self._certain(
+            lambda alloc: self._excused(alloc, LOST_BEFORE), lambda alloc: self._excused(alloc, 0.0)
+        )
+        self.unresolvable = self._certain(self._answering, self._answering)
         """The certain outages during which a page must not resolve.
 
-        They are not backdated, because Nomad reports tasks as running until it marks their client down.
+        They are not backdated, because Nomad reports tasks as running until it marks their client down. But the tasks
+        of a client that answers nobody are no recovery.
         """
         self.possible = self._possible()
+
+    @property
+    def doubtful(self) -> Spans:
+        """When the group may not have served, even during a grace period."""
+        return Spans([(0.0, self._record.seconds)]) - self._surely_serving()
 
     def was_away(self, start: float, end: float) -> bool:
         """Return whether any client was killed, paused or marked down between *start* and *end*."""
@@ -158,18 +176,18 @@ class GroupTruth:
         is_of_group = act.kind in _OF_WHOLE_JOB or act.group == self.group.name
         return act.kind is Kind.DRAIN or (act.target == self.job.key and is_of_group)
 
-    def _certain(self, lost_before: float) -> list[Outage]:
-        released = Spans((act.began, act.ended) for act in self.acts if act.kind in {*_UNWANTED, Kind.ALERTS_OFF})
+    def _certain(self, serves: Callable[[str], Spans], recovers: Callable[[str], Spans]) -> list[Outage]:
+        """Return the outages, given when each allocation counts as serving, and when it may count as a recovery."""
         failing = self._failing(lambda act: (act.made + CHECK_SECONDS, act.undoing))
-        serving = self._serving({alloc: self._excused(alloc, lost_before) for alloc in self._allocs}, failing)
+        serving = self._serving({alloc: serves(alloc) for alloc in self._allocs}, failing)
         serving = serving.moved(0, _HANDOVER).moved(0, -_HANDOVER)
         # A group that broke before the monitoring started need not page.
         proof = self._surely_serving().within(self._record.watched, math.inf)
         # Nomad reports a dead client's tasks as running until it marks the client down. That time can look like a
         # recovery and end an outage.
-        reported = self._serving({alloc: self._excused(alloc, 0.0) for alloc in self._allocs}, failing)
+        reported = self._serving({alloc: recovers(alloc) for alloc in self._allocs}, failing)
         serving |= Spans((start, start + STEADY - MARGIN) for start, end in reported if end - start >= STEADY)
-        return self._outages(released, proof, SERVED + MARGIN, serving, STEADY - MARGIN, self._certain_grace)
+        return self._outages(self.released, proof, SERVED + MARGIN, serving, STEADY - MARGIN, self._certain_grace)
 
     def _possible(self) -> list[Outage]:
         released = Spans((act.made, act.undoing) for act in self.acts if act.kind in _UNWANTED)
@@ -231,8 +249,24 @@ class GroupTruth:
 
     def _excused(self, alloc: str, lost_before: float) -> Spans:
         """Return when an allocation counts as serving for the certain outages."""
-        maybe = self._maybe(alloc, lost_before)
-        return maybe if Excuse.DEAD_CLIENT in self.excuses else maybe & self._running(alloc)
+        maybe, running = self._maybe(alloc, lost_before), self._running(alloc)
+        if Excuse.DEAD_CLIENT not in self.excuses:
+            return maybe & running
+        return maybe - (self._lost_with_leader.get(self._allocs[alloc][0].client, Spans()) - running)
+
+    def _answering(self, alloc: str) -> Spans:
+        """Return when an allocation may count towards a recovery. `serve` needs a moment to notice a dead client."""
+        excused = self._excused(alloc, 0.0)
+        if self.job.disconnects:
+            return excused
+        dead = surely_during(self._record, Kind.CLIENT_KILLED, target=self._allocs[alloc][0].client)
+        return excused - (dead.moved(RECOVERY, 0) - self._running(alloc))
+
+    def _waiting(self, alloc: str, *, is_sure: bool) -> Spans:
+        """Return when an allocation was a canary that got no traffic: for certain, or possibly."""
+        own = (act for act in self.acts if act.kind is Kind.CANARY_WAITS)
+        its = (act for act in own if act.part == str(self._allocs[alloc][0].release))
+        return Spans((act.began, act.undoing if is_sure else act.ended + _CHECK_LAG) for act in its)
 
     def _surely(self, alloc: str) -> Spans:
         """Return when an allocation served, and Nomad had no reason to doubt it."""
@@ -246,13 +280,15 @@ class GroupTruth:
     def _surely_serving(self) -> Spans:
         lag = _CHECK_LAG if self.group.services else 0.0
         failing = self._failing(lambda act: (act.began, act.ended + lag))
-        return self._serving({alloc: self._surely(alloc).moved(lag, 0) for alloc in self._allocs}, failing)
+        allocs = {each: self._surely(each).moved(lag, 0) - self._waiting(each, is_sure=False) for each in self._allocs}
+        return self._serving(allocs, failing)
 
     def _failing(self, span: Callable[[Act], tuple[float, float]]) -> dict[str, Spans]:
-        faults = [act for act in self.acts if act.kind is Kind.CHECK_FAILS]
+        faults = [act for act in self.acts if act.kind in _UNREACHABLE]
         return {name: Spans(span(act) for act in faults if act.part == name) for name in self.group.services}
 
     def _serving(self, allocs: dict[str, Spans], failing: dict[str, Spans]) -> Spans:
+        allocs = {alloc: spans - self._waiting(alloc, is_sure=True) for alloc, spans in allocs.items()}
         serving = union(allocs.values())
         for service, fails in failing.items():
             passing = (spans for alloc, spans in allocs.items() if _offers(self._allocs[alloc][0].index, service))
@@ -289,7 +325,7 @@ class GroupTruth:
         pass on the replacement. The allocation is replaced before the failure is read. Or the exporter is blind from
         before the page is due until the allocation is replaced.
         """
-        is_check = any(act.kind is Kind.CHECK_FAILS and act.made + CHECK_SECONDS == time for act in self.acts)
+        is_check = any(act.kind in _UNREACHABLE and act.made + CHECK_SECONDS == time for act in self.acts)
         if not is_check or Excuse.UNREAD_CHECK not in self.excuses:
             return self.most_grace(time)
         mains = [life for life in self.lives if self._is_main(life)]
@@ -316,7 +352,7 @@ class GroupTruth:
         # The promise does not cover a replacement that is also stopped.
         ends = [life.end for life in self.lives if life.start > stopped and self._is_main(life)]
         ends += [life.end for life in self._crashes(stopped, end)]
-        ends += [act.began for act in self.acts if act.kind is Kind.CHECK_FAILS and act.began > stopped]
+        ends += [act.began for act in self.acts if act.kind in _UNREACHABLE and act.began > stopped]
         return min([end, *ends]) if is_sure else stopped
 
     def _replacing(self) -> Iterator[Act]:
@@ -341,7 +377,21 @@ def _offers(index: int, service: str) -> bool:
     return service != (REPLICA if index == 0 else PRIMARY)
 
 
-def _away(record: Record) -> dict[str, Spans]:
+def _lost_with_leader(record: Record, sight: Sight) -> dict[str, Spans]:
+    """Return when each client that died together with the leader must count as lost, whatever Nomad lists."""
+    servers = [act for act in record.acts if act.kind is Kind.SERVER_KILLED]
+    leaders = [act.made for act in servers if sight.leaderless.within(act.began, act.made + _WRITE_GAP)]
+    leaders += [act.made for act in record.acts if act.kind is Kind.LEADER_KILLED]
+    # The promise includes the election that follows, but no other blindness.
+    blind = (sight.serves_blind | during(record, Kind.QUORUM_LOST)).moved(0, RECOVERY)
+    lost: dict[str, Spans] = defaultdict(Spans)
+    for act in record.acts:
+        if act.kind is Kind.CLIENT_KILLED and any(abs(act.made - at) <= MARGIN for at in leaders):
+            lost[act.target] |= Spans([(blind.after(act.made, LOST_WITH_LEADER), act.ended + RECOVERY)])
+    return dict(lost)
+
+
+def away_clients(record: Record) -> dict[str, Spans]:
     """Return when each client with jobs could not report: killed, paused, cut off, or too slow for its heartbeats."""
     away: dict[str, Spans] = defaultdict(Spans)
     for client in CLIENTS:

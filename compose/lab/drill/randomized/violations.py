@@ -8,6 +8,7 @@ class Promise(Enum):
     """The value names a violation."""
 
     NO_MISSED_PAGE = "missed page"
+    NO_MISSED_WARNING = "missed warning"
     NO_LATE_PAGE = "late page"
     NO_FALSE_RESOLVED = 'false "resolved"'
     NO_FALSE_PAGE = "false page"
@@ -26,6 +27,7 @@ class Excuse(Enum):
     LATE_UPDATE = "an update of an old incident reported a job's new outage"
     LATE_RESOLVED = 'the "resolved" of an old incident came during a new outage'
     DEAD_CLIENT = "Nomad still reported the tasks of a lost client as running"
+    """It covers neither the end of a page, nor a client that died together with the leader."""
     UNREAD_CHECK = "a failing check looked like a slow start"
     LOST_RESOLVED = 'a "resolved" was lost when Prometheus and Alertmanager both stopped'
     HIDDEN_SERVERS = "without `serve`, servers that Prometheus could not scrape looked dead"

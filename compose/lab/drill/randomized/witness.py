@@ -23,12 +23,23 @@ from compose.lab.local.settings import LOOPBACK
 
 _BAD_RELEASE_SECONDS = 2.0
 _PRESTART_SECONDS = 0.2
+_RUN_SECONDS = 2.0
 _CRASH, _SUCCESS = b"3\n", b"0\n"
 _BACKLOG = 128
 """The listen backlog. It is large because all tasks connect at once when they start."""
 
 Part = tuple[str, str, str]
 """A job's key, a group, and a task or a service."""
+Results = Iterator[bool | None]
+"""Whether each coming run of a periodic job succeeds. None makes a run hang."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Fault:
+    part: Part
+    runs: float
+    client: str
+    """Empty for all clients."""
 
 
 @dataclass(slots=True)
@@ -41,7 +52,7 @@ class _Task:
         return self.life.job, self.life.group, self.life.task
 
     def exit(self, code: bytes) -> None:
-        self.life = replace(self.life, crashed=code == _CRASH)
+        self.life = replace(self.life, crashed=code == _CRASH, succeeded=code == _SUCCESS)
         with suppress(OSError):
             self.connection.sendall(code)
 
@@ -57,7 +68,9 @@ class Witness:
         self._running: list[_Task] = []
         self._ended: list[Life] = []
         self._messages: list[Message] = []
-        self._broken: list[tuple[Part, float]] = []
+        self._broken: list[_Fault] = []
+        self._previews: set[tuple[str, int]] = set()
+        self._results: dict[str, Results] = {}
         self._servers: list[socketserver.TCPServer] = []
         self.is_checked = False
         """Whether a service check of a running allocation has arrived."""
@@ -93,46 +106,81 @@ class Witness:
             lives = [task.life for task in self._running if task.part[:2] == (job, group)]
         return sorted({life.alloc for life in lives if life.task not in {SIDECAR, PRESTART}})
 
-    def crash(self, part: Part) -> None:
-        """Crash a task in every allocation."""
-        self._exit(part, _CRASH)
+    def crash(self, part: Part, client: str = "") -> None:
+        """Crash a task in every allocation, or only on *client*."""
+        self._exit(part, _CRASH, client)
 
     @contextmanager
-    def broken(self, part: Part, runs: float = 0.0) -> Iterator[None]:
+    def broken(self, part: Part, runs: float = 0.0, client: str = "") -> Iterator[None]:
         """Break *part* in this context: a check fails, a prestart task hangs, or a task crashes after *runs* seconds."""
+        fault = _Fault(part, runs, client)
         with self._lock:
-            self._broken.append((part, runs))
+            self._broken.append(fault)
         try:
             yield
         finally:
             with self._lock:
-                self._broken.remove((part, runs))
+                self._broken.remove(fault)
             if part[2] == PRESTART:
                 self._exit(part, _SUCCESS)
 
-    def _exit(self, part: Part, code: bytes) -> None:
+    @contextmanager
+    def previewing(self, job: str, release: int) -> Iterator[None]:
+        """Keep all faults away from the canaries of a release in this context."""
+        self._previews.add((job, release))
+        try:
+            yield
+        finally:
+            self._previews.remove((job, release))
+
+    @contextmanager
+    def ending_runs(self, part: Part, results: Results) -> Iterator[None]:
+        """Give a periodic job's runs these *results* in this context. Runs that still hang then succeed."""
+        self._results[part[0]] = results
+        try:
+            yield
+        finally:
+            del self._results[part[0]]
+            self._exit(part, _SUCCESS)
+
+    def _exit(self, part: Part, code: bytes, client: str = "") -> None:
         with self._lock:
             for task in self._running:
-                if task.part == part:
+                if task.part == part and self._is_exposed(task.life, client):
                     task.exit(code)
+
+    def _is_exposed(self, life: Life, client: str) -> bool:
+        return client in {"", life.client} and (life.job, life.release) not in self._previews
+
+    def _fault(self, life: Life, name: str) -> _Fault | None:
+        """Return the newest fault of a task or service in the allocation of *life*."""
+        own = (each for each in reversed(self._broken) if each.part == (life.job, life.group, name))
+        return next((each for each in own if self._is_exposed(life, each.client)), None)
 
     def follow(self, connection: socket.socket, greeting: str) -> None:
         """Record a task's run until its connection closes. Raises ValueError if *greeting* is malformed."""
-        number, group, name, is_bad, slow, alloc, index, client = greeting.split()
+        number, group, name, is_bad, slow, alloc, index, client, release, run = greeting.split()
         now = self._now()
-        job = self._jobs[int(number)].key
-        life = Life(job=job, group=group, task=name, alloc=alloc, index=int(index), client=client, start=now, end=now)
+        job = self._jobs[int(number)]
+        life = Life(
+            job=job.key, group=group, task=name, alloc=alloc, index=int(index), client=client, start=now, end=now,
+            release=int(release), run=run if job.is_periodic else "",
+        )  # fmt: skip
         task = _Task(life, connection)
         with self._lock:
             self._running.append(task)
-            runs = dict(self._broken).get(task.part)
-        if name == PRESTART:
+            fault = self._fault(life, name)
+            succeeds = next(self._results.get(job.key, iter(())), True) if job.is_periodic else name == PRESTART
+        runs = fault.runs if fault else None
+        if job.is_periodic:
+            runs = None if succeeds is None else _RUN_SECONDS
+        elif name == PRESTART:
             runs = None if runs is not None else float(slow) or _PRESTART_SECONDS
         elif is_bad == "1" and name != SIDECAR:
             runs = _BAD_RELEASE_SECONDS
         if not _closes(connection, runs):
             with self._lock:
-                task.exit(_SUCCESS if name == PRESTART else _CRASH)
+                task.exit(_SUCCESS if succeeds else _CRASH)
             _closes(connection, None)
         with self._lock:
             self._running.remove(task)
@@ -144,7 +192,7 @@ class Witness:
             lives = (task.life for task in self._running if task.part[:2] == (self._jobs[number].key, group))
             lives = (life for life in lives if life.alloc == alloc or "NOMAD_ALLOC_ID" in alloc)
             life = next((life for life in lives if life.task not in {SIDECAR, PRESTART}), None)
-            if life is None or (life.job, life.group, service) in dict(self._broken):
+            if life is None or self._fault(life, service):
                 return False
             self.is_checked = True
         return service != (REPLICA if life.index == 0 else PRIMARY)

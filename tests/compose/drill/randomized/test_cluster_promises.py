@@ -186,11 +186,22 @@ def test_losses_of_one_outage_are_ten_minutes_apart_at_most(second, expected):
     assert [expected] * 2 == [list(ManyClients(losses, is_certain=each).spans()) for each in (True, False)]
 
 
+COLLECTED = [each for each in lost("a", "b") if each.start < 200]
+
+
+def test_a_collection_does_not_end_the_page_about_clients():
+    """Nomad no longer lists them from 200 s."""
+    assert [] == broken(paged(MANY, 115), listings=COLLECTED)
+    assert [RESOLVED] == broken(paged(MANY, 115, 240), listings=COLLECTED)
+
+
 @pytest.mark.parametrize(
     "listings",
     [
         pytest.param(lost("a", "b", end=END) + ready("c", since=200), id="replaced"),
-        pytest.param([each for each in lost("a", "b") if each.start < 200], id="purged"),
+        pytest.param(
+            [*COLLECTED, *(Listing(name, "down", 200, 220, is_eligible=False) for name in "ab")], id="retired"
+        ),
     ],
 )
 def test_the_page_about_clients_ends_without_their_return(listings):

@@ -3,7 +3,7 @@
 import pytest
 
 from compose.lab.drill.randomized.plan import LATE_NAMESPACE, Abilities, draw
-from compose.lab.drill.randomized.record import CUTS, MIXED, PARTS, PRIMARY, TEAM, Kind
+from compose.lab.drill.randomized.record import CUTS, MIXED, PARTS, PRIMARY, TEAM, JobType, Kind
 from compose.lab.drill.randomized.run import abilities_of
 
 HALF_AN_HOUR = 1_800
@@ -35,6 +35,29 @@ def test_half_an_hour_has_every_kind_and_shape(seed):
     assert any(len(group.tasks) > 1 for group in groups)
     assert len(groups) > len(plan.jobs)
     assert TEAM in {job.team for job in plan.jobs}
+    assert set(JobType) == {job.type for job in plan.others}
+    assert {Kind.CHECK_FAILS, Kind.LEAVES_CONSUL} <= {step.kind for step in plan.steps if step.target == "default/wiki"}
+
+
+def test_a_short_drill_has_only_services():
+    """The other jobs' faults would not fit."""
+    assert () == draw(1, 180, Abilities()).others
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_the_dead_client_is_retired_before_any_collection(seed):
+    kinds = [step.kind for step in draw(seed, 500, Abilities()).steps]
+
+    assert Kind.GC not in kinds[: kinds.index(Kind.CLIENTS_RETIRED)]
+
+
+def test_without_consul_its_steps_are_left_out_and_named():
+    abilities = Abilities(consul=False)
+    plan = draw(1, HALF_AN_HOUR, abilities)
+
+    assert not any(job.uses_consul for job in plan.others)
+    assert Kind.LEAVES_CONSUL not in {step.kind for step in plan.steps}
+    assert "compose/fetch-nomad 1.7.3 consul" in abilities.left_out[0]
 
 
 def test_without_a_namespace_cuts_are_left_out_and_named():

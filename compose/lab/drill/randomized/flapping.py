@@ -1,0 +1,68 @@
+"""Judges relapses: an alert that says "is flapping" must be a relapse, and then needs five minutes of health to end."""
+
+from collections.abc import Iterator, Sequence
+
+from compose.lab.drill.randomized.incidents import Incident
+from compose.lab.drill.randomized.pages import JOB_DOWN
+from compose.lab.drill.randomized.spans import Spans
+from compose.lab.drill.randomized.truth import MARGIN, RECOVERY, STEADY, GroupTruth, Sight
+from compose.lab.drill.randomized.violations import Promise, Violation
+
+RELAPSE = 300.0
+"""A fault this soon after a recovery is a relapse, and its alert ends after this much more health."""
+
+
+def is_relapse(incident: Incident, incidents: Sequence[Incident], faults: Spans, blind: Spans) -> bool:
+    """Return whether the same alert had ended shortly before, or could have. *faults* are those that may raise it."""
+    begun = list(faults.within(0.0, incident.opened))
+    if not begun:
+        return False
+    ends = [blind.after(end, RECOVERY) for _, end in begun[:-1]]
+    ends += [each.closed for each in incidents if each.subject == incident.subject and each.opened < incident.opened]
+    return any(begun[-1][0] <= end + RELAPSE + MARGIN for end in ends)
+
+
+def until_steady(faults: Spans, sight: Sight) -> Spans:
+    """Return *faults*, each with the time that a flapping alert stays open. A restart of `serve` restarts that time."""
+    found = []
+    for start, end in faults:
+        until = sight.blind.after(end, RELAPSE)
+        for stopped, back in sight.serve_restarts:
+            if end < back and stopped < until:
+                until = sight.blind.after(back, RELAPSE)
+        found.append((start, until))
+    return Spans(found)
+
+
+class Relapses:
+    """The pages of one group that say "is flapping"."""
+
+    def __init__(self, truth: GroupTruth, sight: Sight, incidents: Sequence[Incident]) -> None:
+        self._truth, self._sight = truth, sight
+        self._own = [each for each in incidents if each.subject == (JOB_DOWN, truth.job.key, truth.group.name)]
+        long = (each for each in truth.possible if each.down.within(each.start + STEADY - MARGIN, each.end))
+        self._outages = Spans((each.stopped, each.end) for each in long)
+        self._claimed = [each for each in self._own if each.is_flapping]
+        self._true = [each for each in self._claimed if is_relapse(each, self._own, self._outages, truth.blind)]
+
+    def held(self) -> Spans:
+        """Return when a true relapse may keep the group's page open."""
+        if not self._true:
+            return Spans()
+        steadying = until_steady(self._truth.doubtful.moved(0, STEADY + MARGIN), self._sight)
+        return steadying & Spans((page.opened - STEADY, page.closed) for page in self._true)
+
+    def violations(self) -> Iterator[Violation]:
+        """Yield each page that says "is flapping" without a relapse, or that ends too soon after one."""
+        truth, group = self._truth, f"group {self._truth.group.name}"
+        for page in self._claimed:
+            if page not in self._true:
+                what = f'{group}: the page says "is flapping" without a relapse'
+                yield Violation(Promise.NAMES_WHAT_BROKE, page.opened - RELAPSE, page.opened, what, truth.job.key)
+                continue
+            ends = [each.end for each in truth.unresolvable if each.start <= page.opened <= each.end]
+            is_over = not any(each.opened <= page.closed < each.closed for each in self._own)
+            is_free = truth.released.within(page.opened - STEADY, page.closed)
+            if ends and is_over and not is_free and ends[0] <= page.closed < ends[0] + RELAPSE - MARGIN:
+                what = f"{group}: the flapping page ended less than {RELAPSE:.0f} s after the recovery"
+                yield Violation(Promise.NO_FALSE_RESOLVED, page.opened, page.closed, what, truth.job.key)

@@ -1,0 +1,270 @@
+"""The judge on faults that are easy to mistake for health, on the end of warnings, and on relapses."""
+
+import msgspec
+import pytest
+from msgspec.structs import replace
+
+from compose.lab.drill.randomized.incidents import incidents_of
+from compose.lab.drill.randomized.judge import judge
+from compose.lab.drill.randomized.record import CLIENTS, SIDECAR, WARNING, Group, JobType, Kind, Listing, Record
+from compose.lab.drill.randomized.violations import Excuse, Promise
+from compose.lab.drill.randomized.warning_judge import still_open
+from tests.compose.drill.randomized.test_cluster_promises import ENDLESS, MANY, lost, paged, ready
+from tests.compose.drill.randomized.test_promises import (
+    FALSE,
+    MISSED,
+    RESOLVED,
+    WEB,
+    act,
+    findings,
+    life,
+    listed,
+    of_web,
+    over,
+    page,
+    record,
+)
+
+END = 1_200
+UNWARNED, TEXT = Promise.NO_MISSED_WARNING, Promise.NAMES_WHAT_BROKE
+BATCH, SYSTEM = "NomadBatchJobFailed", "NomadSystemJobMissing"
+PERIODIC, EVERYWHERE = replace(WEB, type=JobType.MINUTELY), replace(WEB, type=JobType.SYSTEM)
+CHECKED = replace(WEB, groups=(Group(name="frontend", services=("web",)),))
+
+
+def whole(job, lives, notices=(), acts=(), messages=(), **fields):
+    short = record(lives, messages, acts, jobs=(job,))
+    return replace(short, seconds=END, writes=tuple(range(END + 1)), notices=tuple(notices), **fields)
+
+
+def broken(*arguments, **fields):
+    return findings(whole(*arguments, **fields))
+
+
+def warned(name, opened, closed=None, **fields):
+    return paged(name, opened, closed, **{"severity": WARNING, "job": WEB.key} | fields)
+
+
+def runs(results):
+    """Return a run for each letter, a minute apart from 100 s: `f` fails, `s` succeeds and `k` is killed."""
+    return [
+        life(98 + 60 * number, 100 + 60 * number, run=str(number), crashed=each == "f", succeeded=each == "s")
+        for number, each in enumerate(results)
+        if each != " "
+    ]
+
+
+@pytest.mark.parametrize(
+    ("notices", "expected"),
+    [
+        (warned(BATCH, 120, 440), []),
+        ([], [UNWARNED]),
+        (warned(BATCH, 135, 440), [UNWARNED]),
+        (warned(BATCH, 120, 300), [RESOLVED]),
+        (warned(BATCH, 120, 510), [ENDLESS]),
+    ],
+)
+def test_a_failed_run_warns_until_the_next_success(notices, expected):
+    """It fails at 100 s, Nomad collects it at 200 s, and the next run succeeds at 400 s."""
+    assert expected == broken(PERIODIC, runs("f    s"), notices, [act(Kind.GC, 200)])
+
+
+def test_a_run_that_a_drain_kills_has_failed_unless_nomad_runs_it_again():
+    drain, killed = [act(Kind.DRAIN, 40, 110, target="client-1")], runs("k")
+
+    assert [UNWARNED] == broken(PERIODIC, killed, acts=drain)
+    assert [] == broken(PERIODIC, killed, warned(BATCH, 120), drain)
+    assert [] == broken(PERIODIC, [*killed, life(111, 200, run="0", succeeded=True)], acts=drain)
+
+
+def test_nobody_can_report_a_run_that_was_collected_at_once():
+    assert [] == broken(PERIODIC, runs("f"), acts=[act(Kind.GC, 102)])
+    assert [UNWARNED] == broken(PERIODIC, runs("f"), acts=[act(Kind.GC, 120)])
+
+
+@pytest.mark.parametrize(
+    ("second", "expected"),
+    [
+        (warned(BATCH, 230, 560, is_flapping=True), []),
+        (warned(BATCH, 230, 560), [ENDLESS]),
+        (warned(BATCH, 230, 310) + warned(BATCH, 350, 560, is_flapping=True), [RESOLVED]),
+        (warned(BATCH, 230, 630, is_flapping=True), [ENDLESS]),
+    ],
+)
+def test_runs_that_fail_every_other_time_need_three_successes(second, expected):
+    """The third success in a row is at 520 s."""
+    assert expected == broken(PERIODIC, runs("fsfsfsss"), warned(BATCH, 110, 190) + second)
+
+
+def test_a_first_failure_is_not_flapping():
+    assert [TEXT] == broken(PERIODIC, runs("sssfs"), warned(BATCH, 290, 370, is_flapping=True))
+
+
+DEAD_ON_ONE = [
+    *(life(0, END, alloc=client, client=client) for client in CLIENTS[1:]),
+    life(0, 100, crashed=True),
+    life(500, END, alloc="new"),
+]
+
+
+@pytest.mark.parametrize(
+    ("notices", "expected"),
+    [
+        (warned(SYSTEM, 170, 520), []),
+        ([], [UNWARNED]),
+        (warned(SYSTEM, 170, 260), [RESOLVED]),
+        (warned(SYSTEM, 170, 260) + warned("NomadJobCrashLooping", 262, 520), []),
+        (warned(SYSTEM, 170), [ENDLESS]),
+    ],
+)
+def test_a_system_job_warns_until_it_runs_on_its_client(notices, expected):
+    """It is dead there from 100 to 500 s, and Nomad collects the allocation at 240 s."""
+    assert expected == broken(EVERYWHERE, DEAD_ON_ONE, notices, [act(Kind.GC, 240)])
+
+
+def test_a_drain_of_that_client_may_end_the_warning():
+    drains = [[act(Kind.DRAIN, 240, 300, target=client)] for client in CLIENTS[:2]]
+
+    assert [[], [RESOLVED]] == [broken(EVERYWHERE, DEAD_ON_ONE, warned(SYSTEM, 170, 260), each) for each in drains]
+
+
+@pytest.mark.parametrize(
+    ("notices", "expected"),
+    [
+        (warned("NomadJobSidecarDown", 170, 320), []),
+        (warned("NomadJobSidecarDown", 170, 250), [RESOLVED]),
+        (warned("NomadJobSidecarDown", 170, 420), [ENDLESS]),
+        (warned("NomadJobSidecarDown", 170, 320, is_flapping=True), [TEXT]),
+        (warned("NomadJobCrashLooping", 170, 690), []),
+        (warned("NomadJobCrashLooping", 170, 720), [ENDLESS]),
+    ],
+)
+def test_a_warning_about_a_service_ends_with_the_repair(notices, expected):
+    """The sidecar is dead from 100 to 300 s."""
+    job = replace(WEB, groups=(Group(name="frontend", has_sidecar=True),))
+    lives = [life(0, END), life(0, 100, task=SIDECAR, crashed=True), life(300, END, task=SIDECAR)]
+
+    assert expected == broken(job, lives, notices)
+
+
+def test_a_new_deployment_ends_the_warning_about_a_failed_one():
+    failed = warned("NomadDeploymentFailed", 100)
+
+    assert [] == broken(WEB, [life(0, END)], failed)
+    assert [ENDLESS] == broken(WEB, [life(0, END)], failed, [of_web(Kind.DEPLOY, 300)])
+
+
+@pytest.mark.parametrize(
+    ("more", "closed", "expected"),
+    [
+        ([], None, []),
+        ([], 260, [RESOLVED]),
+        ([Listing("a", "down", 200, 220, is_eligible=False)], 260, []),
+        ([Listing("a", "down", 200, 220, is_eligible=False)], None, [ENDLESS]),
+        ([Listing("b", "ready", 210, END)], 260, []),
+    ],
+)
+def test_a_collected_client_is_still_down(more, closed, expected):
+    """It is down from 100 s. Nomad collects it at 200 s, or after an operator has made it ineligible."""
+    listings = [*lost("a")[:2], *more]
+
+    assert expected == broken(WEB, [], warned("NomadClientDown", 120, closed, job="", client="a"), listings=listings)
+
+
+def test_the_drill_waits_only_for_a_resolved_that_can_come():
+    """Alertmanager does not send the end of an inhibited warning."""
+    client = warned("NomadClientDown", 120, job="", client="a")
+
+    assert incidents_of(client) == still_open(whole(WEB, [], client, listings=ready("a")))
+    assert [] == still_open(whole(WEB, [], client + paged(MANY, 130, 200) + warned(BATCH, 100, 200)))
+
+
+def test_a_canary_that_waits_does_not_serve():
+    """The live allocation is dead from 100 to 200 s."""
+    lives = [life(0, 100, crashed=True), life(200, 310), life(60, END, alloc="canary", release=7)]
+    waits = [of_web(Kind.CANARY_WAITS, 58, 300, part="7")]
+
+    assert [MISSED] == broken(CHECKED, lives, acts=waits)
+    assert [] == broken(CHECKED, lives, acts=waits, messages=[page(142), over(240)])
+    assert [FALSE] == broken(CHECKED, lives, messages=[page(142), over(240)])
+
+
+def test_an_instance_that_leaves_consul_does_not_serve():
+    left = [of_web(Kind.LEAVES_CONSUL, 100, 200, part="web")]
+
+    assert [MISSED] == broken(CHECKED, [life(0, END)], acts=left)
+    assert [] == broken(CHECKED, [life(0, END)], acts=left, messages=[page(145), over(245)])
+
+
+@pytest.mark.parametrize(
+    ("leader_dies", "at", "expected"),
+    [(100, 199, [Excuse.DEAD_CLIENT]), (100, 201, [MISSED]), (115, 201, [Excuse.DEAD_CLIENT])],
+)
+def test_a_job_that_dies_with_the_leader_pages_within_100_seconds(leader_dies, at, expected):
+    """Nomad never marks the client. The page is still later than the usual promise."""
+    acts = [act(Kind.CLIENT_KILLED, 100, END, target="client-1"), act(Kind.LEADER_KILLED, leader_dies, END)]
+
+    assert expected == broken(WEB, [life(0, 100)], acts=acts, messages=[page(at)])
+
+
+def test_a_dead_client_is_no_recovery():
+    """The task runs again at 200 s, and dies with its client at 205 s. Nomad never marks the client."""
+    lives, dead = [life(0, 100, crashed=True), life(200, 205)], [act(Kind.CLIENT_KILLED, 205, END, target="client-1")]
+
+    found = judge(whole(WEB, lives, acts=dead, messages=[page(142), over(240)])).violations
+
+    assert [RESOLVED] == [each.promise for each in found]
+
+
+def relapse(start, closed, *, says_so=True, acts=()):
+    """Judge an outage from 100 to 160 s, and one of a minute from *start* whose page ends at *closed*."""
+    lives = [life(0, 100, crashed=True), life(160, start, crashed=True), life(start + 60, END)]
+    about = {"job": WEB.key, "group": "frontend"}
+    notices = paged("NomadJobDown", 142, 200, **about)
+    notices += paged("NomadJobDown", start + 42, closed, is_flapping=says_so, **about)
+    return broken(WEB, lives, notices, acts, [page(142), over(200), page(start + 42), over(closed)])
+
+
+def test_a_flapping_page_ends_five_minutes_later():
+    """The second outage is over at 340 s."""
+    assert [[RESOLVED], [], [ENDLESS]] == [relapse(250, closed) for closed in (350, 650, 760)]
+
+
+def test_only_a_relapse_that_says_so_stays_open():
+    assert [ENDLESS] == relapse(250, 650, says_so=False)
+    assert [TEXT, ENDLESS] == relapse(600, 1_000)
+
+
+def test_a_restart_of_serve_restarts_the_five_minutes():
+    restart = [act(Kind.EXPORTER_RESTARTED, 500, 502)]
+
+    assert [[], [ENDLESS]] == [relapse(250, closed, acts=restart) for closed in (830, 930)]
+
+
+def test_a_flapping_job_in_a_list_needs_no_new_page():
+    """The third outage begins while the page about the second is open."""
+    lives = [life(start, end, crashed=True) for start, end in ((0, 100), (160, 250), (310, 400))] + [life(470, END)]
+    about = {"job": WEB.key, "group": "frontend"}
+    messages = [page(142), over(200), listed(292, [WEB]), listed(892, ())]
+
+    found = [
+        broken(WEB, lives, paged("NomadJobDown", 292, 892, is_flapping=each, **about), messages=messages)
+        for each in (True, False)
+    ]
+
+    assert ([], True) == (found[0], MISSED in found[1])
+
+
+def test_a_record_without_the_newer_fields_is_read():
+    """It has only services, and no runs."""
+    job = {"namespace": "n", "name": "j", "groups": [{"name": "g"}]}
+    ran = {"job": "n/j", "group": "g", "task": "app", "alloc": "a", "client": "client-1", "start": 0, "end": 2}
+    old = {
+        "seed": 1,
+        "seconds": 2,
+        "jobs": [job],
+        "lives": [ran],
+        "notices": [{"at": 1, "alert": "A", "severity": WARNING}],
+    }
+
+    assert () == judge(msgspec.convert(old, Record)).violations
