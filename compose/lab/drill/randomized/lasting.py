@@ -29,7 +29,9 @@ _DISTURBING = {*Claim.CLIENTS.value, *Claim.SERVERS.value, *Claim.MONITORING.val
 
 def jobs(*, has_checks: bool, has_consul: bool) -> tuple[Job, ...]:
     """Return the jobs. The last ones are tied to a client each, so that any lost machine takes a job down."""
-    job = partial(Job, namespace="default", groups=(Group(name=_GROUP),), restart_attempts=5, restart_delay=10)
+    job = partial(
+        Job, namespace="default", groups=(Group(name=_GROUP),), restart_attempts=5, restart_delay=10, is_spared=True
+    )
     once = partial(job, restart_attempts=0, restart_mode="fail", reschedule_delay=None)
     checked = partial(job, groups=(Group(name=_GROUP, services=(_SERVICE,)),))
     return (

@@ -184,6 +184,8 @@ class Job(msgspec.Struct, frozen=True, kw_only=True):
     type: JobType = JobType.SERVICE
     uses_consul: bool = False
     has_canary_tags: bool = False
+    is_spared: bool = False
+    """Whether a mass crash leaves it alone, so that no other page hides its own faults."""
 
     @property
     def is_periodic(self) -> bool:

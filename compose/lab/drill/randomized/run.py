@@ -144,6 +144,7 @@ class RandomDrill:
         """Let the steps end, repair the jobs, and wait for the last "resolved"."""
         deadline = self._now() + _SETTLE_SECONDS
         self._pause.until(lambda: not any(thread.is_alive() for thread in self._performing), _SETTLE_SECONDS)
+        self._pause(_LOOK_SECONDS)  # The last step may have just deployed a job.
         failed = {each.first.job for each in self._still_open(file) if each.alert == DEPLOYMENT_FAILED}
         self._spawn(self._steps.repair_all, failed)
         self._pause(_LOOK_SECONDS)

@@ -125,7 +125,7 @@ class Steps:
                     stack.enter_context(self._claims[claim])
                 self._recorded(step, self._of_cluster[step.kind])
             if step.kind is Kind.MASS_CRASH:
-                self._repair([key for key, job in self._jobs.items() if job.type is JobType.SERVICE])
+                self._repair([key for key, job in self._jobs.items() if not job.is_spared])
 
     def repair_all(self, failed: Collection[str]) -> None:
         """Repair each job that is not whole or whose deployment has *failed*, as an operator does before leaving."""
@@ -310,7 +310,7 @@ class Steps:
 
     @contextmanager
     def _mass_crash(self, step: Step) -> Iterator[None]:
-        firsts = [(key, job.groups[0]) for key, job in self._jobs.items() if job.type is JobType.SERVICE]
+        firsts = [(key, job.groups[0]) for key, job in self._jobs.items() if not job.is_spared]
         running = [(key, group) for key, group in firsts if self._witness.allocations(key, group.name)]
         with ExitStack() as stack:
             for key, group in running[:_MASS]:
