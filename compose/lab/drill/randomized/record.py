@@ -337,6 +337,8 @@ class Record(msgspec.Struct, frozen=True, kw_only=True):
     slower: float = 0.0
     """How many seconds later than the default settings this stack promises to page."""
     story: Story = Story.MIXED
+    is_settled: bool = False
+    """Whether the drill repaired everything, and then waited as long as any "resolved" may take."""
 
     @property
     def ends_later(self) -> float:

@@ -35,7 +35,7 @@ from telemetry.shared.clock import Clock
 
 _SAVE_SECONDS = 60.0
 _JOIN_SECONDS = 20.0
-_SETTLE_SECONDS = 600.0
+_SETTLE_SECONDS = 780.0
 """The longest wait for the last "resolved". A flapping page needs five minutes, and its incident's update five more."""
 _LOOK_SECONDS = 10.0
 _MAY_BE_REFUSED = frozenset({Kind.RESTART, Kind.ALLOC_STOP, Kind.PRESTART_HANGS})
@@ -88,6 +88,7 @@ class RandomDrill:
             self._notes.append('Alertmanager is older than 0.30: after its restart it can send a false "resolved"')
         self._threads: list[threading.Thread] = []
         self._performing: list[threading.Thread] = []
+        self._is_settled = False
         self._failure = ""
 
     def run(self, file: Path, say: Callable[[str], None]) -> Record:
@@ -142,14 +143,15 @@ class RandomDrill:
 
     def _settle(self, file: Path) -> None:
         """Let the steps end, repair the jobs, and wait for the last "resolved"."""
-        deadline = self._now() + _SETTLE_SECONDS
         self._pause.until(lambda: not any(thread.is_alive() for thread in self._performing), _SETTLE_SECONDS)
         self._pause(_LOOK_SECONDS)  # The last step may have just deployed a job.
         failed = {each.first.job for each in self._still_open(file) if each.alert == DEPLOYMENT_FAILED}
         self._spawn(self._steps.repair_all, failed)
+        deadline = self._now() + _SETTLE_SECONDS
         self._pause(_LOOK_SECONDS)
         while self._now() < deadline and self._still_open(file):
             self._pause(_LOOK_SECONDS)
+        self._is_settled = True
 
     def _still_open(self, file: Path) -> list[Incident]:
         return [incident for each in self.by_stack(self._save(file)) for incident in still_open(each)]
@@ -216,6 +218,7 @@ class RandomDrill:
             notes=tuple(self._notes),
             failure=self._failure,
             story=self._settings.story,
+            is_settled=self._is_settled,
         )
         for each in self.by_stack(record):
             own = file.with_stem(f"{file.stem}-{each.stack}") if each.stack else file

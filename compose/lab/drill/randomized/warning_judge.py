@@ -43,6 +43,9 @@ def violations(record: Record, sight: Sight, incidents: Sequence[Incident]) -> I
     for client in sorted({each.first.client for each in incidents} - {""}):
         own = [each for each in incidents if each.first.client == client or each.alert in _INHIBITORS]
         yield from _Subject(record, sight, warning_truth.of_client(record, client), own, "").violations()
+    for each in still_open(record) if record.is_settled else ():
+        what = f"{_name(each)} of {each.opened:.0f} s is still open at the end, although everything is repaired"
+        yield Violation(Promise.PAGES_END, record.seconds, record.seconds, what, each.first.job)
 
 
 def still_open(record: Record) -> list[Incident]:

@@ -154,6 +154,15 @@ def test_a_new_deployment_ends_the_warning_about_a_failed_one():
     assert [ENDLESS] == broken(WEB, [life(0, END)], failed, [of_web(Kind.DEPLOY, 300)])
 
 
+def test_nothing_may_be_open_once_the_drill_has_settled():
+    found = [
+        broken(WEB, [life(0, END)], warned("NomadDeploymentFailed", 100, closed), is_settled=True)
+        for closed in (900, None)
+    ]
+
+    assert [[], [ENDLESS]] == found
+
+
 @pytest.mark.parametrize(
     ("more", "closed", "expected"),
     [
