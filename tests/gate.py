@@ -76,7 +76,7 @@ STEPS = (
     Step("faults", "with-serve", 28, _drill(_WITH_SERVE)),
     Step("faults", "five-servers", 12, _drill(_FIVE_SERVERS, "--servers 5")),
     Step("faults", "without-serve", 10, _drill(_WITHOUT_SERVE, "--servers 3 --without-serve")),
-    Step("random", "random", 36, "needs-firewall drill-random SEED={seed} ARGS='--out {out}'"),
+    Step("random", "random", 46, "needs-firewall drill-random SEED={seed} ARGS='--out {out}'"),
     Step("others", "oldest", 8, _drill(_BOTH_PAGES, tools="tools") + " VERSION=1.3.14"),
     Step("others", "victoriametrics", 10, _drill(_BOTH_PAGES, "--servers 3 --stack victoriametrics")),
     Step("installs", "compose-up", 10, "compose-up"),

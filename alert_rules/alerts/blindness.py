@@ -5,7 +5,9 @@ from alert_rules.model import budget
 from alert_rules.model.budget import Onset
 from alert_rules.model.groups import Group
 from alert_rules.model.records import CAUSE, Fallback, cause_or, judged
+from alert_rules.model.rule_types import Recorded
 from alert_rules.model.spec import AlertSpec, Number, Special, decided
+from alert_rules.queries import series as recorded
 from alert_rules.recording.evidence import current
 from alert_rules.texts.views import TELEMETRY
 from telemetry.apis.certificate import SHORT_SECONDS, WARNING_SECONDS, WARNING_SHARE
@@ -91,7 +93,11 @@ _UNWATCHED = f"""
   )
   or up{{role="exporter"}} < max_over_time(up{{role="exporter"}}[$gap])
 )
-unless on (cluster, region) ({_SERVERS_GONE} unless on (cluster, region) {QUORUM_HOLDS})
+unless on (cluster, region) outrider:servers_in_outage > 0
+"""
+_IN_OUTAGE = f"""
+group by (cluster, region) ({_SERVERS_GONE} unless on (cluster, region) {QUORUM_HOLDS})
+or 0 * group by (cluster, region) (up{{role="exporter"}})
 """
 
 JOBS_UNWATCHED = decided(
@@ -102,6 +108,12 @@ JOBS_UNWATCHED = decided(
         why="A `serve` that keeps restarting, or is older than the rules, opens no record. An outage of the servers has"
         " its own page.",
         onset=_NOTICED,
+        steps=(
+            Recorded(recorded.SERVERS_IN_OUTAGE, Group.EXPORTER, _IN_OUTAGE),
+            Recorded(
+                recorded.DENIED_SOURCES, Group.EXPORTER, f"sum by ({_EXPORTER}) (outrider_exporter_source_denied)"
+            ),
+        ),
     ),
     onset=_NOTICED,
     hold_why="Longer than the exporter needs to start and read the jobs.",

@@ -375,6 +375,14 @@ SERVERS_AND_EXPORTER_GONE = _flag(
     "1 while remote write delivers no samples from a majority of the servers, and no verdict from the exporter;"
     " otherwise 0.",
 )
+SERVERS_IN_OUTAGE = _flag(
+    "outrider:servers_in_outage", "1 while most servers are gone, and `serve` does not find them alive; otherwise 0."
+)
+DENIED_SOURCES = _sometimes(
+    "outrider:denied_sources",
+    "Sources in Nomad's API that an exporter's token cannot read.",
+    labels=(*_REGION, "instance"),
+)
 NO_FAILURE_TOLERATED = _flag(
     "outrider:no_failure_tolerated", "1 while one more failed server would cost the quorum; otherwise 0."
 )

@@ -41,6 +41,7 @@ FORMER_NAMES = {
     "exporting.groups:Group.ran": "former.records",
     "exporting.groups:Group.standing": "former.records",
     "exporting.groups:Group.up_at": "former.records",
+    "exporting.groups:WELL_SECONDS": "jobs.streaks",
     "exporting.job_bodies": "nomad.job_bodies",
     "exporting.job_bodies:Failure": "nomad.diagnosis",
     "exporting.job_bodies:failures": "nomad.diagnosis",

@@ -9,6 +9,7 @@ from dataclasses import KW_ONLY, dataclass, field, replace
 
 import msgspec
 
+from telemetry.jobs.barriers import barrier_of, failed_clients
 from telemetry.jobs.members import LOOP_SECONDS, RECOVERED_SECONDS, Barrier, Loop, Member, Standing
 from telemetry.jobs.outages import REPLACED_SECONDS, GroupState, History, Verdict, advance, may_page
 from telemetry.jobs.owner import DOWN_AFTER_SECONDS
@@ -439,9 +440,9 @@ class Group:
         members = self.counted()
         for name, member in self.members.items():
             if member.barrier or member.is_canary or self._unregistered or signs.unreachable:
-                member.bar(*self._barrier(name, member, signs), now)
+                member.bar(*self._barrier(name, signs), now)
         if self.is_system:
-            self._note_failed_clients(members, signs.expected)
+            self.failed_on = failed_clients(self.failed_on, members, self._index, signs.expected)
         for member in members:
             member.is_stopped_by_revert |= self.is_stopped_by_revert and member.desired == "stop"
             if member.replacement in self.members:
@@ -508,25 +509,9 @@ class Group:
         """Return the longest streak of failures."""
         return max(self.streaks.values(), key=lambda streak: (streak.failed, streak.last), default=None)
 
-    def _barrier(self, name: str, member: Member, signs: Signs) -> tuple[Barrier | None, float]:
-        """Return what keeps users from an allocation, and since when."""
-        if member.is_canary and not self.is_promoted and self.spec.hides_canaries:
-            return Barrier.CANARY, -OPEN
-        if member.node in signs.unreachable:
-            return Barrier.DISCONNECTED if self.spec.may_disconnect else Barrier.CLIENT, signs.unreachable[member.node]
-        # One read can come from a server that lags.
-        first, last = (self._unregistered or {}).get(name, (0.0, 0.0))
-        return Barrier.CATALOG if first < last and (name, "catalog") in self._unusable else None, first
-
-    def _note_failed_clients(self, members: list[Member], expected: Container[str] | None) -> None:
-        newest = {each.node: each for each in sorted(members, key=lambda each: each.created_index)}
-        failed = {
-            node
-            for node, each in newest.items()
-            if each.client_status == "failed" and each.desired == "run" and each.standing.modified >= self._index
-        }
-        failed |= self.failed_on - {node for node, each in newest.items() if each.serves}
-        self.failed_on = frozenset(node for node in failed if expected is None or node in expected)
+    def _barrier(self, name: str, signs: Signs) -> tuple[Barrier | None, float]:
+        reads = (self._unregistered or {}).get(name) if (name, "catalog") in self._unusable else None
+        return barrier_of(self.members[name], self.spec, reads, signs, is_promoted=self.is_promoted)
 
     def _pending(self) -> list[Member]:
         return [each for each in self.members.values() if each.is_wanted and each.standing.status == "pending"]

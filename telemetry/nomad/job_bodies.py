@@ -171,11 +171,10 @@ class Service(msgspec.Struct, frozen=True):
     Provider: str = ""
     Checks: list[Check] | None = None
     Tags: list[str] | None = None
-    """Kept only beside `CanaryTags`, because tags can take more memory than the rest of a job."""
     CanaryTags: list[str] | None = None
 
     def __post_init__(self) -> None:
-        if self.Tags is not None and not self.CanaryTags:
+        if self.Tags is not None and not self.CanaryTags:  # Tags can take more memory than the rest of a job.
             msgspec.structs.force_setattr(self, "Tags", None)
 
     @property
@@ -215,9 +214,7 @@ class Task(msgspec.Struct, frozen=True):
     Templates: list[Template] | None = None
 
 
-class Disconnection(msgspec.Struct, frozen=True):
-    """The `disconnect` block of a group."""
-
+class _Disconnection(msgspec.Struct, frozen=True):
     LostAfter: int = 0
 
 
@@ -231,7 +228,7 @@ class TaskGroup(msgspec.Struct, frozen=True):
     Services: list[Service] | None = None
     Update: Strategy | None = None
     Migrate: Strategy | None = None
-    Disconnect: Disconnection | None = None
+    Disconnect: _Disconnection | None = None
     MaxClientDisconnect: int | None = None
 
     @property
@@ -244,11 +241,6 @@ class TaskGroup(msgspec.Struct, frozen=True):
         """The services that are registered while the main tasks run."""
         of_tasks = (each for task in self.Tasks or () if task.Lifecycle is None for each in task.Services or ())
         return (*(self.Services or ()), *of_tasks)
-
-    @property
-    def hides_canaries(self) -> bool:
-        """Whether a canary lacks a tag by which users may find a service."""
-        return any(each.CanaryTags and set(each.Tags or ()) - set(each.CanaryTags) for each in self.main_services)
 
     @property
     def roles(self) -> dict[str, Role]:

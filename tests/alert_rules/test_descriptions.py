@@ -7,7 +7,10 @@ import pytest
 
 from alert_rules.choices.settings import SHIPPED
 from alert_rules.rule_set import rule_set
-from telemetry.jobs.sight import Blindness
+from telemetry.jobs.blindness import Access, View, judge_blindness
+from telemetry.jobs.sight import Blindness, Sight
+from telemetry.judging.alerts import JOBS_UNWATCHED
+from telemetry.judging.ledger import Ledger
 from tests.alert_rules.case import Case
 from tests.tools import find_or_explain
 
@@ -104,6 +107,6 @@ def test_a_description_says_what_is_known(name, tmp_path):
 @pytest.mark.parametrize("reason", Blindness)
 def test_every_reason_for_blindness_has_a_remedy(reason):
     """A reason that the exporter gains needs a sentence in the warning."""
-    text = RULES.alert("OutriderJobsUnwatched").document(SHIPPED.links)["annotations"]["description"]
+    [finding] = judge_blindness(View(reasons=[reason]), Sight(), Access(), Ledger())[JOBS_UNWATCHED]
 
-    assert f'if eq . "{reason.value}"' in text
+    assert finding.cause.endswith(f". Reason: {reason.value}.")

@@ -83,10 +83,7 @@ def test_the_open_pages_of_the_exporter_stay_open_with_the_same_start(release, t
         assert_pages_go_on(running)
 
 
-_COLLECTED = pytest.mark.xfail(reason="a restart ends the record of a failed run that Nomad has collected")
-
-
-@pytest.mark.parametrize("alert", ["NomadJobDown", pytest.param("NomadBatchJobFailed", marks=_COLLECTED)])
+@pytest.mark.parametrize("alert", ["NomadJobDown", "NomadBatchJobFailed"])
 def test_the_stored_records_keep_their_labels(serve, alert):
     """Other labels would page again."""
     state = json.loads(next(serve.release.glob("serve/checks@*")).read_text())

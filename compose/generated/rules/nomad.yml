@@ -3408,6 +3408,25 @@ groups:
   interval: 5s
   rules:
 
+  # 1 while most servers are gone, and `serve` does not find them alive; otherwise 0.
+  - record: outrider:servers_in_outage
+    expr: |-
+      group by (cluster, region) (
+        (
+          avg by (cluster, region) (up{cluster="demo", role="server"}) <= 0.5
+          or outrider_verdict_quorum_lost{cluster="demo"} == 1
+        )
+        unless on (cluster, region) (
+          present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadQuorumLost"}[22s])
+          unless on (cluster, region) outrider_alert{cluster="demo", alert=~"NomadQuorumLost|NomadNoLeader"}
+        )
+      )
+      or 0 * group by (cluster, region) (up{cluster="demo", role="exporter"})
+
+  # Sources in Nomad's API that an exporter's token cannot read.
+  - record: outrider:denied_sources
+    expr: sum by (cluster, region, instance) (outrider_exporter_source_denied{cluster="demo"})
+
   # 1 while Nomad's own metrics meet the condition of OutriderJobsUnwatched; 0 afterwards. A `serve` that keeps
   # restarting, or is older than the rules, opens no record. An outage of the servers has its own page.
   - record: outrider:jobs_unwatched_by_metrics
@@ -3429,16 +3448,7 @@ groups:
           )
           or up{cluster="demo", role="exporter"} < max_over_time(up{cluster="demo", role="exporter"}[1m])
         )
-        unless on (cluster, region) (
-          (
-            avg by (cluster, region) (up{cluster="demo", role="server"}) <= 0.5
-            or outrider_verdict_quorum_lost{cluster="demo"} == 1
-          )
-          unless on (cluster, region) (
-            present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadQuorumLost"}[22s])
-            unless on (cluster, region) outrider_alert{cluster="demo", alert=~"NomadQuorumLost|NomadNoLeader"}
-          )
-        )
+        unless on (cluster, region) outrider:servers_in_outage{cluster="demo"} > 0
       )
       or 0 * (outrider:jobs_unwatched_by_metrics{cluster="demo"} == 1)
 
