@@ -1,0 +1,347 @@
+"""The HTTP answers of the simulated region, in place of sockets and threads. Source: tests/golden/nomad-bodies."""
+
+import socket
+import sys
+from concurrent.futures import Executor, Future, ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager
+from datetime import UTC, datetime
+from email.utils import formatdate
+from types import SimpleNamespace
+from unittest.mock import patch
+from urllib.parse import unquote
+
+import msgspec
+
+from telemetry.apis import nomad_api
+from telemetry.apis.nomad_api import ApiUnreachable, NomadApi
+from telemetry.apis.quick_reads import QuickReads
+from telemetry.exporting.polling import job_reader
+
+CONSUL = "192.0.2.100:8500"
+NAMESPACES = ("default", "shop")
+PATHS = {
+    "agent": ("/v1/agent/self",),
+    "operator": ("/v1/operator/",),
+    "nodes": ("/v1/node", "/v1/client/stats"),
+    "plugins": ("/v1/plugins",),
+    "volumes": ("/v1/volumes",),
+    "checks": ("/v1/client/allocation/",),
+    "keyring": ("/.well-known/",),
+}
+"""What a policy or a proxy can deny by path."""
+SOURCES = (*PATHS, "catalog", "stream", "consul", "namespace", "token", "network")
+"""Everything that `Network.denied` can hold. "namespace" is `shop`, and "network" is a firewall in front of `serve`."""
+_OPEN = ("/v1/status/leader", "/.well-known/jwks.json")
+_DENIED = 403, b"Permission denied"
+_NO_PATH = 500, b"rpc error: No path to node"
+_EVENTS_ONLY = ("DeploymentID", "PreviousAllocation")
+
+
+class Network:
+    """Answers the requests of every process. *peers* has the function that serves `/state` at each address."""
+
+    def __init__(self, region):
+        self.region = region
+        self.denied, self.peers = set(), {}
+        self._servers = {f"{each.host}:4646": each for each in region.servers}
+        self._lists = {}
+        self._consul = 1, []
+
+    def deny(self, source):
+        self.denied.add(source)
+        if source in {"stream", "namespace", "token", "network"}:
+            self.region.end_streams()
+
+    def allow(self, source):
+        self.denied.discard(source)
+
+    @contextmanager
+    def installed(self):
+        """Route the product's requests here, and run its thread pools inline."""
+        modules = (each for name, each in list(sys.modules.items()) if name.startswith("telemetry."))
+        pooling = [each for each in modules if vars(each).get("ThreadPoolExecutor") is ThreadPoolExecutor]
+        replacements = [
+            (socket.socket, "connect", _refuse_sockets),
+            (nomad_api, "_session", lambda _: SimpleNamespace(close=lambda: None)),
+            (NomadApi, "_send_once", lambda api, _, path, query, *__: self._send(api.settings.address, path, query)),
+            (QuickReads, "_get", lambda *_: None),
+            (job_reader, "Stream", lambda api, namespace, _: _Stream(self, api.settings.address, namespace)),
+            *((each, "ThreadPoolExecutor", _Inline) for each in pooling),
+        ]
+        with ExitStack() as stack:
+            for each in replacements:
+                stack.enter_context(patch.object(*each))
+            yield
+
+    def server_at(self, address):
+        return self._servers.get(address.removeprefix("http://"))
+
+    def may_read(self, namespace):
+        return namespace in {"default", "*"} or "namespace" not in self.denied
+
+    def _send(self, address, path, query):
+        headers, place = {}, address.removeprefix("http://")
+        if path == "/state":
+            status, body = 200, (self.peers.get(place) or _refused(address))(query)
+        elif "network" in self.denied:
+            raise ApiUnreachable(f'Get "{address}{path}": context deadline exceeded')
+        elif place == CONSUL:
+            status, body = 200, self._of_consul(path, headers)
+        elif server := self._servers.get(place):
+            status, body = self._of_server(server, path, query, headers) if server.is_up else _refused(address)
+        else:
+            status, body = self._of_client(place, path)
+        return nomad_api._Raw(status, headers, body if isinstance(body, bytes) else msgspec.json.encode(body), path)
+
+    def _of_client(self, place, path):
+        if not any(each.is_up and _address(each) == place for each in self.region.clients.values()):
+            raise ApiUnreachable(f'Get "http://{place}{path}": context deadline exceeded')
+        if path == "/v1/agent/health":
+            return 200, {"client": {"ok": True, "message": "ok"}}
+        return (200, self._leader()) if self.region.leader else (500, b"No cluster leader")
+
+    def _leader(self):
+        return f"{self.region.leader.host}:4647" if self.region.leader else ""
+
+    def _of_server(self, server, path, query, headers):
+        region = self.region
+        if self.denied and self._is_denied(path, query):
+            return _DENIED
+        if path == "/v1/agent/self":
+            return 200, self._own_view(server)
+        if region.leader is None and "stale" not in query:
+            return 500, b"No cluster leader"
+        headers["X-Nomad-Knownleader"] = "true" if region.leader else "false"
+        match path.split("/")[2:]:
+            case ["status", "leader"]:
+                headers["Date"] = formatdate(region.now, usegmt=True)
+                return 200, f"{server.host}:4647" if server.claims_lead else self._leader()
+            case [("nodes" | "jobs" | "allocations" | "deployments") as table]:
+                headers["X-Nomad-Index"] = str(region.indexes[table])
+                return 200, [] if query.get("per_page") == 1 else self._list(table)
+            case ["namespaces"]:
+                return 200, [{"Name": each} for each in NAMESPACES if self.may_read(each)]
+            case ["operator", "autopilot", "health"]:
+                return self._autopilot()
+            case ["operator", "scheduler", "configuration"]:
+                return 200, {"SchedulerConfig": {"PauseEvalBroker": region.is_broker_paused}}
+            case ["jwks.json"]:
+                return (200, {"keys": []}) if server.has_keys else (500, b'no such key "0df482d5" in keyring')
+            case ["evaluations", "count"]:
+                return 200, {"Count": 0}
+            case ["plugins"]:
+                return 200, [_plugin(*each) for each in region.plugins.items()]
+            case ["volumes"]:
+                return 200, [_volume(*each) for each in region.plugins.items() if self.may_read("shop")]
+            case ["vars"]:
+                return 200, []
+            case ["job", name, *part]:
+                return self._of_job(region.jobs.get((query["namespace"], unquote(name))), "".join(part))
+            case ["node", name, *part]:
+                return self._of_node(region.clients.get(name), "".join(part))
+            case ["client", "stats"]:
+                client = region.clients.get(query["node_id"])
+                return (
+                    (200, {"AllocDirStats": {"Size": 2**36, "Available": 2**35}})
+                    if client and client.is_up
+                    else _NO_PATH
+                )
+            case ["client", "allocation", name, "checks"]:
+                return _checks(region.allocations.get(name))
+        raise AssertionError(f"the simulation has no answer for {path}")
+
+    def _is_denied(self, path, query):
+        return (
+            ("token" in self.denied and path not in _OPEN)
+            or ("catalog" in self.denied and path.endswith("/services"))
+            or any(path.startswith(PATHS.get(each, ())) for each in self.denied)
+            or not self.may_read(query.get("namespace", "*"))
+        )
+
+    def _list(self, table):
+        version = self.region.index, self.region.indexes[table], self.may_read("shop")
+        if self._lists.get(table, (None,))[0] != version:
+            if table == "nodes":
+                items = list(map(_node, self.region.clients.values()))
+            else:
+                stub = {"jobs": lambda each: each.stub(), "allocations": _stub, "deployments": lambda each: each.body}
+                items = map(stub[table], getattr(self.region, table).values())
+                items = [each for each in items if self.may_read(each["Namespace"])]
+            self._lists[table] = version, msgspec.json.encode(items)
+        return self._lists[table][1]
+
+    def _of_job(self, job, part):
+        if job is None:
+            return (404, b"job not found") if part in {"", "versions"} else (200, [])
+        if part == "services":
+            is_listed = job.provider == "nomad" and job.is_registered
+            return 200, [_registration(each) for each in job.live() if is_listed and each.runs]
+        return 200, {
+            "": job.body,
+            "versions": {"Versions": job.versions},
+            "allocations": list(map(_stub, job.allocations())),
+            "evaluations": [job.evaluation] if job.evaluation else [],
+        }[part]
+
+    def _of_node(self, client, part):
+        if part == "allocations":
+            return 200, [each.body for each in self.region.allocations_on(client) if self.may_read(each.job.namespace)]
+        return (200, _node(client) | {"HTTPAddr": _address(client)}) if client else (404, b"node not found")
+
+    def _own_view(self, server):
+        region, index = self.region, str(self.region.index)
+        leads, failed = server is region.leader or server.claims_lead, sum(not each.is_up for each in region.servers)
+        voters = " ".join(f"{{Suffrage:Voter Address:{each.host}:4647}}" for each in region.servers if each.is_voter)
+        raft = dict.fromkeys(("last_log_index", "commit_index", "applied_index"), index)
+        raft |= {"term": str(region.term - server.claims_lead), "last_snapshot_index": "0"}
+        raft |= {"last_contact": "0" if leads else "20ms", "latest_configuration": f"[{voters}]"}
+        tags = {"role": "nomad", "region": "global", "dc": server.zone, "expect": "3", "build": "1.11.3"}
+        return {
+            "member": {"Name": f"{server.name}.global", "Tags": tags},
+            "stats": {
+                "nomad": {"server": "true", "leader": str(leads).lower(), "leader_addr": self._leader()},
+                "raft": raft,
+                "serf": {"members": str(len(region.servers)), "failed": str(failed), "left": "0"},
+            },
+        }
+
+    def _autopilot(self):
+        servers = [
+            {"ID": each.name, "Name": f"{each.name}.global", "Leader": each is self.region.leader, "Voter": True}
+            | {"Healthy": each.is_up and not each.lags, "SerfStatus": "alive" if each.is_up else "failed"}
+            for each in self.region.servers
+            if each.is_voter
+        ]
+        healthy = sum(each["Healthy"] for each in servers)
+        body = {"Healthy": healthy == len(servers), "FailureTolerance": max(0, healthy - len(servers) // 2 - 1)}
+        return 200 if body["Healthy"] else 429, body | {"Servers": servers}
+
+    def _of_consul(self, path, headers):
+        checks = [{"Node": "consul-1", "CheckID": "serfHealth", "Status": "passing"}]
+        if "consul" in self.denied:
+            headers["X-Consul-Results-Filtered-By-ACLs"] = "true"
+        else:
+            running = (each for each in self.region.allocations.values() if each.job.provider == "consul" and each.runs)
+            checks += [_consul_check(each) for each in running if each.job.is_registered]
+        if checks != self._consul[1]:
+            self._consul = self._consul[0] + 1, checks
+        headers["X-Consul-Index"] = str(self._consul[0])
+        services = {"consul": []} | {each["ServiceName"]: each["ServiceTags"] for each in checks[1:]}
+        return {"/v1/health/state/any": checks, "/v1/health/state/warning": [], "/v1/catalog/services": services}[path]
+
+
+class _Stream:
+    """Stands in for the product's `Stream`. It is open while the region lists it."""
+
+    def __init__(self, network, address, namespace):
+        self._network, self._namespace = network, namespace
+        self.server, self.lines = network.server_at(address), []
+
+    def open(self):
+        denied = self._network.denied
+        is_hidden = "namespace" in denied and self._namespace != "default"
+        if is_hidden or not self.server.is_up or denied & {"stream", "token", "network"}:
+            return False
+        self._network.region.streams.append(self)
+        return True
+
+    def wait(self, seconds):
+        """Return at once: the simulation moves the clock."""
+
+    def take(self):
+        lines, self.lines = self.lines, []
+        yield from lines
+        if self not in self._network.region.streams:
+            raise ApiUnreachable("the stream of events ended")
+
+    def close(self):
+        region = self._network.region
+        region.streams = [each for each in region.streams if each is not self]
+
+
+class _Inline(Executor):
+    def __init__(self, *_, **__):
+        pass
+
+    def submit(self, function, /, *arguments, **options):
+        future = Future()
+        future.set_result(function(*arguments, **options))
+        return future
+
+
+def _refuse_sockets(*_):
+    raise AssertionError("the product opened a socket that the simulation does not replace")
+
+
+def _refused(address):
+    raise ApiUnreachable(f'Get "{address}": connect: connection refused') from ConnectionRefusedError()
+
+
+def _address(client):
+    return f"[{client.host}]:4646"
+
+
+def _node(client):
+    drain = client.draining_since and {
+        "Status": "draining",
+        "StartedAt": datetime.fromtimestamp(client.draining_since, UTC),
+    }
+    return {
+        "ID": client.id,
+        "Name": client.name,
+        "Address": client.host,
+        "Datacenter": client.zone,
+        "NodePool": client.pool,
+        "Status": client.status,
+        "SchedulingEligibility": "eligible" if client.is_eligible else "ineligible",
+        "Drain": bool(drain),
+        "LastDrain": drain,
+        "CreateIndex": client.created,
+        "ModifyIndex": client.modified,
+        "Drivers": {
+            name: {"Detected": True, "Healthy": is_well, "HealthDescription": "Healthy" if is_well else "No answer"}
+            for name, is_well in client.drivers.items()
+        },
+    }
+
+
+def _stub(allocation):
+    listed = {name: value for name, value in allocation.body.items() if name not in _EVENTS_ONLY}
+    return listed | {"JobVersion": allocation.version, "JobType": allocation.job.kind}
+
+
+def _tags(allocation):
+    return ["canary" if allocation.is_canary else "live"]
+
+
+def _registration(allocation):
+    return {"AllocID": allocation.id, "ServiceName": allocation.job.name, "Tags": _tags(allocation)}
+
+
+def _checks(allocation):
+    if allocation is None:
+        return 404, b"Unknown allocation"
+    if not allocation.client.is_up:
+        return _NO_PATH
+    result = {"Service": allocation.job.name, "Check": "alive", "Status": "success" if allocation.passes else "failure"}
+    return 200, {"c0ffee": result} if allocation.runs else {}
+
+
+def _consul_check(allocation):
+    return {
+        "Node": allocation.client.name,
+        "CheckID": f"_nomad-check-{allocation.id}",
+        "Status": "passing" if allocation.passes and allocation.client.is_up else "critical",
+        "ServiceID": f"_nomad-task-{allocation.id}-group-g-{allocation.job.name}-http",
+        "ServiceName": allocation.job.name,
+        "ServiceTags": _tags(allocation),
+    }
+
+
+def _plugin(name, is_healthy):
+    counts = {"ControllersExpected": 1, "ControllersHealthy": 1, "NodesExpected": 2, "NodesHealthy": 2 * is_healthy}
+    return {"ID": name, **counts}
+
+
+def _volume(plugin, is_healthy):
+    return {"ID": f"{plugin}-data", "Namespace": "shop", "PluginID": plugin, "Schedulable": is_healthy}
