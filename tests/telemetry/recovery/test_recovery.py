@@ -1,0 +1,213 @@
+"""Only a recovery, a deliberate act or a stated expiry ends an alert, in a simulated region.
+
+A failure shows its seed and steps. `make properties SEED=7000 SEEDS=500` tries 25 seeds, beginning with 7000.
+"""
+
+import os
+from random import Random
+
+import pytest
+
+from telemetry.judging.alerts import BY_NAME
+from tests.telemetry.recovery.cases import CASES, named, nightly
+from tests.telemetry.recovery.incident import HEALTHY_SECONDS, Incident
+from tests.telemetry.recovery.jobs import Job, always, never
+from tests.telemetry.recovery.region import DAY, HOUR
+from tests.telemetry.recovery.world import living
+
+SEED_COST = 20
+"""A seed takes every case, so it counts as this many of `OUTRIDER_PROMISE_SEEDS`."""
+FIRST = int(os.environ.get("OUTRIDER_FIRST_SEED", "0"))
+SEEDS = range(FIRST, FIRST + max(1, int(os.environ.get("OUTRIDER_PROMISE_SEEDS", "0")) // SEED_COST))
+ACT_SECONDS = 40.0
+"""The product reads the lists every 30 s."""
+STEADY_SECONDS = 300.0
+EXPIRED = "Expired without a recovery"
+
+every_seed = pytest.mark.parametrize("seed", SEEDS)
+
+
+def test_every_alert_has_a_case():
+    assert set(BY_NAME) == {each.alert for each in CASES}, "add a case to tests/telemetry/recovery/cases.py"
+
+
+@every_seed
+@pytest.mark.parametrize("case", CASES, ids=lambda each: each.name)
+def test_an_alert_outlives_its_evidence_and_ends_after_the_repair(case, seed):
+    with living(f"{seed} {case.name}") as world:
+        incident = Incident(world, case)
+        incident.open()
+        with incident.unchanged():
+            incident.lose_evidence()
+        state_in_the_outage = world.first.saved()
+
+        incident.repair()
+
+        incident.expect_end(case.ending, case.ends)
+        with incident.unchanged():
+            world.note("restart the second process with a state from the outage")
+            world.second.stop()
+            world.second.start(state_in_the_outage)
+            world.run(25)
+
+
+def _purge_unseen(world, job):
+    world.first.stop()
+    job.purge()
+    world.run(30)
+    world.first.start()
+
+
+def _stop_unseen(world, job):
+    world.first.stop()
+    job.stop()
+    world.run(30)
+    world.first.start()
+
+
+ACTS = {
+    "stop": ("STOPPED", lambda _, job: job.stop()),
+    "stop while serve is down": ("STOPPED", _stop_unseen),
+    "purge": ("PURGED", lambda _, job: job.purge()),
+    "purge while serve is down": ("PURGED", _purge_unseen),
+    "scale to zero": ("SCALED_TO_ZERO", lambda _, job: job.scale(0)),
+    "alerts off": ("TURNED_OFF", lambda _, job: job.configure(outrider_alerts="off")),
+}
+OF_JOBS = [each for each in CASES if "job" in getattr(BY_NAME.get(each.alert), "subject", ()) and not each.loses_data]
+OF_RUNS = [each for each in OF_JOBS if each.alert.startswith(("NomadBatch", "NomadPeriodic"))]
+KINDS = {
+    "page": [each for each in OF_JOBS if each.alert == "NomadJobDown"],
+    "warning": [each for each in OF_JOBS if each.alert != "NomadJobDown" and each not in OF_RUNS],
+    # A purged one-off job looks like a collected one.
+    "run": [each for each in OF_RUNS if each is not named("one_off_job_fails")],
+}
+
+
+@every_seed
+@pytest.mark.parametrize(
+    ("act", "kind"), [(act, kind) for act in ACTS for kind in KINDS if (act, kind) != ("scale to zero", "run")]
+)
+def test_a_deliberate_act_ends_the_alert_of_a_job(act, kind, seed):
+    ending, action = ACTS[act]
+    with living(f"{seed} {act} {kind}") as world:
+        incident = Incident(world, Random(f"{seed} {act}").choice(KINDS[kind]))
+        incident.open()
+
+        world.note(act)
+        action(world, incident.subject)
+
+        incident.expect_end(ending, ACT_SECONDS)
+
+
+def _client(world):
+    return next(each for each in world.region.clients.values() if each.name == "web")
+
+
+CLIENT_ACTS = {
+    "ineligible": ("REMOVED", lambda world: world.region.change(_client(world), is_eligible=False)),
+    "replaced": ("REPLACED", lambda world: world.region.join("successor", "web")),
+}
+
+
+@pytest.mark.parametrize("act", CLIENT_ACTS)
+def test_a_deliberate_act_ends_the_alert_of_a_client(act):
+    ending, action = CLIENT_ACTS[act]
+    with living(FIRST) as world:
+        incident = Incident(world, named("client_dies"))
+        incident.open()
+
+        action(world)
+
+        incident.expect_end(ending, ACT_SECONDS)
+
+
+EXPIRIES = {
+    "one-off job": ("one_off_job_fails", DAY, lambda world: None),
+    "dispatched run": ("dispatched_run_fails", DAY, lambda world: None),
+    "lost service": ("service_is_lost_in_a_restore", DAY, lambda world: None),
+    "lost periodic job": ("periodic_job_is_lost_in_a_restore", DAY, lambda world: None),
+    "collected client": ("client_dies", HOUR, lambda world: world.region.collect(is_forced=True)),
+    "removed plugin": ("plugin_fails", HOUR, lambda world: world.region.plugins.clear()),
+    "hidden namespace": ("crashes_for_good", DAY, lambda world: world.network.deny("namespace")),
+    "denied source": ("broker_is_paused", DAY, lambda world: world.network.deny("operator")),
+}
+
+
+@pytest.mark.parametrize("what", EXPIRIES)
+def test_an_alert_whose_subject_is_gone_expires_and_says_so(what):
+    script, seconds, remove = EXPIRIES[what]
+    with living(FIRST) as world:
+        incident = Incident(world, named(script))
+        incident.open()
+        remove(world)
+
+        with incident.unchanged():
+            world.run(120)
+            world.leap(seconds / 2, stride=2 * HOUR)
+            world.note("restart")
+            world.first.stop()
+            world.first.start()
+            world.leap(seconds / 2 - 300, stride=2 * HOUR)
+            assert [False] == [each.cause.startswith(EXPIRED) for each in incident.alerts()]
+            assert world.run_until(lambda: incident.alerts()[0].cause.startswith(EXPIRED), 330), "it did not expire"
+            world.run(280)
+
+        incident.expect_end("EXPIRED", 30)
+
+
+@pytest.mark.parametrize("script", ["crashes_for_good", "nightly_run_fails", "fails_on_one_client"])
+def test_a_fault_that_lasts_does_not_expire(script):
+    with living(FIRST) as world:
+        incident = Incident(world, named(script))
+        incident.open()
+
+        with incident.unchanged():
+            world.leap(DAY + 2 * HOUR, stride=2 * HOUR)
+
+        assert [False] == [each.cause.startswith(EXPIRED) for each in incident.alerts()]
+
+
+class Notifications:
+    """Collects the cause of each alert that begins to fire."""
+
+    def __init__(self, world, labels):
+        self.causes, self._world, self._labels, self._firing = [], world, labels, set()
+        world.watch = self._watch
+
+    def _watch(self):
+        alerts = self._world.alerts(self._labels)
+        self.causes += [each.cause for each in alerts if each.identity not in self._firing]
+        self._firing = {each.identity for each in alerts}
+
+
+@every_seed
+def test_a_flapping_service_is_two_incidents(seed):
+    with living(seed) as world:
+        job, labels = Job(world.region, "web", provider="nomad").submit(), {"alert": "NomadJobDown"}
+        notifications = Notifications(world, labels)
+        world.run(HEALTHY_SECONDS)
+
+        for _ in range(6):
+            job.passes = never
+            world.run(world.random.choice((50, 70)))
+            job.passes = always
+            world.run(world.random.choice((60, 90, 200)))
+
+        assert [False, True] == ["is flapping" in each for each in notifications.causes]
+        assert world.run_until(lambda: not world.alerts(labels), STEADY_SECONDS)
+
+
+def test_runs_that_fail_every_other_time_are_two_incidents():
+    with living(FIRST) as world:
+        job, labels = nightly(world.region, "backup"), {"alert": "NomadBatchJobFailed"}
+        notifications = Notifications(world, labels)
+        world.run(HEALTHY_SECONDS)
+
+        for crashes in (always, never) * 4 + (never,):
+            job.run(crashes=crashes)
+            world.run(70)
+
+        assert [False, True] == ["is flapping" in each for each in notifications.causes]
+        assert 1 == len(world.alerts(labels))
+        job.run()
+        assert world.run_until(lambda: not world.alerts(labels), 60)
