@@ -36,7 +36,12 @@ long-tests: $(TESTS) programs ## The tests marked `proof`: more faults, interval
 properties: SEEDS := 1000
 properties: $(TESTS) ## The property tests with new examples, and the promises about job pages. SEED=7 SEEDS=200
 	@OUTRIDER_NEW_EXAMPLES=1 OUTRIDER_FIRST_SEED=$(SEED) OUTRIDER_PROMISE_SEEDS=$(SEEDS) $(BIN)/pytest --timeout 3600 $(FAST_WORKERS) \
-		$$(grep -rl --include='test_*.py' hypothesis tests) tests/telemetry/exporting/test_promises.py $(ARGS)
+		$$(grep -rl --include='test_*.py' hypothesis tests) tests/telemetry/exporting/test_promises.py \
+		tests/telemetry/recovery/test_recovery.py $(ARGS)
+
+month: DAYS := 30
+month: $(TESTS) ## A simulated region lives for a month: no record is stuck, and state and memory level off. SEED=7 DAYS=10
+	@$(BIN)/python -m tests.telemetry.recovery.month --seed $(SEED) --days $(DAYS)
 
 rules-test: $(TESTS) tools ## Every case on every promtool, and whether the cases notice wrong forms of each rule. ONLY=RULE
 	@$(BIN)/python -m tests.alert_rules.prove $(ONLY)
