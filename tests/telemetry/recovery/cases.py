@@ -8,6 +8,7 @@ import math
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from telemetry.judging.records import Ending
 from tests.telemetry.recovery.jobs import Job, always, never
 from tests.telemetry.recovery.region import DAY, HOUR
 
@@ -25,7 +26,7 @@ class Case:
     ends: float
     source: str = "namespace"
     """The source that shows the fault, from `network.SOURCES`."""
-    ending: str = "RECOVERED"
+    ending: Ending = Ending.RECOVERED
     crowd: Callable | None = None
     """Adds (True) or removes (False) so many other faults that the product cuts its list."""
     loses_data: bool = False
@@ -355,7 +356,7 @@ def task_exceeds_its_memory(region, network, name):
     job.submit()
 
 
-@case("NomadDeploymentFailed", opens=46, ends=30, ending="REPLACED")
+@case("NomadDeploymentFailed", opens=46, ends=30, ending=Ending.REPLACED)
 def canary_stays_unhealthy(region, network, name):
     job = Job(region, name, provider="nomad", progress_seconds=30.0).submit()
     yield job

@@ -19,6 +19,7 @@ class Incident:
     def __init__(self, world, case, name="web"):
         self.world, self.case = world, case
         world.note(f"set up {case.name} as {name}")
+        self._began_at = world.region.now
         self._script = case.script(world.region, world.network, name)
         self.subject = next(self._script)
         self.labels = case.labels(self.subject)
@@ -47,9 +48,9 @@ class Incident:
             self.world.leap(seconds - fine)
         has_resolved = self.world.run_until(lambda: not self.alerts(), fine + OVERLAP_SECONDS)
         assert has_resolved, f"the alert still fires after {seconds} s"
-        assert [ending] == [
-            getattr(getattr(each, "ending", None), "name", ending) for each in self.world.records(self.labels)
-        ]
+        records = (each for each in self.world.records(self.labels) if each.opened_at >= self._began_at)
+        endings = [each.ending for each in records]
+        assert [ending] == endings, f"the stored endings are {endings}"
 
     @contextmanager
     def unchanged(self):

@@ -22,8 +22,8 @@ from tests.telemetry.recovery.region import DAY, HOUR, START, Region
 from tests.telemetry.recovery.world import TICK_SECONDS, living
 
 FAULTS_A_DAY = 5
-OPEN_SECONDS_MAX = DAY + 2 * HOUR
-"""The longest expiry, and the time that the leaps of the clock can add to it."""
+KEPT_SECONDS_MAX = DAY + 2 * HOUR
+"""A record expires within a day, and an ended record is kept for a day. Leaps of the clock add to both."""
 FILLING_DAYS = 3
 """Nomad keeps a lost client for a day. Its record expires after that, and is kept for another day."""
 GROWTH_MAX = {"state_bytes": 4_000, "memory_bytes": 20_000}
@@ -155,14 +155,14 @@ class Month:
             self._started_at = self._world.region.now
 
     def _expect_nothing_stuck(self):
-        """Between faults, only failed one-off jobs have an alert, and none is older than its expiry."""
+        """Between faults, only failed one-off jobs have an alert, and no record is kept for too long."""
         world = self._world
         firing = [dict(each) for each in world.firing]
-        assert [] == [each for each in firing if not each.get("job", "").startswith("migration-")], "an alert is stuck"
-        stored = (each for each in decoded(world.first.saved()).records if not each.ended_at)
-        assert [] == [each for each in stored if world.region.now - each.opened_at > OPEN_SECONDS_MAX], (
-            "a record is stuck"
-        )
+        firing = [each for each in firing if not each.get("job", "").startswith("migration-")]
+        assert [] == firing, f"an alert is stuck: {firing}"
+        oldest = world.region.now - KEPT_SECONDS_MAX
+        stuck = [each for each in decoded(world.first.saved()).records if (each.ended_at or each.opened_at) < oldest]
+        assert [] == stuck, f"a record is stuck: {stuck}"
 
 
 def expect_level(days):

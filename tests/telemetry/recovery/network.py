@@ -6,6 +6,7 @@ from concurrent.futures import Executor, Future, ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from datetime import UTC, datetime
 from email.utils import formatdate
+from functools import lru_cache, partial
 from types import SimpleNamespace
 from unittest.mock import patch
 from urllib.parse import unquote
@@ -35,6 +36,7 @@ _OPEN = ("/v1/status/leader", "/.well-known/jwks.json")
 _DENIED = 403, b"Permission denied"
 _NO_PATH = 500, b"rpc error: No path to node"
 _EVENTS_ONLY = ("DeploymentID", "PreviousAllocation")
+_date = lru_cache(1)(partial(formatdate, usegmt=True))
 
 
 class Network:
@@ -64,6 +66,7 @@ class Network:
             (socket.socket, "connect", _refuse_sockets),
             (nomad_api, "_session", lambda _: SimpleNamespace(close=lambda: None)),
             (NomadApi, "_send_once", lambda api, _, path, query, *__: self._send(api.settings.address, path, query)),
+            (nomad_api, "_moment", lru_cache(1)(nomad_api._moment)),
             (QuickReads, "_get", lambda *_: None),
             (job_reader, "Stream", lambda api, namespace, _: _Stream(self, api.settings.address, namespace)),
             *((each, "ThreadPoolExecutor", _Inline) for each in pooling),
@@ -114,7 +117,7 @@ class Network:
         headers["X-Nomad-Knownleader"] = "true" if region.leader else "false"
         match path.split("/")[2:]:
             case ["status", "leader"]:
-                headers["Date"] = formatdate(region.now, usegmt=True)
+                headers["Date"] = _date(region.now)
                 return 200, f"{server.host}:4647" if server.claims_lead else self._leader()
             case [("nodes" | "jobs" | "allocations" | "deployments") as table]:
                 headers["X-Nomad-Index"] = str(region.indexes[table])

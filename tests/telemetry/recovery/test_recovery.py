@@ -9,6 +9,7 @@ from random import Random
 import pytest
 
 from telemetry.judging.alerts import BY_NAME
+from telemetry.judging.records import Ending
 from tests.telemetry.recovery.cases import CASES, named, nightly
 from tests.telemetry.recovery.incident import HEALTHY_SECONDS, Incident
 from tests.telemetry.recovery.jobs import Job, always, never
@@ -66,14 +67,14 @@ def _stop_unseen(world, job):
 
 
 ACTS = {
-    "stop": ("STOPPED", lambda _, job: job.stop()),
-    "stop while serve is down": ("STOPPED", _stop_unseen),
-    "purge": ("PURGED", lambda _, job: job.purge()),
-    "purge while serve is down": ("PURGED", _purge_unseen),
-    "scale to zero": ("SCALED_TO_ZERO", lambda _, job: job.scale(0)),
-    "alerts off": ("TURNED_OFF", lambda _, job: job.configure(outrider_alerts="off")),
+    "stop": (Ending.STOPPED, lambda _, job: job.stop()),
+    "stop while serve is down": (Ending.STOPPED, _stop_unseen),
+    "purge": (Ending.PURGED, lambda _, job: job.purge()),
+    "purge while serve is down": (Ending.PURGED, _purge_unseen),
+    "scale to zero": (Ending.SCALED_TO_ZERO, lambda _, job: job.scale(0)),
+    "alerts off": (Ending.TURNED_OFF, lambda _, job: job.configure(outrider_alerts="off")),
 }
-OF_JOBS = [each for each in CASES if "job" in getattr(BY_NAME.get(each.alert), "subject", ()) and not each.loses_data]
+OF_JOBS = [each for each in CASES if "job" in BY_NAME[each.alert].subject and not each.loses_data]
 OF_RUNS = [each for each in OF_JOBS if each.alert.startswith(("NomadBatch", "NomadPeriodic"))]
 KINDS = {
     "page": [each for each in OF_JOBS if each.alert == "NomadJobDown"],
@@ -104,8 +105,8 @@ def _client(world):
 
 
 CLIENT_ACTS = {
-    "ineligible": ("REMOVED", lambda world: world.region.change(_client(world), is_eligible=False)),
-    "replaced": ("REPLACED", lambda world: world.region.join("successor", "web")),
+    "ineligible": (Ending.REMOVED, lambda world: world.region.change(_client(world), is_eligible=False)),
+    "replaced": (Ending.REPLACED, lambda world: world.region.join("successor", "web")),
 }
 
 
@@ -137,22 +138,25 @@ EXPIRIES = {
 def test_an_alert_whose_subject_is_gone_expires_and_says_so(what):
     script, seconds, remove = EXPIRIES[what]
     with living(FIRST) as world:
+        world.run(10)
+        world.leap(600)  # A younger process expires nothing.
         incident = Incident(world, named(script))
         incident.open()
         remove(world)
 
         with incident.unchanged():
             world.run(120)
-            world.leap(seconds / 2, stride=2 * HOUR)
+            world.leap(seconds / 2, stride=6 * HOUR)
             world.note("restart")
             world.first.stop()
             world.first.start()
-            world.leap(seconds / 2 - 300, stride=2 * HOUR)
+            world.run(30)
+            world.leap(seconds / 2 - 330, stride=6 * HOUR)
             assert [False] == [each.cause.startswith(EXPIRED) for each in incident.alerts()]
             assert world.run_until(lambda: incident.alerts()[0].cause.startswith(EXPIRED), 330), "it did not expire"
             world.run(280)
 
-        incident.expect_end("EXPIRED", 30)
+        incident.expect_end(Ending.EXPIRED, 30)
 
 
 @pytest.mark.parametrize("script", ["crashes_for_good", "nightly_run_fails", "fails_on_one_client"])
@@ -162,7 +166,7 @@ def test_a_fault_that_lasts_does_not_expire(script):
         incident.open()
 
         with incident.unchanged():
-            world.leap(DAY + 2 * HOUR, stride=2 * HOUR)
+            world.leap(DAY + 2 * HOUR, stride=6 * HOUR)
 
         assert [False] == [each.cause.startswith(EXPIRED) for each in incident.alerts()]
 

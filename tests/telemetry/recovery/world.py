@@ -45,22 +45,6 @@ THRESHOLDS = Thresholds(
 _ADDRESSES = {"first": "192.0.2.201:9464", "second": "192.0.2.202:9464"}
 
 
-def _readers(settings, reading):
-    if hasattr(Poller, "readers"):
-        return Poller.readers(settings, reading)
-    from types import SimpleNamespace
-    from unittest.mock import patch
-
-    found = []
-    poller = Poller(reading.board, reading.clock)
-    with patch(
-        "threading.Thread",
-        lambda target, args, name, daemon: SimpleNamespace(start=lambda: found.append((name, args[0]))),
-    ):
-        poller.watch(settings)
-    return found
-
-
 class Process:
     """One `serve`. *state* is the content of its state file."""
 
@@ -82,10 +66,10 @@ class Process:
         settings = replace(self._settings, memory=decoded(state or self.state))
         clock = self._clock = RegionClock(self._region, len(settings.servers))
         board = self.board = Board(replace(settings, memory=with_peers(settings)), clock.monotonic(), clock.wall())
-        readers = [each for _, each in _readers(settings, Reading(board, Journal(), clock))]
+        readers = [each for _, each in Poller.readers(settings, Reading(board, Journal(), clock))]
         self.readers = sorted(readers, key=lambda each: isinstance(each, ClusterJudge))
         self._due = dict.fromkeys(self.readers, 0.0)
-        self._network.peers[_ADDRESSES[self.name]] = lambda query: state_for_peer(board, query, clock.wall())
+        self._network.peers[_ADDRESSES[self.name]] = lambda query: state_for_peer(board, query)
         for reader in self._random.sample(readers, len(readers)):
             self._due[reader] = clock.monotonic() + reader.step()
 
@@ -144,7 +128,7 @@ class Prometheus:
         self._records = {key: each for key, each in self._records.items() if now - each[0] < MEMORY_SECONDS}
         firing = {}
         for (instance, values), (at, value, increase) in sorted(self._records.items(), key=lambda each: each[1][1]):
-            is_own = getattr(BY_NAME[values[0]], "is_own", False)
+            is_own = BY_NAME[values[0]].is_own
             judgements = (
                 self._judged.get((values[0], each), (0, 0)) for each in ([instance] if is_own else _ADDRESSES)
             )
