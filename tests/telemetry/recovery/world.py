@@ -133,7 +133,7 @@ class Prometheus:
                 self._judged.get((values[0], each), (0, 0)) for each in ([instance] if is_own else _ADDRESSES)
             )
             judged = max((each for at, each in judgements if now - at < MEMORY_SECONDS + OVERLAP_SECONDS), default=0)
-            if value >= judged or (at == now and increase > 0):
+            if value >= judged or (at == now and increase > 0 and not is_own):
                 labels = dict(zip(ALERT.labels, values, strict=True), instance=instance * is_own, argument="")
                 cause = labels.pop("cause")
                 firing[frozenset(each for each in labels.items() if each[1])] = cause
