@@ -75,12 +75,22 @@ ACTS = {
     "alerts off": (Ending.TURNED_OFF, lambda _, job: job.configure(outrider_alerts="off")),
 }
 OF_JOBS = [each for each in CASES if "job" in BY_NAME[each.alert].subject and not each.loses_data]
-OF_RUNS = [each for each in OF_JOBS if each.alert.startswith(("NomadBatch", "NomadPeriodic"))]
+PREFIXES = {
+    "page": "NomadJobDown",
+    "deployment": "NomadDeployment",
+    "run": ("NomadBatch", "NomadPeriodic"),
+    "group": "",
+}
+
+
+def _kind(case):
+    return next(kind for kind, prefix in PREFIXES.items() if case.alert.startswith(prefix))
+
+
+# A purged one-off job looks like a collected one.
 KINDS = {
-    "page": [each for each in OF_JOBS if each.alert == "NomadJobDown"],
-    "warning": [each for each in OF_JOBS if each.alert != "NomadJobDown" and each not in OF_RUNS],
-    # A purged one-off job looks like a collected one.
-    "run": [each for each in OF_RUNS if each is not named("one_off_job_fails")],
+    kind: [each for each in OF_JOBS if _kind(each) == kind and each is not named("one_off_job_fails")]
+    for kind in PREFIXES
 }
 
 
