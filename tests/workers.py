@@ -29,6 +29,7 @@ COMPUTING = (
     "tests/scenarios/",
     "tests/sim/",
     "tests/telemetry/exporting/test_promises.py",
+    "tests/telemetry/recovery/",
 )
 """Path prefixes of the tests that neither listen on a port nor depend on a real clock."""
 

@@ -45,6 +45,7 @@ def judge_warnings(
     *,
     down: Container[Subject],
     lost: Iterable[Finding] = (),
+    is_complete: bool = True,
 ) -> None:
     """Judge every warning. *down* has the groups with an outage and their jobs. *lost* are vanished periodic jobs."""
     services = [each for each in troubled if any(group.wanted for group in each.job.groups.values())]
@@ -65,10 +66,12 @@ def judge_warnings(
         free = (each for each in cases[alert] if each.subject not in records[alert] and each.subject not in hidden)
         # Omitting a finding restarts its `for` timer, so it does not fire as soon as the other alert resolves.
         new = [found for each in free if (found := _new(alert, each, covered))]
-        ledger.judge({alert: [*said[alert], *new]}, moment.now)
+        ledger.judge({alert: [*said[alert], *new]}, moment.now, is_complete=is_complete)
         if new and (opened := ledger.notified(alert)):
             covered.update((e.subject[:2], fault) for e in new if e.subject in opened for fault in e.basis.covers)
-    ledger.judge({alerts.SECRETS_UNAVAILABLE: [*_secrets(troubled, register, ledger)]}, moment.now)
+    ledger.judge(
+        {alerts.SECRETS_UNAVAILABLE: [*_secrets(troubled, register, ledger)]}, moment.now, is_complete=is_complete
+    )
 
 
 def note_reported(case: JobCase) -> None:

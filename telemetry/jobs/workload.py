@@ -211,7 +211,15 @@ class Workload(JobTable):
             lost = vanished_findings(self._vanished.values(), now)
             down = judge_pages(troubled, register, moment, self.ledger, is_complete=is_warm, lost=lost)
             lost = vanished_schedules(self._stored_runs.values(), now)
-            judge_warnings(troubled, register, moment, self.ledger, down=down, lost=lost)
+            judge_warnings(
+                troubled,
+                register,
+                moment,
+                self.ledger,
+                down=down,
+                lost=lost,
+                is_complete=is_warm or not self.ledger.awaits_peer,
+            )
             self._ends = {}
             namespaces = sight.watched - {key[0] for key in self._left_out} if sight and is_warm else ()
             self._pages = list(

@@ -132,13 +132,22 @@ def test_a_deliberate_act_ends_the_alert_of_a_client(act):
         incident.expect_end(ending, ACT_SECONDS)
 
 
+def test_a_plugin_whose_jobs_are_purged_loses_its_alert():
+    with living(FIRST) as world:
+        incident = Incident(world, named("plugin_fails"))
+        incident.open()
+
+        world.region.plugins.clear()
+
+        incident.expect_end(Ending.REMOVED, ACT_SECONDS)
+
+
 EXPIRIES = {
     "one-off job": ("one_off_job_fails", DAY, lambda world: None),
     "dispatched run": ("dispatched_run_fails", DAY, lambda world: None),
     "lost service": ("service_is_lost_in_a_restore", DAY, lambda world: None),
     "lost periodic job": ("periodic_job_is_lost_in_a_restore", DAY, lambda world: None),
     "collected client": ("client_dies", HOUR, lambda world: world.region.collect(is_forced=True)),
-    "removed plugin": ("plugin_fails", HOUR, lambda world: world.region.plugins.clear()),
     "hidden namespace": ("crashes_for_good", DAY, lambda world: world.network.deny("namespace")),
     "denied source": ("broker_is_paused", DAY, lambda world: world.network.deny("operator")),
 }
