@@ -25,6 +25,10 @@ Opsgenie accepts 15,000 characters, Slack shows 8,000, and Discord and Telegram 
 _RESERVED = 500
 """Bytes of the limit that are reserved for the "Over" line."""
 
+_IS_EXPIRED = f'(match "{EXPIRED[:-1]}[.]" .Annotations.description)'
+_EXPIRY_NOTE = f'(or (and {_IS_EXPIRED} " (expired, not recovered)") "")'
+"""What follows the name of an ended alert among alerts that still fire."""
+
 _VARIABLES = {
     # $severity: the highest among the firing alerts, or among all if none fires.
     "SEVERITY": """$severity := .CommonLabels.severity }}{{ if not $severity }}{{ range or .Alerts.Firing .Alerts }}
@@ -40,7 +44,7 @@ _VARIABLES = {
     "IS_OVER": '"Every alert of this incident has ended. A job that is down again has its own notification."',
     # $isExpired: nothing fires, and at least one alert has ended without a recovery.
     "EXPIRY": f"""$isExpired := false }}}}{{{{ if not .Alerts.Firing }}}}{{{{ range .Alerts }}}}
-{{{{- if match "{EXPIRED[:-1]}[.]" .Annotations.description }}}}{{{{ $isExpired = true }}}}{{{{ end }}}}{{{{ end }}}}{{{{ end""",
+{{{{- if {_IS_EXPIRED} }}}}{{{{ $isExpired = true }}}}{{{{ end }}}}{{{{ end }}}}{{{{ end""",
     "HAS_EXPIRED": '"This is no recovery. The alert expired, because Outrider cannot find out whether the problem is over."',
     "IS_FLAPPING": f'(match "{FLAPPING[:-1]}[.]" (index (or .Alerts.Firing .Alerts) 0).Annotations.description)',
     # $began, and for alerts that have ended also $ended and $duration.
@@ -62,9 +66,12 @@ _VARIABLES = {
     # $over: up to ten instances whose alerts have ended, without those that fire under another incident number.
     "OVER": """$over := "" }}{{ $count := "" }}{{ range .Alerts.Resolved }}{{ $name := .Labels.instance }}
 {{- if lt (len $count) 10 }}{{ range $.Alerts.Firing }}{{ if eq .Labels.instance $name }}{{ $name = "" }}{{ end }}{{ end }}
-  {{- if $name }}{{ $over = printf "%s%s%.200s" $over (and $over ", ") $name }}{{ end }}
+  {{- if $name }}{{ $over = printf "%s%s%.200s%s" $over (and $over ", ") $name _EXPIRY_NOTE }}{{ end }}
 {{- end }}{{ if $name }}{{ $count = print $count "." }}{{ end }}{{ end }}
-{{- if gt (len $count) 10 }}{{ $over = print $over " and " (len (slice $count 10)) " more" }}{{ end""",
+{{- if gt (len $count) 10 }}{{ $over = print $over " and " (len (slice $count 10)) " more" }}{{ end""".replace(
+        "_EXPIRY_NOTE", _EXPIRY_NOTE
+    ),
+    "EXPIRY_NOTE": _EXPIRY_NOTE,
     # Line breaks, terminal controls, text direction overrides and invisible characters.
     "CONTROL": r'"[\\pC\\x{2028}\\x{2029}]"',
     # Characters that are mark-up in Markdown. Teams evaluates functions in braces.

@@ -245,5 +245,5 @@ inhibit_rules:
   - cluster
   - region
 time_intervals:
-- name: outrider/demo/built-cd0de46d
+- name: outrider/demo/built-5c2f917c
   time_intervals: []

@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from telemetry.jobs.spans import OPEN, Span, overlap, union, without
 from telemetry.judging.causes import Cause, cause_in
-from telemetry.nomad.diagnosis import BY_TEMPLATE, Failure, Kind, diagnose, waiting
+from telemetry.nomad.diagnosis import BY_TEMPLATE, SETUP, Failure, Kind, diagnose, waiting
 from telemetry.nomad.job_bodies import (
     NANOSECONDS,
     Allocation,
@@ -249,6 +249,8 @@ class Member:
         counted = (Failure(each.counted_at, each.task, each.reason) for each in faults if each.counted_at)
         # Keep the first diagnosis of a failure, because Nomad drops the causing event before the restart event.
         self.failures = sorted({each[:2]: each for each in (*counted, *self.failures)}.values())[-HISTORY_MAX:]
+        setups = [each for each in self.failures if each.reason == SETUP]
+        self.failures = [each for each in self.failures if each not in setups[1:]]
         self.origin = next(filter(None, map(cause_in, reversed(faults))), self.origin)
         self.ended_by = next((each.reason for each in faults if not each.task), "")
         restarts = (each for each in faults if each.kind is Kind.RESTART and each.task not in roles)

@@ -32,6 +32,8 @@ _FROM_VAULT = re.compile(r"Vault: failed|(?:Missing|Template failed): .*\bvault\
 
 NO_SECRET = "no secret from Vault"  # noqa: S105
 """The failure reason for a failed Vault login, or for a template that cannot read its secret."""
+SETUP = "setup failure"
+"""The failure reason for a failed set-up of the allocation. Nomad reports it for each task."""
 BY_TEMPLATE = "restarted by a template"
 WAITS_FOR_SECRET = "waits for a secret from Vault"  # noqa: S105
 
@@ -96,8 +98,9 @@ _Cause = tuple[Kind, str, str]
 
 def diagnose(allocation: Allocation) -> list[Fault]:
     """Return everything that interrupted *allocation* or keeps it from starting, oldest first."""
-    states, setups = allocation.TaskStates or {}, dict[str, str]()
-    found = [fault for task, state in states.items() for fault in _of_task(allocation, task, state, setups)]
+    found = [
+        fault for task, state in (allocation.TaskStates or {}).items() for fault in _of_task(allocation, task, state)
+    ]
     client, at = allocation.NodeName or allocation.NodeID[:8], allocation.ModifyTime / NANOSECONDS
     is_moved = allocation.DesiredTransition is not None and allocation.DesiredTransition.Migrate
     if allocation.was_lost or allocation.ClientStatus == "unknown":
@@ -173,17 +176,13 @@ def is_about_vault(message: str) -> bool:
     return _FROM_VAULT.search(message) is not None
 
 
-def _of_task(allocation: Allocation, task: str, state: TaskState, setups: dict[str, str]) -> list[Fault]:
-    """Return the faults of one task. *setups* maps each failed set-up to the first task that reports it."""
+def _of_task(allocation: Allocation, task: str, state: TaskState) -> list[Fault]:
     # An "Alloc Unhealthy" event can come between a task's exit and its restart.
     events = [event for event in state.Events or () if event.Type != "Alloc Unhealthy"]
     found: list[Fault] = []
     started = earlier = 0  # *earlier* counts the faults before the present attempt.
     for place, event in enumerate(events):
         is_counted = _is_counted(event) and not any(each.counted_at for each in found[earlier:])
-        # Nomad writes the failed set-up of an allocation into each of its tasks.
-        if event.Type == "Setup Failure" and setups.setdefault(event.DisplayMessage, task) != task:
-            is_counted = False
         cause = _read(event, events[:place], events[place + 1 :])
         if cause is None and is_counted and not found[earlier:]:
             cause = Kind.UNKNOWN, "failed", "failed, but no task event says why."

@@ -9,6 +9,7 @@ import pytest
 
 from alert_rules.alertmanager import alertmanager_config
 from alert_rules.choices.settings import Times
+from telemetry.judging.records import EXPIRED, FLAPPING
 from tests.alert_rules.receiver_set_ups import NONE, SET_UPS, hook
 from tests.alert_rules.test_alertmanager_texts import (  # noqa: F401
     TELEGRAM_CHARACTERS_MAX,
@@ -82,6 +83,37 @@ def test_mute_times_hold_for_jobs_too():
 def test_the_title_names_the_job_or_counts_the_jobs(text, alerts, title):
     """Only the firing alerts count, as long as there are any."""
     assert f"{title} in demo/global" == text("title", notification(*alerts))
+
+
+def test_the_title_of_a_relapse_says_that_the_job_is_flapping(text):
+    data = notification(job("shop", cause=FLAPPING)) | {"GroupLabels": {"exported_job": "shop"}}
+
+    assert "CRITICAL: NomadJobDown prod/shop is flapping in demo/global" == text("title", data)
+
+
+@pytest.mark.parametrize(
+    "name", ["title", "slack.color", "text", "slack.text", "markdown", "telegram", "html", "resolved"]
+)
+@pytest.mark.parametrize("is_job", [True, False], ids=["job", "client"])
+def test_an_expiry_does_not_read_like_a_recovery(text, name, is_job):
+    """The PagerDuty field about a client has only its name and the time."""
+    ended = job("shop", status="resolved", cause=EXPIRED) if is_job else alert(status="resolved", description=EXPIRED)
+    said = {"title": "EXPIRED: ", "slack.color": "#57606a", "resolved": "Expired" if is_job else "until"}
+
+    filled = text(name, notification(ended))
+
+    assert said.get(name, "This is no recovery.") in filled
+    assert not re.search("RESOLVED|Resolved|#1a7f37", filled)
+
+
+def test_an_expiry_beside_a_firing_alert_says_so(text):
+    groups = notification(job("shop"), job("shop", "db", "resolved", cause=EXPIRED))
+    clients = notification(
+        alert(labels={"instance": "a"}), alert(status="resolved", labels={"instance": "b"}, description=EXPIRED)
+    )
+
+    assert "Over: group db (expired, not recovered)" in text("text", groups)
+    assert "Over: b (expired, not recovered)" in text("text", clients)
 
 
 @pytest.mark.parametrize(

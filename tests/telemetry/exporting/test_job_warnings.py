@@ -13,7 +13,6 @@ from telemetry.judging.causes import Signs
 from telemetry.judging.ledger import Ledger
 from telemetry.judging.records import FLAPPING, Record
 from telemetry.nomad import job_bodies as bodies
-from telemetry.nomad.diagnosis import failures
 from tests.telemetry.exporting.batch_life import HOURLY, HOURLY_ALONE, Batch
 from tests.telemetry.exporting.workload_life import START, Life
 
@@ -170,15 +169,15 @@ def test_missing_allocations_that_another_alert_explains_are_not_reported(other,
 
 
 def test_a_failed_set_up_is_one_failure_of_the_allocation():
-    """Nomad writes the event into each task."""
-    states = {
-        task: bodies.TaskState(
-            "dead", Events=[bodies.TaskEvent("Setup Failure", at, DisplayMessage="no", FailsTask=True)]
-        )
-        for at, task in enumerate(("web", "proxy", "logs"), 1)
-    }
+    """Nomad writes the event into each task. The updates arrive one by one, with the tasks in any order."""
+    life, states = serving(), {}
+    for number, task in enumerate(("web", "proxy", "logs")):
+        event = bodies.TaskEvent("Setup Failure", int((START + 100) * 1e9) + number, FailsTask=True)
+        states = {task: bodies.TaskState("dead", Events=[event])} | states
+        names = ("new", "default", "web", "g", "web.g[2]", "failed", "run")
+        life.workload.take([bodies.Allocation(*names, ModifyIndex=50 + number, TaskStates=states)], START + 100)
 
-    assert 1 == len([*failures(bodies.Allocation("a", "default", "web", "g", "", "failed", "run", TaskStates=states))])
+    assert [1] == [*life.said(101)["failures"].values()]
 
 
 def of_runs(batch, at, record=None, **owner):
