@@ -76,11 +76,8 @@ SLOW = decided(
             why="Shorter runs never fire, because a short job that takes a minute longer does no harm.",
         ),
     ),
-    summary=job_summary("A run of {job} is taking far longer than usual"),
-    description=f"""
-    {CAUSE} Without `outrider_max_runtime`, the alert fires at $times times the longest of the last ten successful runs.
-    {_LOOK}
-    """,
+    summary=job_summary("A run of {job} is taking too long"),
+    description=f"{CAUSE} {_LOOK}",
     panels=("Run duration", "CPU usage by allocation"),
     fault="batch-job-hangs",
 )

@@ -275,12 +275,13 @@ def _failure(allocation: Allocation) -> str:
     # Nomad marks a killed allocation as complete, like one that has finished its work.
     if allocation.DesiredStatus == "evict":
         return "killed for a job with a higher priority"
-    is_drained = allocation.DesiredTransition is not None and allocation.DesiredTransition.Migrate
-    return "killed by a drain or on request" if is_drained and _was_killed(allocation) else ""
+    return "killed by a drain or by nomad alloc stop" if was_killed(allocation) else ""
 
 
-def _was_killed(allocation: Allocation) -> bool:
-    """Return whether Nomad stopped the allocation before its tasks had ended by themselves."""
+def was_killed(allocation: Allocation) -> bool:
+    """Return whether Nomad moved the allocation off its client before the tasks had ended by themselves."""
+    if allocation.DesiredTransition is None or not allocation.DesiredTransition.Migrate:
+        return False
     states = (allocation.TaskStates or {}).values()
     has_ended = allocation.ClientStatus == "complete"
     is_killed = any(event.Type in {"Killing", "Killed"} for state in states for event in state.Events or ())

@@ -82,10 +82,11 @@ def _slow(case: JobCase, _: Record | None) -> Finding | None:
     if not runs.timing.running:
         return None
     if allowed:
-        text = f"Its `outrider_max_runtime` is {duration(allowed)}."
+        text = f"Its outrider_max_runtime is {duration(allowed)}."
     elif (usual := runs.usual_seconds) is not None:
         least, times = (case.moment.limits.number(alerts.RUN_SLOW, name) for name in ("least", "times"))
-        allowed, text = max(least, times * usual), f"A usual run takes {duration(usual)}."
+        allowed = max(least, times * usual)
+        text = f"A usual run takes {duration(usual)}, and the limit is {duration(allowed)}."
     else:
         return None
     is_slow = runs.timing.running > allowed

@@ -334,3 +334,23 @@ def test_a_system_job_without_a_client_names_its_datacenters(client, is_named):
     answer = why([job], evaluations=(Evaluation("prod", "web", "complete"),), nodes=nodes, was_placed=False)
 
     assert (is_named, is_named) == (answer.kind == "no matching client", "dc-o*" in answer.cause)
+
+
+def test_a_run_that_a_drain_has_killed_names_the_drain():
+    """Nomad marks its allocation as complete."""
+    events = [event("Started", 90), event("Killing", 21), event("Killed", 20)]
+    killed = allocation(100, events, "complete", DesiredStatus="stop", DesiredTransition=Transition(Migrate=True))
+
+    answer = why([version(0, 200, kind="batch")], killed)
+
+    assert ("drained client", False) == (answer.kind, answer.is_well)
+    assert 'killed the run on client "client-1"' in answer.cause
+
+
+@pytest.mark.parametrize(("limit", "is_well"), [("1m", False), ("2m", True)])
+def test_a_run_past_its_limit_is_not_healthy(limit, is_well):
+    job = version(0, 200, kind="batch", Meta={"outrider_max_runtime": limit})
+
+    answer = why([job], allocation(100, [event("Started", 99)], "running"))
+
+    assert (is_well, not is_well) == (answer.is_well, "outrider_max_runtime" in answer.cause)

@@ -4530,16 +4530,15 @@ groups:
     labels:
       severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
     annotations:
-      summary: A run of Nomad job {{ $labels.exported_job }} is taking far longer than usual (namespace {{ $labels.namespace
-        }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
+      summary: A run of Nomad job {{ $labels.exported_job }} is taking too long (namespace {{ $labels.namespace }}, cluster
+        {{ $labels.cluster }}, region {{ $labels.region }}).
       description: '{{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{
-        if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} Without `outrider_max_runtime`,
-        the alert fires at 3 times the longest of the last ten successful runs. `outrider why -namespace {{ template "word"
-        $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}`
-        shows the likely cause. `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
-        }}-- {{ end }}{{ template "word" $labels.exported_job }}` lists the runs.{{ define "word" }}{{ if not (match "[^\\w./-]"
-        .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll
-        "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+        if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} `outrider why -namespace
+        {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
+        }}` shows the likely cause. `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-"
+        $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` lists the runs.{{ define "word" }}{{
+        if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0"
+        }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadBatchJobSlow&cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery

@@ -7,6 +7,7 @@ from itertools import pairwise
 
 from compose.inspection.why.changes import changes_of
 from compose.inspection.why.evidence import Evidence
+from telemetry.jobs.attempts import was_killed
 from telemetry.jobs.group_series import templates_of
 from telemetry.jobs.groups import Group
 from telemetry.jobs.members import RECOVERED_SECONDS
@@ -86,7 +87,11 @@ class GroupCase:
         past = sorted(map(self._with_template, faults), key=lambda fault: fault.at)
         placement, is_waiting = self._placement(past)
         past = [fault for fault in past if fault.kind is not Kind.DRAIN]
-        current = [*(fault for fault in past if self._is_in_loop(fault) or self._goes_on(fault)), *self._waits()]
+        current = [
+            *(fault for fault in past if self._is_in_loop(fault) or self._goes_on(fault)),
+            *self._waits(),
+            *self._kills(),
+        ]
         if placement and is_waiting:
             # Keep only task failures. If a client is still lost, the placement failure already names it.
             current = [placement, *(fault for fault in current if fault.task)]
@@ -192,6 +197,14 @@ class GroupCase:
             if wait and wait.kind is Kind.PRESTART and 0 < wait.at <= self._evidence.now - WAIT_SECONDS:
                 text = f'The main tasks cannot start, because prestart task "{wait.task}" is still running.'
                 yield replace(wait, text=text)
+
+    def _kills(self) -> Iterator[Fault]:
+        """Yield the allocations of a batch run that were killed and not replaced."""
+        for each in self._all if self._job.Type.endswith("batch") else ():
+            if was_killed(each) and not self._successors(each):
+                client = each.NodeName or each.NodeID[:8]
+                text = f'A drain or `nomad alloc stop` killed the run on client "{client}" before it had finished.'
+                yield Fault(kind=Kind.DRAIN, text=text, at=each.ended_at, allocation=each)
 
     def _results(self) -> dict[str, list[tuple[Allocation, CheckResult | None]]]:
         """Map each service to the allocations whose checks were read, each with a failing check or None."""

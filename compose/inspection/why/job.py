@@ -11,6 +11,7 @@ from telemetry.jobs.deployments import ENDED, versions_as_intended
 from telemetry.jobs.groups import Group
 from telemetry.jobs.outages import GroupState
 from telemetry.jobs.owner import owner_of
+from telemetry.judging.records import duration
 from telemetry.nomad.diagnosis import Fault, Kind, faults_of, unplaced
 from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, Job, TaskGroup
 
@@ -122,6 +123,12 @@ def _state(evidence: Evidence, verdicts: list[GroupReport]) -> Answer:
     is_well = not first.is_current and not first.state.is_paged and first.working >= first.wanted
     if evidence.run:
         name = f'Run "{evidence.run}" in namespace "{evidence.namespace}"'
+    allowed = owner_of(job.Namespace, job.ID, job.Meta or {}).max_runtime_seconds if job.Type.endswith("batch") else 0
+    placed_at = min((each.CreateTime / NANOSECONDS for each in evidence.allocations if each.is_wanted), default=now)
+    if is_well and 0 < allowed < now - placed_at:
+        cause = f"The run has exceeded the job's `outrider_max_runtime` of {duration(allowed)}. None of its tasks has failed."
+        state = f"{name} has been running since {moment(placed_at, now)}."
+        return Answer(state=state, is_well=False, kind=Kind.UNKNOWN.value, cause=cause)
     if is_well:
         since = f" since {moment(max(each.working_since for each in verdicts), now)}"
         word = "healthy" if any(each.is_wanted for each in evidence.allocations) else "complete"

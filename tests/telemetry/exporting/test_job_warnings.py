@@ -201,7 +201,7 @@ def test_each_warning_about_runs_has_its_threshold():
     assert ({}, [alerts.RUN_NOT_STARTING]) == (of_runs(waits, 600), [*of_runs(waits, 601)])
     assert ({}, [alerts.RUN_BLOCKING]) == (of_runs(blocks, 7_200), [*of_runs(blocks, 7_201)])
     assert {} == of_runs(slow, 300, max_runtime_seconds=300) == of_runs(slow, 9_000)
-    assert "`outrider_max_runtime` is 5 minutes" in of_runs(slow, 301, max_runtime_seconds=300)[alerts.RUN_SLOW]
+    assert "outrider_max_runtime is 5 minutes" in of_runs(slow, 301, max_runtime_seconds=300)[alerts.RUN_SLOW]
 
 
 @pytest.mark.parametrize(("usual", "limit"), [(300, 900), (5, 600)])
