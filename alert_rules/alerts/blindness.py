@@ -100,6 +100,11 @@ group by (cluster, region) ({_SERVERS_GONE} unless on (cluster, region) {QUORUM_
 or 0 * group by (cluster, region) (up{{role="exporter"}})
 """
 
+_WITHOUT_RECORD = (
+    "Upgrade and restart `outrider serve` if it is older than the rules. Otherwise read its log, because it keeps"
+    " restarting."
+)
+
 JOBS_UNWATCHED = decided(
     alerts.JOBS_UNWATCHED,
     group=Group.EXPORTER,
@@ -130,8 +135,8 @@ JOBS_UNWATCHED = decided(
     ),
     summary=f"The exporter {_NAMED} cannot monitor the jobs of region {{{{ $labels.region }}}}.",
     description=f"""
-    {cause_or("Read the exporter's log. The exporter keeps restarting, or is older than the rules.")} If a job goes down
-    now, you may not be paged. Job alerts that are already firing do not resolve.
+    {cause_or(_WITHOUT_RECORD)} If a job goes down now, you may not be paged. Job alerts that are already firing do not
+    resolve.
     """,
     dashboard=TELEMETRY,
     panels=(_SIGHT, "Reasons for blindness", "Servers reached by the exporter"),

@@ -58,15 +58,14 @@ TEXTS = {
         {'outrider_test_job_failed_step{instance="e"}': "2x20"},
         "`outrider serve`. The scheduler finds no client for the job. Other jobs",
     ),
-    "a denied token": ("OutriderJobsUnwatched", UP | DENIED, "policy.hcl … Reason: denied."),
-    "a denied token of an older exporter": (
+    "a denied token": (
         "OutriderJobsUnwatched",
-        UP | {'outrider_exporter_source_denied{instance="e",source="workload"}': ALWAYS},
-        "policy.hcl … Reason: denied.",
+        UP | recorded("OutriderJobsUnwatched", "Use policy.hcl. Reason: denied.", subject='instance="e"')[1],
+        "policy.hcl … Reason: denied. If a job goes down",
     ),
     "an older serve": (
         "OutriderJobsUnwatched",
-        {'outrider_jobs_left_out{instance="e"}': "0x20"},
+        {'outrider:jobs_unwatched_by_metrics{instance="e"}': ALWAYS},
         "Upgrade and restart",
     ),
     "blind for long": ("OutriderBlind", UP | DENIED, "`outrider check` … 15m"),

@@ -3533,9 +3533,10 @@ groups:
       summary: The exporter {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} cannot monitor the jobs of region
         {{ $labels.region }}.
       description: '{{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{
-        if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ else }}Read the exporter''s
-        log. The exporter keeps restarting, or is older than the rules.{{ end }} If a job goes down now, you may not be paged.
-        Job alerts that are already firing do not resolve. `outrider why` shows an overview of the cluster''s problems.'
+        if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ else }}Upgrade and restart
+        `outrider serve` if it is older than the rules. Otherwise read its log, because it keeps restarting.{{ end }} If a
+        job goes down now, you may not be paged. Job alerts that are already firing do not resolve. `outrider why` shows an
+        overview of the cluster''s problems.'
       incident_url: http://127.0.0.1:4650/incident?alert=OutriderJobsUnwatched&cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderJobsUnwatched.md?cluster={{ $labels.cluster | urlquery }}&region={{
