@@ -157,6 +157,8 @@ JOB_FAULTS = (
         arrives=on(_SMALL, one("NomadJobDown")),
         setup=Setup.EXPORTER,
         lasts_seconds=_PATIENCE_SECONDS,
+        # A repeat breaks the same job again. As a relapse, it would stay open for five more minutes.
+        rules={"NomadJobDown": {"steady": "0s"}},
     ),
     Fault(
         name="crash-looping-task",
