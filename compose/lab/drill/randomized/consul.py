@@ -2,7 +2,6 @@
 
 import json
 import shutil
-import signal
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -18,7 +17,8 @@ from telemetry.shared.clock import Clock
 
 _FETCHED = Path(".outrider/consul")
 _SERVER, _AGENT = "consul-server", "consul-agent"
-_WAIT_SECONDS = 60.0
+_WAIT_SECONDS = 130.0
+"""An agent that syncs while it leaves stays listed until the server reconciles, which it does every minute."""
 
 
 def find_consul() -> Path | None:
@@ -62,7 +62,7 @@ class Consul:
         self._folder.mkdir(parents=True)
         self._start(_SERVER, self._ports.server, server=True, bootstrap_expect=1)
         join = [f"{LOOPBACK}:{self._ports.server + 2}"]
-        self._start(_AGENT, self._ports.agent, retry_join=join, retry_interval="1s", leave_on_terminate=True)
+        self._start(_AGENT, self._ports.agent, retry_join=join, retry_interval="1s")
         self._wait(is_listed=True)
 
     def stop(self) -> None:
@@ -72,7 +72,9 @@ class Consul:
     @contextmanager
     def without_agent(self) -> Iterator[None]:
         """Let the agent leave in this context, which takes its services out of the catalog."""
-        self._table.signal(_AGENT, signal.SIGTERM)
+        # Consul 1.7 can log a SIGTERM and keep running.
+        with NomadApi(ApiSettings(address=f"http://{LOOPBACK}:{self._ports.agent}")) as api:
+            api.put("/v1/agent/leave", None)
         self._wait(is_listed=False)
         yield
         self._table.restart(_AGENT)
