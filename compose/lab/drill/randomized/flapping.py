@@ -1,11 +1,12 @@
 """Judges relapses: an alert that says "is flapping" must be a relapse, and then needs five minutes of health to end."""
 
 from collections.abc import Iterator, Sequence
+from itertools import pairwise
 
 from compose.lab.drill.randomized.incidents import Incident
-from compose.lab.drill.randomized.pages import JOB_DOWN
+from compose.lab.drill.randomized.pages import JOB_DOWN, UPDATE
 from compose.lab.drill.randomized.spans import Spans
-from compose.lab.drill.randomized.truth import MARGIN, RECOVERY, STEADY, GroupTruth, Sight
+from compose.lab.drill.randomized.truth import MARGIN, RECOVERY, STEADY, GroupTruth, Outage, Sight
 from compose.lab.drill.randomized.violations import Promise, Violation
 
 RELAPSE = 300.0
@@ -44,13 +45,28 @@ class Relapses:
         self._outages = Spans((each.stopped, each.end) for each in long)
         self._claimed = [each for each in self._own if each.is_flapping]
         self._true = [each for each in self._claimed if is_relapse(each, self._own, self._outages, truth.blind)]
+        self._steadying = until_steady(truth.doubtful.moved(0, STEADY + MARGIN), sight) if self._true else Spans()
 
     def held(self) -> Spans:
         """Return when a true relapse may keep the group's page open."""
-        if not self._true:
-            return Spans()
-        steadying = until_steady(self._truth.doubtful.moved(0, STEADY + MARGIN), self._sight)
-        return steadying & Spans((page.opened - STEADY, page.closed) for page in self._true)
+        return self._steadying & Spans((page.opened - STEADY, page.closed) for page in self._true)
+
+    def continues(self, named: float, outage: Outage) -> bool:
+        """Return whether *outage* is part of a relapse that a shared incident reported at the time *named*.
+
+        The incident's next update must carry the flapping alert, which must outlast the outage.
+        """
+        relapses = Spans(
+            later
+            for (_, end), later in pairwise(self._outages)
+            if later[0] <= self._truth.blind.after(end, RECOVERY) + RELAPSE + MARGIN
+        )
+        update = self._sight.mute.after(outage.start, UPDATE)
+        return (
+            relapses.has(named)
+            and any(start <= named <= outage.start <= end for start, end in self._steadying)
+            and any(page.opened <= update and page.closed >= outage.end for page in self._true)
+        )
 
     def violations(self) -> Iterator[Violation]:
         """Yield each page that says "is flapping" without a relapse, or that ends too soon after one."""

@@ -132,6 +132,7 @@ def judge(record: Record, excuses: frozenset[Excuse] = EXCUSES) -> Judgement:
                 [*readers[receiver].threads.values()],
                 record.ends_later,
                 held,
+                relapses[truth],
             )
             violations += case.violations()
             if receiver == OPERATORS:
@@ -193,6 +194,7 @@ class _Case:
     ends_later: float
     held: Mapping[GroupTruth, Spans]
     """When a true relapse keeps each group's page open."""
+    relapses: flapping.Relapses
 
     def violations(self) -> Iterator[Violation]:
         yield from self._missed()
@@ -280,6 +282,7 @@ class _Case:
             named_by = self.sight.mute.after(deadline, UPDATE) if has_cause else deadline
             is_named = each.named.get(self.truth.job.key, self.end) <= named_by
             is_in_time = self._began(outage) - PAGED_WITHIN * has_cause <= each.first.at <= deadline
+            is_in_time |= self.relapses.continues(each.named.get(self.truth.job.key, self.end), outage)
             if is_named and is_in_time and each.closed >= outage.end:
                 return True
         return False

@@ -264,6 +264,22 @@ def test_a_flapping_job_in_a_list_needs_no_new_page():
     assert ([], True) == (found[0], MISSED in found[1])
 
 
+@pytest.mark.parametrize(
+    ("named", "updated", "says_so", "is_missed"),
+    [(292, 592, True, False), (292, 592, False, True), (292, 710, True, True), (142, 592, True, True)],
+)
+def test_a_job_that_was_named_for_its_relapse_needs_only_the_next_update(named, updated, says_so, is_missed):
+    """The third outage, from 400 s, begins before the update that confirms the second."""
+    other = replace(WEB, name="other")
+    lives = [life(start, end, crashed=True) for start, end in ((0, 100), (160, 250), (310, 400))] + [life(470, END)]
+    notices = paged("NomadJobDown", updated, 892, is_flapping=says_so, job=WEB.key, group="frontend")
+    messages = [page(142), over(200), listed(named, [other], [WEB]), listed(updated, [WEB]), listed(892, ())]
+
+    found = judge(whole(WEB, lives, notices, messages=messages)).violations
+
+    assert is_missed == any(each.promise is MISSED and each.since == 400 for each in found)
+
+
 def test_a_record_without_the_newer_fields_is_read():
     """It has only services, and no runs."""
     job = {"namespace": "n", "name": "j", "groups": [{"name": "g"}]}
