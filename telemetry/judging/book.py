@@ -35,8 +35,10 @@ GAP_SECONDS = 10.0
 RELAPSE_SECONDS = 120.0
 """A job that fails again within this time keeps its incident number.
 
-With a new number, the page could arrive before the previous "resolved".
+With a new number, the page could arrive before the previous "resolved". The time counts from `Record.published_at`.
 """
+UNPUBLISHED_SECONDS = 900.0
+"""After this long, an end counts as published. OutriderBlind has paged by then."""
 CLOSING_SECONDS = 300.0
 """How long an expired record keeps firing, so that the text about its expiry reaches Alertmanager before its end."""
 ENDED_MAX = 10_000
@@ -76,6 +78,8 @@ class Book:
     """The subjects whose expired record is still exported."""
     _adopted: set[Subject] = field(default_factory=set)
     """The subjects whose record a peer has opened."""
+    _unpublished: set[Subject] = field(default_factory=set)
+    """The subjects whose record has ended, or was learned, after the last complete evaluation."""
 
     def judge(
         self, said: Sequence[Judgement], limits: Thresholds, defer: float, now: float, stamp: int
@@ -116,7 +120,8 @@ class Book:
             case Clear(_, Ending.RECOVERED) if record.is_flapping and now - good_since < steady:
                 self._good_since[subject] = good_since
             case Clear(_, ending):
-                self.end(replace(record, ended_at=now, ending=ending))
+                published_at = now + UNPUBLISHED_SECONDS if record.job else 0.0
+                self.end(replace(record, ended_at=now, ending=ending, published_at=published_at))
                 return
             case Gone():
                 basis = replace(basis, expires_at=basis.expires_at or now + GONE_SECONDS, may_vanish=True)
@@ -144,6 +149,22 @@ class Book:
         (self._expired.add if record.ending is Ending.EXPIRED else self._expired.discard)(subject)
         self.ended.pop(subject, None)
         self.ended[subject] = record
+        self._unpublished.add(subject)
+
+    def publish(self, now: float) -> None:
+        """Note a complete evaluation, which lets Prometheus resolve the alerts of the ended records."""
+        while self._unpublished:
+            self._note_published(self._unpublished.pop(), now)
+
+    def _note_published(self, subject: Subject, at: float) -> None:
+        if at < (record := self.ended[subject]).published_at:
+            self.ended[subject] = replace(record, published_at=at)
+
+    def _is_over(self, last: Record, now: float) -> bool:
+        """Return whether the next record after *last* is a new incident."""
+        if not last.ended_at or last.ending is Ending.EXPIRED or "job" not in self.alert.subject:
+            return bool(last.ended_at)
+        return max(last.ended_at, last.published_at) <= now - RELAPSE_SECONDS
 
     def learn_end(self, theirs: Record, now: float, *, is_reopened: bool) -> None:
         """Merge a peer's ended record. It ends an open record only if the peer has evidence that this process lacks.
@@ -160,6 +181,8 @@ class Book:
         if is_better:
             self.found_at.pop(theirs.subject, None)
             self.end(theirs)
+        elif last is not None and last.opened_at == theirs.opened_at and theirs.published_at >= last.ended_at:
+            self._note_published(theirs.subject, theirs.published_at)
 
     def learn_open(self, theirs: Record, now: float) -> None:
         """Merge a peer's open record. Of two records about one outage, the older wins."""
@@ -198,12 +221,11 @@ class Book:
         Alertmanager drops the resolution of a silenced alert, so without a number it would treat the next incident as a
         repeat.
         """
-        alert, relapse = self.alert, RELAPSE_SECONDS if "job" in self.alert.subject else 0.0
+        alert = self.alert
         latest = {each.subject[_JOB]: each for each in (*self.ended.values(), *self.open.values())}
         for each in findings:
             last, shared = latest.get(each.subject[_JOB]), placed.get(each.subject)
-            is_over = last is not None and (0 < last.ended_at <= now - relapse or last.ending is Ending.EXPIRED)
-            number = 1 if last is None else last.number + is_over
+            number = 1 if last is None else last.number + self._is_over(last, now)
             is_flapping = self._is_relapse(each, steady)
             note = f"{FLAPPING} This alert ends after {duration(steady)} of health. " * is_flapping
             cause = (note + each.cause)[:CAUSE_LETTERS_MAX].replace("\t", " ")
@@ -255,5 +277,6 @@ class Book:
             if place >= ENDED_MAX or now - record.ended_at > MEMORY_SECONDS:
                 del self.ended[record.subject]
                 self._expired.discard(record.subject)
+                self._unpublished.discard(record.subject)
                 if record.subject not in self.open:
                     self.found_at.pop(record.subject, None)

@@ -67,6 +67,8 @@ class Ledger:
                         book.begin(due, placed, self.thresholds.steady(alert), now)
                 if found is None or not is_complete:
                     book.complete_at = None
+                if book.complete_at is not None:
+                    book.publish(now)
             self._expire(now)
 
     def _defer_seconds(self, now: float) -> float:

@@ -149,6 +149,11 @@ class Record(msgspec.Struct, frozen=True, omit_defaults=True):
     unknown_since: float = 0.0
     """When the judges stopped confirming it; 0 while they confirm it."""
     is_flapping: bool = False
+    published_at: float = 0.0
+    """Of a job's alert: the first complete evaluation after its end, or a time in the future until there is one.
+
+    Prometheus keeps the alert firing until then.
+    """
 
     @property
     def job(self) -> Subject:

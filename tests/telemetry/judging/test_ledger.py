@@ -51,6 +51,20 @@ def test_each_outage_within_a_day_gets_the_next_number_also_after_a_restart():
     assert [] == ledger.records()
 
 
+@pytest.mark.parametrize(
+    ("published", "again", "incident"), [(10, 130, "2"), (100, 200, ""), (300, 300, ""), (1_100, 1_100, "2")]
+)
+def test_a_job_keeps_its_number_until_prometheus_could_resolve_its_last_page(published, again, incident):
+    """Otherwise the old "resolved" follows the new page, and a flapping job sends no later one."""
+    ledger = Ledger()
+    judged(ledger, JOB_DOWN, [1], Finding(WEB))
+    ledger.judge({JOB_DOWN: [Clear(WEB)]}, 2, is_complete=False)
+    ledger = Ledger(ledger.records())
+    judged(ledger, JOB_DOWN, [published])
+
+    assert [incident] == judged(ledger, JOB_DOWN, [again], Finding(WEB))
+
+
 def test_an_outage_that_began_unseen_is_taken_over_from_the_fall_back():
     """It has no number, and the fall-back keeps firing until the record opens."""
     ledger = Ledger([Record(AT_RISK.name, (), 1, 4, "4", ended_at=2)])
