@@ -148,8 +148,8 @@ def _deployment_failed(case: JobCase, record: Record | None) -> Finding | None:
     if progress is None or progress.status != "failed":
         return None
     groups = groups_of(case)
-    is_repaired = progress.reverted_to and all(progress.at <= each.group.reported_at for each in groups)
-    if is_repaired and record is None:
+    is_repaired = progress.reverted_to or all(each.group.is_renewed(case.moment.now) for each in groups)
+    if is_repaired and record is None and all(progress.at <= each.group.reported_at for each in groups):
         return None
     facts = max((each.failure for each in groups), default=""), max((each.unplaced for each in groups), default="")
     basis = Basis(index=progress.deployment.JobSpecModifyIndex)

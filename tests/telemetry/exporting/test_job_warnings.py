@@ -111,6 +111,23 @@ def test_a_crash_loop_reports_the_deployment_that_it_fails(is_enabled, expected)
     assert {expected, alerts.CRASH_LOOPING} == {*warned(life, 110, 900)}
 
 
+@pytest.mark.parametrize(("renewed", "expected"), [(("new0", "new1"), set()), (("new0",), {alerts.DEPLOYMENT_FAILED})])
+def test_a_failed_deployment_is_reported_after_its_crash_loop_only_if_the_rollout_is_halted(renewed, expected):
+    life = serving()
+    life.job(meta={"outrider_team": "pay"}, TaskGroups=[bodies.TaskGroup("g", 2)])
+    life.deployment(90, "running")
+    for slot, name in enumerate(renewed):
+        life.allocation(91, "complete", name=f"g{slot}", slot=slot, desired="stop")
+        life.allocation(92, "running", name=name, slot=slot)
+    crash(life, 100, name="new0")
+    assert {alerts.CRASH_LOOPING} == {*warned(life, 100, 110)}
+    life.deployment(110, "failed")
+    warned(life, 110, 120)
+    life.allocation(120, "running", name="new0")
+
+    assert expected == {*warned(life, 120, 900)}
+
+
 def test_a_week_old_deployment_hides_no_new_crash_loop():
     life, week = serving(), 7 * 86_400
     life.deployment(100, "failed")

@@ -145,13 +145,20 @@ class RandomDrill:
         """Let the steps end, repair the jobs, and wait for the last "resolved"."""
         self._pause.until(lambda: not any(thread.is_alive() for thread in self._performing), _SETTLE_SECONDS)
         self._pause(_LOOK_SECONDS)  # The last step may have just deployed a job.
-        failed = {each.first.job for each in self._still_open(file) if each.alert == DEPLOYMENT_FAILED}
+        failed = self._failed_deployments(file)
         self._spawn(self._steps.repair_all, failed)
         deadline = self._now() + _SETTLE_SECONDS
         self._pause(_LOOK_SECONDS)
         while self._now() < deadline and self._still_open(file):
+            # A deployment that a crash loop has halted is reported when the loop is over.
+            if later := self._failed_deployments(file) - failed:
+                failed |= later
+                self._spawn(self._steps.redeploy, later)
             self._pause(_LOOK_SECONDS)
         self._is_settled = True
+
+    def _failed_deployments(self, file: Path) -> frozenset[str]:
+        return frozenset(each.first.job for each in self._still_open(file) if each.alert == DEPLOYMENT_FAILED)
 
     def _still_open(self, file: Path) -> list[Incident]:
         return [incident for each in self.by_stack(self._save(file)) for incident in still_open(each)]

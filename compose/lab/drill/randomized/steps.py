@@ -133,6 +133,11 @@ class Steps:
             if job.type is JobType.NIGHTLY or key in failed or not self._is_back(job, whole=True):
                 self._mend(job)
 
+    def redeploy(self, keys: Collection[str]) -> None:
+        """Repair these jobs."""
+        for key in keys:
+            self._mend(self._jobs[key])
+
     def add(self, changes: Mapping[Kind, Change]) -> None:
         """Add kinds of steps on the cluster."""
         self._of_cluster |= changes
