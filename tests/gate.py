@@ -76,6 +76,12 @@ STEPS = (
     Step("faults", "with-serve", 28, _drill(_WITH_SERVE)),
     Step("faults", "five-servers", 12, _drill(_FIVE_SERVERS, "--servers 5")),
     Step("faults", "without-serve", 10, _drill(_WITHOUT_SERVE, "--servers 3 --without-serve")),
+    Step(
+        "faults",
+        "quorum",
+        10,
+        "quorum-proof AGENTS=nomad SEED={seed} ARGS='--states 10 --recoveries lost-3 --restarts'",
+    ),
     Step("random", "random", 46, "needs-firewall drill-random SEED={seed} ARGS='--out {out}'"),
     Step("others", "oldest", 8, _drill(_BOTH_PAGES, tools="tools") + " VERSION=1.3.14"),
     Step("others", "victoriametrics", 10, _drill(_BOTH_PAGES, "--servers 3 --stack victoriametrics")),

@@ -55,6 +55,10 @@ runbooks: $(TESTS) tools nomad ## The commands of every runbook during its fault
 why-proof: $(TESTS) tools needs-root ## The causes that `outrider why` names for random failures. SEED="7 8"
 	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/python -m tests.why.proof $(or $(SEED),1) --nomad "$$program"
 
+quorum-proof: $(TESTS) tools needs-firewall ## `ok-to-stop` in 100 broken states, rolling restarts, and recovery plans. AGENTS=nomad SEED=7
+	@program=$$(compose/fetch-nomad $(VERSION)) && for agent in $(AGENTS); do \
+		$(BIN)/python -m tests.integration.quorum.prove $$([ $$agent = outrider ] || echo --nomad "$$program") --seed $(SEED) $(ARGS) || exit 1; done
+
 # --- Drills
 
 drill: tools ## Every fault on clusters of our agent, and which alerts arrive. ONLY=kill-leader

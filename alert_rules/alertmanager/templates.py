@@ -41,6 +41,7 @@ _VARIABLES = {
     # True for a shared incident. Its messages never report a job as recovered, because the job may be down again under
     # a separate notification.
     "SHARED": "(and .GroupLabels.about (not .GroupLabels.alertname))",
+    "TITLE": "(index (or .Alerts.Firing .Alerts) 0).Annotations.title",
     "IS_OVER": '"Every alert of this incident has ended. A job that is down again has its own notification."',
     # $isExpired: nothing fires, and at least one alert has ended without a recovery.
     "EXPIRY": f"""$isExpired := false }}}}{{{{ if not .Alerts.Firing }}}}{{{{ range .Alerts }}}}

@@ -72,7 +72,7 @@ def _verdict_on_leader(context: Context) -> Onset:
 
 
 def _removal_seconds(context: Context) -> float:
-    """Return how long NomadQuorumAtRisk waits for autopilot to remove dead servers. With three servers it is 0."""
+    """Return how long the fall-back waits for autopilot to remove dead servers. With three servers it is 0."""
     is_large = any(region.expected_servers > _SMALL + 1 for region in context.settings.regions)
     return context.numbers["removal"] if is_large else 0.0
 
@@ -87,7 +87,7 @@ def _leaderless(context: Context) -> Onset:
 QUORUM_LOST = decided(
     alerts.QUORUM_LOST,
     group=Group.QUORUM,
-    special=Special(waits_for_other_groups=False),
+    special=Special(waits_for_other_groups=False, suggests_why=False),
     fallback=Fallback(
         condition=f"""
         (
@@ -116,9 +116,11 @@ QUORUM_LOST = decided(
     ),
     onset=_verdict_on_leader,
     hold_why="`serve` has already waited. Nomad's metrics must show the loss in two evaluations.",
+    title="Quorum lost",
     summary="Nomad cluster {{ $labels.cluster }} has lost its quorum in region {{ $labels.region }}.",
     description=f"""
-    Start the servers that are down, or restore the network to them.
+    Start the servers that are down, or restore the network to them. If they cannot come back, run
+    `outrider recovery-plan --lost NAME`.
     {cause_or("Most servers do not answer Prometheus. Either the region is down, or the monitoring is cut off from it.")}
     {_WITHOUT_QUORUM}
     """,
@@ -190,6 +192,7 @@ NO_LEADER = decided(
             " on a busy Nomad, and may take 10 s when votes are lost.",
         ),
     ),
+    title="No leader",
     summary="Nomad cluster {{ $labels.cluster }} has no leader in region {{ $labels.region }}.",
     description=f"""
     Check the servers' disks and the network between the servers. The region has had no leader for longer than a normal
@@ -226,6 +229,7 @@ TWO_LEADERS = decided(
     ),
     onset=budget.SCRAPE,
     hold_why="After a failover, the former leader can still look like a leader for two scrapes.",
+    title="Two leaders",
     summary="Nomad cluster {{ $labels.cluster }} has two leaders in region {{ $labels.region }}.",
     description=f"""
     Run `nomad operator raft list-peers` on each server, and compare the output.
@@ -291,8 +295,9 @@ AT_RISK = decided(
             ),
         ),
     ),
-    onset=lambda context: probed(_GOSSIP_SECONDS + _removal_seconds(context)),
-    hold_why="Longer than a restart. A server that left and rejoined also has no vote for 20 to 33 s.",
+    onset=probed(),
+    hold_why="Longer than a restart. A server that left and rejoined also has no vote for 20 to 33 s. With more than three"
+    " voters, `serve` waits 10 s less, so that the alert fires before autopilot removes the dead servers.",
     keep_firing_seconds=KEPT_SECONDS,
     numbers=(
         Number(
@@ -302,9 +307,11 @@ AT_RISK = decided(
             least=0.0,
             most=600.0,
             is_window=True,
-            why="Gossip declares a dead server failed after 37 to 66 s, and then autopilot removes it.",
+            why="Applies without `serve`, to more than three servers. Gossip declares a dead server failed after 37 to 66 s,"
+            " and then autopilot removes it.",
         ),
     ),
+    title="Quorum at risk",
     summary="Nomad cluster {{ $labels.cluster }} cannot lose another server in region {{ $labels.region }}.",
     description=f"""
     Bring the missing server back. If you removed the server on purpose, lower `expected_servers` instead.
@@ -338,6 +345,7 @@ SHRUNK = decided(
     special=Special(waits_for_other_groups=False),
     hold_why="Longer than a restart of servers that left the cluster gracefully.",
     keep_firing_seconds=KEPT_SECONDS,
+    title="Cluster shrunk",
     summary="Nomad cluster {{ $labels.cluster }} has fewer servers than expected in region {{ $labels.region }}.",
     description=f"""
     Bring the dead servers back. If you shut them down on purpose, lower `expected_servers` instead. {CAUSE} Autopilot
@@ -374,6 +382,7 @@ SERVER_DOWN = decided(
     special=Special(waits_for_other_groups=False),
     hold_why="Lets NomadQuorumAtRisk or NomadClusterShrunk fire first. Autopilot takes up to 67 s to remove a dead server.",
     keep_firing_seconds=KEPT_SECONDS,
+    title="Server {{ $labels.instance }} is down",
     summary="Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} is down.",
     description=f"""
     Bring this server back before another one fails. {cause_or("Prometheus cannot scrape the server.")} The other
@@ -416,6 +425,7 @@ SERVER_UNHEALTHY = decided(
     hold_why="Lets the alerts about a dead server or slow followers fire first. A new server also has no vote until"
     " it has been stable for ten seconds.",
     keep_firing_seconds=KEPT_SECONDS,
+    title="Cluster unhealthy",
     summary="A Nomad server is unhealthy or is not a voter (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
     description=f"""
     Run `nomad operator api /v1/operator/autopilot/health` to find the server.

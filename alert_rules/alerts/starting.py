@@ -22,6 +22,7 @@ KEYRING = decided(
     group=Group.STARTING,
     onset=Onset(scrapes=1, seconds=ROUND_SECONDS),
     hold_why="Longer than two reads. A server needs a moment to decrypt its keys after a start or a key rotation.",
+    title="Server {{ $labels.server }} is missing a root key",
     summary=f"A root key is missing from the keyring of Nomad server {{{{ $labels.server }}}} {_PLACE}.",
     description=f"""
     Look for `keyring` in the server's log. If the keyring is protected by a KMS or Vault, check that the server has

@@ -39,6 +39,11 @@ def cause_or(otherwise: str) -> str:
     return WITH_CAUSE + "{{ . }}{{ else }}" + otherwise + "{{ end }}"
 
 
+def title_or(otherwise: str) -> str:
+    """Return a template that prints the title in a record's argument, or *otherwise* without one."""
+    return WITH_ARGUMENT + "{{ . }}{{ else }}" + otherwise + "{{ end }}"
+
+
 def with_argument(text: str) -> str:
     """Return a template that prints *text* with the record's argument as `{{ . }}`, or nothing without an argument."""
     return WITH_ARGUMENT + text + "{{ end }}"

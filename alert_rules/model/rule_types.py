@@ -97,6 +97,8 @@ class AlertRule:
     """Whether the alert fires while `outrider serve` is down. If so, it must not link to pages that `serve` hosts."""
     is_judged: bool = False
     """Whether `outrider serve` decides the alert. The rule then has no `for`: the expression includes the wait."""
+    title: str = ""
+    """The template of the annotation `title`."""
     affected: str = ""
     """The template of the annotation `affected_jobs`."""
     skips_group_wait: bool = False
@@ -163,6 +165,7 @@ class AlertRule:
         )
         description = " ".join(dialect.text(self.description).split())
         document["annotations"] = {
+            **({"title": dialect.text(self.title)} if self.title else {}),
             "summary": dialect.text(self.summary),
             "description": with_quoted_values(description, trusted=dialect.grouping(("cluster", "region"))),
             **({"affected_jobs": self.affected} if self.affected else {}),

@@ -96,6 +96,8 @@ class Special:
     """Whether the owner of a job may choose its severity, team and runbook."""
     is_about_serve: bool = False
     """Whether it fires while `serve` is down, so that it must not link to `serve`."""
+    suggests_why: bool = True
+    """False if the description has a better command than `outrider why`."""
     expr_with_both: str = ""
     """Replaces the expression where agents are both server and client."""
 
@@ -117,7 +119,9 @@ class AlertSpec:
     """Raises the alert from Nomad's metrics while `serve` cannot evaluate it."""
     severity: Severity
     summary: str
-    """The title of the notification. It names every label that tells two such alerts apart."""
+    """The first sentence of the notification. It names every label that tells two such alerts apart."""
+    title: str = ""
+    """The title of an alert about servers, unless `serve` gives a more exact one. Other alerts have their name."""
     description: str
     """The text of the notification. It begins with what to do."""
     onset: Onset | Callable[[Context], Onset]
@@ -248,7 +252,8 @@ class AlertSpec:
             parts=tuple(parts),
             severity=severity,
             summary=substitute(self.summary, texts, self.alert),
-            description=substitute(self.description, texts, self.alert) + (_WHY if self.is_about_a_cluster else ""),
+            description=substitute(self.description, texts, self.alert)
+            + (_WHY if self.is_about_a_cluster and self.special.suggests_why else ""),
             onset=self.onset_with(settings, has_serve=settings.needs_verdicts),
             hold_seconds=hold_seconds,
             keep_firing_seconds=self.keep_firing_seconds,
@@ -259,6 +264,7 @@ class AlertSpec:
             panel=self.own_panels[0].title if self.panels else "",
             is_owned=self.special.is_owned,
             is_about_serve=self.special.is_about_serve,
+            title=records.title_or(self.title) if self.title else "",
             affected=records.AFFECTED if self.judged and self.judged.can_share else "",
         )
 

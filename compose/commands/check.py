@@ -306,7 +306,13 @@ def _regions(agents: Sequence[AgentFacts], api: ApiSettings, names: Mapping[str,
     for agent in sorted(agents, key=lambda each: Role.SERVER not in each.roles):
         if agent.answered:
             asked.setdefault(agent.region, agent)
-    return tuple(ask_region(name, agent.address, named(api, names[agent.address])) for name, agent in asked.items())
+    servers = [each for each in agents if Role.SERVER in each.roles]
+    return tuple(
+        ask_region(
+            name, agent.address, named(api, names[agent.address]), [e.address for e in servers if e.region == name]
+        )
+        for name, agent in asked.items()
+    )
 
 
 _LONGEST_SECONDS = 15.0

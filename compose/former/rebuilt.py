@@ -4,6 +4,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
 from alert_rules.alerts import SPECS
+from compose.inspection.top.facts import Bodies
 from compose.lab.drill import faults_of_jobs, job_actions
 from compose.lab.drill.drill import Drill, versions_of
 from compose.lab.drill.fault import Action, Stage
@@ -53,3 +54,10 @@ def expected_alerts() -> frozenset[str]:
 def look_at(self: Drill, stage: Watched) -> None:
     """Record the versions of the programs on *stage*, unless they are already recorded."""
     self._versions = self._versions or versions_of(stage.prometheus_url, stage.alertmanager_url)
+
+
+def needed_of(bodies: Bodies) -> int | None:
+    """Return how many servers are a majority of the voters, None when the voters are not known."""
+    voters = sum(each.Voter for each in (bodies.raft and bodies.raft.Servers) or ())
+    voters = voters or len((bodies.autopilot and bodies.autopilot.Voters) or bodies.peers or ())
+    return voters // 2 + 1 if voters else None

@@ -245,5 +245,5 @@ inhibit_rules:
   - cluster
   - region
 time_intervals:
-- name: outrider/demo/built-5c2f917c
+- name: outrider/demo/built-a1ed6574
   time_intervals: []

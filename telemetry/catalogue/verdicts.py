@@ -92,8 +92,8 @@ ALERT = exporter_gauge(
     "outrider_alert",
     "One series for each alert that `outrider serve` has opened. The value is the last time at which the alert"
     " was judged and stayed open. The labels are fixed when the alert opens, but `cause` notes an expiry. `cause` explains the alert, and `about` is the"
-    " title of its incident. `argument` is the task, run or client for the command that the notification suggests. In"
-    " a shared incident, `cause` ends with a tab character and the affected jobs.",
+    " title of its incident. `argument` is the task, run or client for the command that the notification suggests, or"
+    " the title of an alert about servers. In a shared incident, `cause` ends with a tab character and the affected jobs.",
     Unit.UNIX_SECONDS,
     labels=("alert", *SUBJECTS, "incident", "together", "team", "severity", "runbook", "cause", "argument", "about"),
 )

@@ -128,7 +128,7 @@ class Clients:
         covered = self._ledger.notified(alerts.ZONE_DOWN)
         if self._ledger.thresholds.is_enabled(alerts.ZONE_DOWN):
             covered |= {each.subject for each in zones if each.may_open}
-        known, gone = self._servers.known, self._servers.tally.gone
+        known, gone = self._servers.known, self._servers.quorum.gone
         servers = {known[name].member.rpartition(".")[0] for name in gone & known.keys()}
         alone = [each for each in self.missing if (each.zone,) not in covered and each.name not in servers]
         self._ledger.judge({alerts.MANY_CLIENTS_DOWN: self._many(alone, now)}, now)
@@ -256,7 +256,7 @@ class Clients:
             zone = subject[0]
             if zone in zones and (zone not in dark or (self._ready.get(zone) and self.reached.get(zone))):
                 yield Clear(subject)
-            elif zone not in zones and servers.tally.answers.keys() <= servers.known.keys():
+            elif zone not in zones and servers.quorum.answers.keys() <= servers.known.keys():
                 yield Clear(subject, Ending.REMOVED)
 
     def _many(self, alone: list[ListedClient], now: float) -> list[Judgement]:

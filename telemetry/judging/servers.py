@@ -1,21 +1,19 @@
-"""Evaluates the leader, the quorum and the servers from the responses of servers and clients.
-
-Timeouts alone prove nothing, because this process may be cut off. An outage needs an agent that responds and has no
-leader, or servers that refuse connections. One agent that reports a leader disproves an outage.
-"""
+"""Turns the verdict on a region's servers into alerts. It adds what takes time to see: waits, and earlier answers."""
 
 import math
 from collections.abc import Mapping
-from dataclasses import dataclass, field
-from enum import Enum
+from dataclasses import dataclass
 
 import msgspec
 from msgspec.structs import replace
 
 from telemetry.judging import alerts
+from telemetry.judging import quorum_texts as texts
 from telemetry.judging.definition import Alert
 from telemetry.judging.ledger import Ledger
+from telemetry.judging.quorum import GONE, RUNNING, Quorum, Server, quorum_of
 from telemetry.judging.records import Basis, Clear, Ending, Finding, Findings, Judgement, listed
+from telemetry.nomad.answers import Answer
 from telemetry.nomad.bodies import Autopilot, OwnView
 
 REFUSED_SECONDS = 2.0
@@ -38,21 +36,14 @@ JOINING_SECONDS = 90.0
 
 _VIEW_SECONDS = 5.0
 """Default interval between reads of a server's Raft state. A second leader can go unnoticed for this long."""
+_UNHEARD_SECONDS = 9.0
+"""Autopilot asks each server for its state every 2 s. Three equal reads are no coincidence."""
+_HEAD_START_SECONDS = 10.0
+"""Shortens the wait of NomadQuorumAtRisk in a large region, so that it opens before autopilot removes a server."""
 _SMALL = 2
 _WARNINGS = (alerts.AT_RISK, alerts.SHRUNK, alerts.SERVER_DOWN, alerts.SERVER_UNHEALTHY)
 _AUTOPILOT, _RAFT = "autopilot", "raft"
 _STATES = {"nonvoter": "has no vote", "failed": "is marked as failed in gossip", "unhealthy": "is unhealthy"}
-
-
-class Answer(Enum):
-    """What an agent answered when it was asked for the leader."""
-
-    LEADER = "reports a leader"
-    NO_LEADER = "has no leader"
-    REFUSED = "refuses connections"
-    SILENT = "does not answer"
-    DENIED = "is running, but TLS or the login fails"
-    UNCLEAR = "was not asked, or its answer cannot be read"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -80,52 +71,16 @@ class KnownServer(msgspec.Struct, frozen=True):
     member: str
     zone: str
     has_left: bool = False
-
-
-@dataclass(frozen=True, slots=True)
-class Tally:
-    """The answers, counted."""
-
-    answers: Mapping[str, Answer] = field(default_factory=dict)
-    expected: int = 1
-    clients: Answer = Answer.UNCLEAR
-
-    def having(self, *answers: Answer) -> set[str]:
-        """Return the servers that gave one of *answers*."""
-        return {name for name, each in self.answers.items() if each in answers}
-
-    @property
-    def size(self) -> int:
-        """The number of servers, including those that are expected but not listed."""
-        return max(self.expected, len(self.answers))
-
-    @property
-    def gone(self) -> set[str]:
-        """The servers that do not answer."""
-        return self.having(Answer.REFUSED, Answer.SILENT)
-
-    def has_quorum_without(self, servers: set[str]) -> bool:
-        """Return whether the other servers are a majority."""
-        return self.size - len(servers) > self.expected // 2
-
-    @property
-    def is_leaderless(self) -> bool | None:
-        """Whether the region has no leader, or None if the answers are inconclusive."""
-        answers = {*self.answers.values(), self.clients}
-        if Answer.LEADER in answers:
-            return False
-        if Answer.NO_LEADER in answers or not self.has_quorum_without(self.having(Answer.REFUSED)):
-            return True
-        return None
+    raft_id: str = ""
+    address: str = ""
 
 
 class Servers:
-    """The judge of a region's servers. *tally* and *tolerated* come from the last evaluation."""
+    """The judge of a region's servers. *quorum* comes from the last evaluation."""
 
     def __init__(self, ledger: Ledger, known: Mapping[str, KnownServer] | None = None, term: int = 0) -> None:
         self.known = dict(known or {})
-        self.tally = Tally()
-        self.tolerated: int | None = None
+        self.quorum = Quorum()
         self.term = term
         """The Raft term of the last leader; 0 before one was seen."""
         self._ledger = ledger
@@ -140,10 +95,16 @@ class Servers:
         self._stuck: set[str] = set()
         self._empty: set[str] = set()
         self._restarted_at = -math.inf
+        self._views: dict[str, OwnView] = {}
+        self._pilot: Autopilot | None = None
+        self._contacts: dict[tuple[str, str], float] = {}
+        """When each follower's present `LastContact` was first read."""
+        self._unheard: dict[str, float] = {}
 
     def viewed(self, name: str, own: OwnView) -> None:
         """Record a server's Raft state. With a full disk it stops applying entries, yet autopilot reports it healthy."""
-        self.known[name] = KnownServer(own.member, own.datacenter)
+        self.known[name] = KnownServer(own.member, own.datacenter, raft_id=own.raft_id, address=own.address)
+        self._views[name] = own
         (self._empty.discard if own.term else self._empty.add)(name)
         if own.leads:
             # The term of a rebuilt cluster is lower, and a deposed leader can keep reporting its old term.
@@ -154,21 +115,58 @@ class Servers:
 
     def judge(self, evidence: Evidence, now: float) -> None:
         """Evaluate the server alerts from the latest answers."""
-        self._answered_at |= dict.fromkeys(Tally(evidence.servers).having(Answer.LEADER, Answer.NO_LEADER), now)
+        self._answered_at |= {name: now for name, each in evidence.servers.items() if each in RUNNING}
         self._voters = evidence.voters or self._voters
         self.known = {name: each for name, each in self.known.items() if name in evidence.servers}
-        # An address that has never answered may be wrong, and then its refusal says nothing about the server.
-        answers = {
-            name: Answer.SILENT if each is Answer.REFUSED and name not in self._answered_at else each
-            for name, each in evidence.servers.items()
-        }
-        self.tally = Tally(answers, max(evidence.expected or len(answers), self._voters), evidence.clients)
-        self.tolerated = self._tolerated(evidence) if self.tally.having(Answer.LEADER) else None
+        self._views = {name: each for name, each in self._views.items() if name in evidence.servers}
+        self._note_contacts(evidence.autopilot, now)
+        self.quorum = quorum_of(
+            (self._server(name, evidence) for name in evidence.servers),
+            expected=max(evidence.expected or len(evidence.servers), self._voters),
+            voters=evidence.voters,
+            peers=() if Answer.LEADER in evidence.servers.values() else self.quorum.peers,
+            clients=evidence.clients,
+            autopilot=evidence.autopilot,
+        )
         self._started_at = min(self._started_at, now)
         found = {**self._two_leaders(evidence), **self._warnings(evidence, now)}
         if now - self._started_at < STARTING_SECONDS:
             found = {alert: said and [e for e in said if isinstance(e, Finding)] for alert, said in found.items()}
         self._ledger.judge({**self._leader(), **found}, now)
+
+    @property
+    def tolerated(self) -> int | None:
+        """How many more servers may fail; None without a leader."""
+        return self.quorum.tolerated
+
+    def seen(self) -> dict[str, texts.Seen]:
+        """Return what this process last saw of each server."""
+        indexes = {name: own.last_index for name, own in self._views.items()}
+        return {
+            name: texts.Seen(self._answered_at.get(name, 0.0), indexes.get(name, 0)) for name in self.quorum.servers
+        }
+
+    def _server(self, name: str, evidence: Evidence) -> Server:
+        known, answer = self.known.get(name) or KnownServer("", ""), evidence.servers[name]
+        return Server(
+            name,
+            # An address that has never answered may be wrong, and then its refusal says nothing about the server.
+            Answer.SILENT if answer is Answer.REFUSED and name not in self._answered_at else answer,
+            None if name in evidence.unviewed else self._views.get(name),
+            known.member,
+            known.raft_id,
+            known.address,
+            is_behind=name in self._stuck,
+            is_unheard=answer in GONE and known.member in self._unheard,
+        )
+
+    def _note_contacts(self, pilot: Autopilot | None, now: float) -> None:
+        """Find the followers whose `LastContact` stands still. That tells a server that hangs from a firewall here."""
+        if pilot is None or pilot is self._pilot:
+            return
+        self._pilot = pilot
+        self._contacts = {each: self._contacts.get(each, now) for each in pilot.contacts.items() if each[1]}
+        self._unheard = {name: since for (name, _), since in self._contacts.items() if now - since >= _UNHEARD_SECONDS}
 
     def dark_zones(self) -> dict[str, list[str]]:
         """Return the datacenters in which no server answers, each with its servers."""
@@ -176,7 +174,7 @@ class Servers:
         for name, known in self.known.items():
             if not known.has_left:
                 zones.setdefault(known.zone, []).append(name)
-        dark = self.tally.gone | self.tally.having(Answer.UNCLEAR)
+        dark = self.quorum.gone | self.quorum.having(Answer.UNCLEAR)
         return {zone: names for zone, names in zones.items() if dark.issuperset(names)}
 
     def _leader(self) -> Findings:
@@ -185,77 +183,83 @@ class Servers:
         Both count from the loss of the leader and resolve when there is a leader again. Only one opens, so an outage
         pages once.
         """
-        tally, ledger = self.tally, self._ledger
-        if tally.is_leaderless is None:
-            is_alive = tally.having(Answer.DENIED) and tally.has_quorum_without(tally.gone)
+        quorum, ledger = self.quorum, self._ledger
+        if quorum.is_leaderless is None:
+            is_alive = quorum.having(Answer.DENIED) and quorum.has_quorum_without(quorum.gone)
             return {alerts.QUORUM_LOST: [] if is_alive else None, alerts.NO_LEADER: None}
-        if not tally.is_leaderless:
+        if not quorum.is_leaderless:
             self._has_seen_leader = True
             return {alerts.QUORUM_LOST: [Clear()], alerts.NO_LEADER: [Clear()]}
-        if self._has_seen_leader and tally.expected > _SMALL:
-            lost = FAILOVER_SECONDS if tally.has_quorum_without(tally.having(Answer.REFUSED)) else REFUSED_SECONDS
+        if self._has_seen_leader and quorum.expected > _SMALL:
+            lost = FAILOVER_SECONDS if quorum.has_quorum_without(quorum.having(Answer.REFUSED)) else REFUSED_SECONDS
             leaderless = ledger.thresholds.number(alerts.NO_LEADER, "contact")
         else:
             lost = SMALL_SECONDS if self._has_seen_leader else FORMING_SECONDS
             leaderless = lost - alerts.NO_LEADER.hold_seconds
         waits = {alerts.QUORUM_LOST: lost, alerts.NO_LEADER: leaderless}
-        is_lost = not tally.has_quorum_without(tally.gone) and ledger.thresholds.is_enabled(alerts.QUORUM_LOST)
+        is_lost = not quorum.has_quorum_without(quorum.gone) and ledger.thresholds.is_enabled(alerts.QUORUM_LOST)
         chosen = next(filter(ledger.notified, waits), alerts.QUORUM_LOST if is_lost else alerts.NO_LEADER)
-        cause = f"Servers that do not answer: {listed(tally.gone)}." if tally.gone else "The servers are running."
-        return {each: [Finding((), cause, wait_seconds=wait, may_open=each is chosen)] for each, wait in waits.items()}
+        cause, title = (
+            texts.outage(quorum, self.seen()),
+            texts.outage_title(quorum, is_lost=chosen is alerts.QUORUM_LOST),
+        )
+        return {
+            each: [Finding((), cause, title, wait_seconds=wait, may_open=each is chosen)]
+            for each, wait in waits.items()
+        }
 
     def _two_leaders(self, evidence: Evidence) -> Findings:
         if len(evidence.leaders) > 1:
             cause = f"Servers that act as leader: {listed(evidence.leaders)}."
-            return {alerts.TWO_LEADERS: [Finding((), cause, age_seconds=_VIEW_SECONDS)]}
-        if not evidence.leaders or len(evidence.servers) < self.tally.expected:
+            title = f"Two leaders: {listed(evidence.leaders)}"
+            return {alerts.TWO_LEADERS: [Finding((), cause, title, age_seconds=_VIEW_SECONDS)]}
+        if not evidence.leaders or len(evidence.servers) < self.quorum.expected:
             return {alerts.TWO_LEADERS: None}
         # An unresponsive server may still act as leader.
-        is_hidden = self.tally.having(Answer.SILENT, Answer.DENIED, Answer.UNCLEAR) | set(evidence.unviewed)
-        return {alerts.TWO_LEADERS: [] if is_hidden - self.tally.having(Answer.REFUSED) else [Clear()]}
-
-    def _tolerated(self, evidence: Evidence) -> int:
-        """Return how many more servers may fail. A refused connection overrides autopilot, which lags by up to 66 s."""
-        tally, pilot = self.tally, evidence.autopilot
-        quorum = (evidence.voters or tally.expected) // 2 + 1
-        failed = tally.having(Answer.NO_LEADER, Answer.REFUSED) | (self._stuck & tally.having(Answer.LEADER))
-        if pilot is None or pilot.voters_healthy is None:
-            return max(0, tally.size - len(failed | tally.gone) - quorum)
-        members = {name for name, _, _ in pilot.members}
-        # Ignore failed servers that Raft has removed. Autopilot counts their replacements instead, even unlisted ones.
-        failed -= {name for name, each in self.known.items() if members and each.member not in members}
-        return max(0, min(tally.size - len(failed) - quorum, pilot.voters_healthy - quorum, pilot.failure_tolerance))
+        is_hidden = self.quorum.having(Answer.SILENT, Answer.DENIED, Answer.UNCLEAR) | set(evidence.unviewed)
+        return {alerts.TWO_LEADERS: [] if is_hidden - self.quorum.having(Answer.REFUSED) else [Clear()]}
 
     def _warnings(self, evidence: Evidence, now: float) -> Findings:
-        tally, pilot, voters = self.tally, evidence.autopilot, evidence.voters
+        quorum, pilot, voters = self.quorum, evidence.autopilot, evidence.voters
         if self.tolerated is None:
             # The page already covers these servers. A warning opened during the page could be sent after the page
             # resolves.
-            is_unknown = tally.is_leaderless is None and not tally.having(Answer.DENIED)
+            is_unknown = quorum.is_leaderless is None and not quorum.having(Answer.DENIED)
             return {alert: None if is_unknown else [] for alert in _WARNINGS}
-        # Autopilot may report a server as healthy although the server does not respond to our probes. Either the server
-        # hangs, or only this process cannot reach it.
-        is_disputed = pilot is not None and (pilot.voters_healthy or 0) > tally.size - len(tally.gone)
-        disputed = tally.having(Answer.SILENT) if is_disputed else set()
-        cause = f"{self._troubles(pilot)}Failures tolerated: {self.tolerated}."
-        is_short = not tally.gone and self.tolerated < (tally.expected - 1) // 2
-        is_unhealthy = tally.expected > 1 and (is_short or (pilot is not None and not pilot.healthy))
-        is_shrunk = tally.expected > _SMALL and voters // 2 < tally.expected // 2
-        shrunk = [Finding((), f"Raft has {voters} of {tally.expected} voters. {cause}") if is_shrunk else Clear()]
-        unhealthy = [Finding((), cause, basis=self._basis(evidence))]
+        # A server may be healthy although it does not respond to our probes: only this process may be cut off from it.
+        is_disputed = pilot is not None and (pilot.voters_healthy or 0) > quorum.size - len(quorum.gone)
+        disputed = {
+            name for name in quorum.having(Answer.SILENT) if is_disputed and not quorum.servers[name].is_unheard
+        }
+        troubles = "".join(f"Server {name} {trouble}. " for name, trouble in self._troubles(pilot).items())
+        cause = f"{troubles}Failures tolerated: {self.tolerated}."
+        is_short = not quorum.gone and self.tolerated < (quorum.expected - 1) // 2
+        is_unhealthy = quorum.expected > 1 and (is_short or (pilot is not None and not pilot.healthy))
+        is_shrunk = voters and quorum.expected > _SMALL and voters // 2 < quorum.expected // 2
+        share = f"{voters} of {quorum.expected} voters"
+        shrunk = [
+            Finding((), f"Raft has {share}. {cause}", f"Cluster shrunk: {share} are left") if is_shrunk else Clear()
+        ]
+        unhealthy = [Finding((), cause, self._title("Cluster unhealthy", pilot), basis=self._basis(evidence))]
+        at_risk = None if disputed and self.tolerated else self._at_risk(evidence, cause, now)
+        if at_risk is None:
+            self._ledger.restart_wait(alerts.AT_RISK)
+        # Removing dead servers ends the risk, but the "resolved" must not be the last word about them.
+        if self.tolerated and is_shrunk and self._ledger.thresholds.is_enabled(alerts.SHRUNK):
+            at_risk = at_risk if self._ledger.open(alerts.SHRUNK) else []
         is_whole = pilot is not None and pilot.voters_healthy is not None
         cleared = self._cleared(alerts.SERVER_UNHEALTHY, evidence) if is_whole else []
         return {
-            alerts.AT_RISK: None if disputed and self.tolerated else self._at_risk(evidence, cause, now),
+            alerts.AT_RISK: at_risk,
             alerts.SHRUNK: shrunk if voters else None,
-            alerts.SERVER_DOWN: self._down(pilot, disputed, now) if len(tally.answers) >= tally.expected else None,
+            alerts.SERVER_DOWN: self._down(disputed, now) if len(quorum.answers) >= quorum.expected else None,
             alerts.SERVER_UNHEALTHY: unhealthy if is_unhealthy else None if pilot is None else cleared,
         }
 
     def _basis(self, evidence: Evidence) -> Basis:
         """Return the sources that show a fault which the leader probes do not show."""
-        is_unexplained = not self.tally.having(Answer.NO_LEADER, Answer.REFUSED, Answer.SILENT) and not self._stuck
-        is_stuck = bool(self._stuck & self.tally.answers.keys())
+        is_unexplained = not self.quorum.having(Answer.NO_LEADER, Answer.REFUSED, Answer.SILENT) and not self._stuck
+        is_stuck = bool(self._stuck & self.quorum.answers.keys())
         return Basis((_AUTOPILOT,) * (is_unexplained and evidence.autopilot is not None) + (_RAFT,) * is_stuck)
 
     def _cleared(self, alert: Alert, evidence: Evidence) -> list[Judgement]:
@@ -263,55 +267,75 @@ class Servers:
         record, pilot = self._ledger.open(alert).get(()), evidence.autopilot
         needed, has_pilot = record.basis.names if record else (), pilot is not None and pilot.voters_healthy is not None
         is_unread = (_AUTOPILOT in needed and not has_pilot) or (
-            _RAFT in needed and self.tally.having(Answer.LEADER).intersection(evidence.unviewed)
+            _RAFT in needed and self.quorum.having(Answer.LEADER).intersection(evidence.unviewed)
         )
-        return [] if is_unread or (self.tally.having(Answer.UNCLEAR) and not has_pilot) else [Clear()]
+        return [] if is_unread or (self.quorum.having(Answer.UNCLEAR) and not has_pilot) else [Clear()]
 
     def _at_risk(self, evidence: Evidence, cause: str, now: float) -> list[Judgement]:
-        gone = self.tally.gone
+        gone = self.quorum.gone
         if gone and gone.isdisjoint(self._last_gone):
             self._ledger.restart_wait(alerts.AT_RISK)  # A rolling restart has reached the next server.
         self._last_gone = gone or self._last_gone
-        if self.tally.having(Answer.REFUSED) or self._empty & self.tally.answers.keys():
+        if self.quorum.having(Answer.REFUSED) or self._empty & self.quorum.answers.keys():
             self._restarted_at = now
-        if self.tolerated or self.tally.expected <= _SMALL:
+        if self.tolerated or self.quorum.expected <= _SMALL:
             return self._cleared(alerts.AT_RISK, evidence)
-        # A large region tolerates a failure again when autopilot has removed its dead servers.
-        is_large = (evidence.voters or self.tally.expected) > _SMALL + 1
-        removal = self._ledger.thresholds.number(alerts.AT_RISK, "removal") if is_large else 0.0
+        is_large = (evidence.voters or self.quorum.expected) > _SMALL + 1
         is_joining = not gone and now - self._restarted_at < alerts.AT_RISK.hold_seconds + JOINING_SECONDS
-        return [
-            Finding((), cause, wait_seconds=JOINING_SECONDS if is_joining else removal, basis=self._basis(evidence))
-        ]
+        wait = JOINING_SECONDS if is_joining else -_HEAD_START_SECONDS * is_large
+        title, age = self._title("Quorum at risk", evidence.autopilot), self._silent_seconds(now)
+        return [Finding((), cause, title, age_seconds=age, wait_seconds=wait, basis=self._basis(evidence))]
 
-    def _down(self, pilot: Autopilot | None, disputed: set[str], now: float) -> list[Judgement]:
-        members = {name for name, _, _ in pilot.members} if pilot else set()
-        for name in self.tally.gone & self.known.keys() & self._answered_at.keys():
-            if members and self.known[name].member not in members and now - self._answered_at[name] < LEFT_SECONDS:
+    def _silent_seconds(self, now: float) -> float:
+        """Return for how long the missing servers have hung. It takes three reads of autopilot to confirm that."""
+        starts = (
+            max(self._answered_at.get(name, now), self._unheard[each.member] - 2 * _VIEW_SECONDS)
+            if each.is_unheard and each.answer is Answer.SILENT
+            else now
+            for name, each in self.quorum.servers.items()
+            if each.answer in GONE and not each.is_removed
+        )
+        is_explained = not self.quorum.having(Answer.NO_LEADER) and not self._stuck
+        return now - max(starts, default=now) if is_explained else 0.0
+
+    def _down(self, disputed: set[str], now: float) -> list[Judgement]:
+        for name in self.quorum.gone & self.known.keys() & self._answered_at.keys():
+            if self.quorum.servers[name].is_removed and now - self._answered_at[name] < LEFT_SECONDS:
                 self.known[name] = replace(self.known[name], has_left=True)
-        down, zones = self.tally.gone - disputed, {name: each.zone for name, each in self.known.items()}
-        ends = dict.fromkeys(self.tally.having(Answer.LEADER, Answer.NO_LEADER, Answer.DENIED), Ending.RECOVERED)
+        down, zones = self.quorum.gone - disputed, {name: each.zone for name, each in self.known.items()}
+        ends = dict.fromkeys(self.quorum.having(*RUNNING, Answer.DENIED, Answer.MOVED), Ending.RECOVERED)
         ends |= {name: Ending.REMOVED for name, each in self.known.items() if each.has_left}
         ends |= {
-            name: Ending.REMOVED for (name,) in self._ledger.open(alerts.SERVER_DOWN) if name not in self.tally.answers
+            name: Ending.REMOVED for (name,) in self._ledger.open(alerts.SERVER_DOWN) if name not in self.quorum.answers
         }
+        seen = self.seen()
         found = [
             Finding(
                 (name,),
-                f"The server {self.tally.answers[name].value}.",
+                f"The server {texts.state(self.quorum.servers[name], seen[name])}.",
+                f"Server {name} is down",
                 may_open=name in down,
                 zone=zones.get(name, ""),
             )
-            for name in self.tally.gone | self.tally.having(Answer.UNCLEAR)
+            for name in self.quorum.gone | self.quorum.having(Answer.UNCLEAR)
             if name not in self.known or not self.known[name].has_left
         ]
         return [*(Clear((name,), ending) for name, ending in ends.items()), *found]
 
-    def _troubles(self, pilot: Autopilot | None) -> str:
-        """Return a sentence for each server that is in trouble."""
-        found = dict.fromkeys(self._stuck & self.tally.answers.keys(), "applies no new log entries")
-        found |= dict.fromkeys(self.tally.gone, Answer.SILENT.value)
-        found |= dict.fromkeys(self.tally.having(Answer.NO_LEADER), Answer.NO_LEADER.value)
+    def _troubles(self, pilot: Autopilot | None) -> dict[str, str]:
+        """Return what is wrong with each server that is in trouble."""
+        quorum = self.quorum
+        found = dict.fromkeys(self._stuck & quorum.servers.keys(), "applies no new log entries")
+        found |= {name: quorum.answers[name].value for name in quorum.having(*GONE, Answer.NO_LEADER)}
         if not found and pilot is not None:
             found = {name: _STATES[state] for name, _, state in pilot.members if state in _STATES}
-        return "".join(f"Server {name} {trouble}. " for name, trouble in sorted(found.items()))
+        return dict(sorted(found.items()))
+
+    def _title(self, start: str, pilot: Autopilot | None) -> str:
+        """Return *start* with the servers that are in trouble."""
+        if gone := self.quorum.gone:
+            return f"{start}: {texts.down(gone, self.quorum.size)}"
+        troubles = self._troubles(pilot)
+        if len(troubles) == 1:
+            return f"{start}: server {' '.join(*troubles.items())}"
+        return f"{start}: servers {listed(troubles)} are unhealthy" if troubles else start

@@ -40,6 +40,7 @@ GONE = frozenset({"down", "disconnected"})
 _COUNTED = Annotated[int, msgspec.Meta(ge=0)]
 _DURATION = re.compile(r"(?:\d+(?:\.\d+)?(?:h|ms|m|s|us|µs|μs|ns))+\Z")
 _DURATION_PART = re.compile(r"(\d+(?:\.\d+)?)(h|ms|m|s|us|µs|μs|ns)")
+_RAFT_PEER = re.compile(r"\{Suffrage:(\w+) ID:(\S{1,255}) Address:([^\s}]{1,300})\}")
 _UNIT_SECONDS = {"h": 3600.0, "m": 60.0, "s": 1.0, "ms": 1e-3, "us": 1e-6, "µs": 1e-6, "μs": 1e-6, "ns": 1e-9}
 
 T = TypeVar("T")
@@ -51,6 +52,14 @@ class BodyError(ValueError):
 
 class NotAServer(BodyError):
     """The responding agent is a client, so it has no server state."""
+
+
+class RaftPeer(NamedTuple):
+    """A server in the Raft configuration. *address* is its RPC address."""
+
+    raft_id: str
+    address: str
+    is_voter: bool = True
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,6 +84,10 @@ class OwnView:
     expect: int
     version: str
     datacenter: str = ""
+    raft_id: str = ""
+    address: str = ""
+    """The RPC address that it advertises."""
+    peers: tuple[RaftPeer, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,6 +103,8 @@ class Autopilot:
     voters_healthy: int | None
     members: frozenset[tuple[str, str, str]] = frozenset()
     """Name, Raft ID and state of each server."""
+    contacts: Mapping[str, str] = field(default_factory=dict)
+    """`LastContact` of each follower, by name. Nomad repeats the last value while it cannot reach the follower."""
 
 
 class Client(NamedTuple):
@@ -176,6 +191,12 @@ def own_view(body: Any) -> OwnView:
         expect=found.member.expect,
         version=found.member.tag("build")[:VERSION_LETTERS_MAX],
         datacenter=found.member.tag("dc")[:NAME_LETTERS_MAX],
+        raft_id=found.member.raft_id,
+        address=found.member.rpc_address,
+        peers=tuple(
+            RaftPeer(raft_id, address, suffrage == "Voter")
+            for suffrage, raft_id, address in _RAFT_PEER.findall(raft.latest_configuration)[:TROUBLES_MAX]
+        ),
     )
 
 
@@ -192,6 +213,7 @@ def autopilot(body: Any) -> Autopilot:
             (server.Name[:NAME_LETTERS_MAX], server.ID[:NAME_LETTERS_MAX], server.state)
             for server in servers[:TROUBLES_MAX]
         ),
+        contacts={each.Name: str(each.LastContact) for each in servers[:TROUBLES_MAX] if not each.Leader},
     )
 
 
@@ -385,6 +407,17 @@ class Member(msgspec.Struct, frozen=True):
     def agent(self) -> str:
         """The name of its agent. Gossip appends the region."""
         return self.Name.removesuffix(f".{self.tag('region')}")
+
+    @property
+    def rpc_address(self) -> str:
+        """The address at which other servers call it."""
+        host = self.tag("rpc_addr") or self.Addr
+        return f"[{host}]:{self.tag('port')}" if ":" in host else f"{host}:{self.tag('port')}"
+
+    @property
+    def raft_id(self) -> str:
+        """Its ID in Raft. Before version 3 of the protocol, that is its address."""
+        return self.rpc_address if self.tag("raft_vsn") in {"1", "2"} else self.tag("id")
 
     @property
     def vote(self) -> str:

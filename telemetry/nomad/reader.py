@@ -123,11 +123,11 @@ class Reader:
         return gossip.result(), nodes.result(), health
 
 
-def read(session: NomadApi, path: str, kind: type[T], params: Params | None = None) -> T:
+def read(session: NomadApi, path: str, kind: type[T], params: Params | None = None, *, stale: bool = True) -> T:
     """Return the body at *path* of one agent as a *kind*. Raises ApiFailure."""
     # Autopilot reports an unhealthy cluster with status 429.
     accept = (HTTPStatus.TOO_MANY_REQUESTS,) if path == _HEALTH else ()
-    body = session.get(path, params, stale=True, accept=accept, decode=bytes).value or b"null"
+    body = session.get(path, params, stale=stale, accept=accept, decode=bytes).value or b"null"
     # Go writes an empty list as null.
     is_empty = get_origin(kind) is list and body.strip() == b"null"
     with _STUDYING:

@@ -7,6 +7,8 @@ from enum import Enum
 from typing import Self
 
 _NAMESPACES = 'namespace "*" { policy = "read" }'
+ANY_NAMESPACE = "outrider-any-namespace"
+"""A name that nobody uses: only a token for all namespaces may list it."""
 
 
 class Source(Enum):

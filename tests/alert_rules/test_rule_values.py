@@ -144,19 +144,10 @@ def test_each_region_has_its_own_expected_size():
     assert [("eu", "vector(3)"), ("us", "vector(5)")] == [(rule["labels"]["region"], rule["expr"]) for rule in sizes]
 
 
-_TOO_SLOW = pytest.mark.xfail(strict=True, reason="`serve` waits until autopilot notices a frozen server")
-
-
 @pytest.mark.parametrize("servers", [3, 5])
-@pytest.mark.parametrize(
-    ("alerts", "has_serve"),
-    [
-        (BY_NAME.keys() | PROMISES.keys(), False),
-        (BY_NAME.keys() - {"NomadQuorumAtRisk"}, True),
-        pytest.param({"NomadQuorumAtRisk"}, True, marks=_TOO_SLOW),
-    ],
-)
-def test_the_default_settings_keep_the_promised_times(alerts, has_serve, servers):
+@pytest.mark.parametrize("has_serve", [False, True])
+def test_the_default_settings_keep_the_promised_times(has_serve, servers):
+    alerts = BY_NAME.keys() | PROMISES.keys()
     settings = replace(SHIPPED, regions=(ExpectedRegion(name="global", expected_servers=servers),), has_serve=has_serve)
     computed = {name: computed_seconds(rule_set(settings).alert(name), settings.times) for name in alerts}
 

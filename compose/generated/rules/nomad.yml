@@ -444,12 +444,13 @@ groups:
     labels:
       severity: critical
     annotations:
+      title: '{{ with reReplaceAll "(?s) / .*" "" (index $labels "__name__") }}{{ . }}{{ else }}Quorum lost{{ end }}'
       summary: Nomad cluster {{ $labels.cluster }} has lost its quorum in region {{ $labels.region }}.
-      description: Start the servers that are down, or restore the network to them. {{ with reReplaceAll "(?s)^.*? / |\t.*"
-        "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]"
-        "?" }}{{ else }}{{ . }}{{ end }}{{ else }}Most servers do not answer Prometheus. Either the region is down, or the
-        monitoring is cut off from it.{{ end }} Running tasks keep running. Until a majority of servers is back, Nomad cannot
-        schedule work, replace lost clients or accept changes. `outrider why` shows an overview of the cluster's problems.
+      description: Start the servers that are down, or restore the network to them. If they cannot come back, run `outrider
+        recovery-plan --lost NAME`. {{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$"
+        "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ else }}Most servers
+        do not answer Prometheus. Either the region is down, or the monitoring is cut off from it.{{ end }} Running tasks
+        keep running. Until a majority of servers is back, Nomad cannot schedule work, replace lost clients or accept changes.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadQuorumLost&cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadQuorumLost.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
@@ -495,6 +496,7 @@ groups:
     labels:
       severity: critical
     annotations:
+      title: '{{ with reReplaceAll "(?s) / .*" "" (index $labels "__name__") }}{{ . }}{{ else }}No leader{{ end }}'
       summary: Nomad cluster {{ $labels.cluster }} has no leader in region {{ $labels.region }}.
       description: Check the servers' disks and the network between the servers. The region has had no leader for longer than
         a normal failover takes. {{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$"
@@ -541,6 +543,7 @@ groups:
     labels:
       severity: critical
     annotations:
+      title: '{{ with reReplaceAll "(?s) / .*" "" (index $labels "__name__") }}{{ . }}{{ else }}Two leaders{{ end }}'
       summary: Nomad cluster {{ $labels.cluster }} has two leaders in region {{ $labels.region }}.
       description: Run `nomad operator raft list-peers` on each server, and compare the output. {{ with reReplaceAll "(?s)^.*?
         / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll
@@ -1608,6 +1611,7 @@ groups:
     labels:
       severity: warning
     annotations:
+      title: '{{ with reReplaceAll "(?s) / .*" "" (index $labels "__name__") }}{{ . }}{{ else }}Quorum at risk{{ end }}'
       summary: Nomad cluster {{ $labels.cluster }} cannot lose another server in region {{ $labels.region }}.
       description: Bring the missing server back. If you removed the server on purpose, lower `expected_servers` instead.
         {{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^
@@ -1655,6 +1659,7 @@ groups:
     labels:
       severity: warning
     annotations:
+      title: '{{ with reReplaceAll "(?s) / .*" "" (index $labels "__name__") }}{{ . }}{{ else }}Cluster shrunk{{ end }}'
       summary: Nomad cluster {{ $labels.cluster }} has fewer servers than expected in region {{ $labels.region }}.
       description: Bring the dead servers back. If you shut them down on purpose, lower `expected_servers` instead. {{ with
         reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]"
@@ -1702,6 +1707,7 @@ groups:
     labels:
       severity: warning
     annotations:
+      title: '{{ with reReplaceAll "(?s) / .*" "" (index $labels "__name__") }}{{ . }}{{ else }}Cluster unhealthy{{ end }}'
       summary: A Nomad server is unhealthy or is not a voter (cluster {{ $labels.cluster }}, region {{ $labels.region }}).
       description: Run `nomad operator api /v1/operator/autopilot/health` to find the server. {{ with reReplaceAll "(?s)^.*?
         / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll
@@ -1971,6 +1977,8 @@ groups:
       severity: warning
       role: server
     annotations:
+      title: '{{ with reReplaceAll "(?s) / .*" "" (index $labels "__name__") }}{{ . }}{{ else }}Server {{ $labels.instance
+        }} is down{{ end }}'
       summary: Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} is down.
       description: Bring this server back before another one fails. {{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels
         "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else
@@ -2341,6 +2349,8 @@ groups:
     labels:
       severity: critical
     annotations:
+      title: '{{ with reReplaceAll "(?s) / .*" "" (index $labels "__name__") }}{{ . }}{{ else }}Server {{ $labels.server }}
+        is missing a root key{{ end }}'
       summary: A root key is missing from the keyring of Nomad server {{ $labels.server }} (cluster {{ $labels.cluster }},
         region {{ $labels.region }}).
       description: Look for `keyring` in the server's log. If the keyring is protected by a KMS or Vault, check that the server

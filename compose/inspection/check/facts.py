@@ -18,6 +18,7 @@ from telemetry.apis.certificate import Validity
 from telemetry.apis.prometheus_api import Result
 from telemetry.catalogue.comparison import AgentState
 from telemetry.catalogue.metric import Role
+from telemetry.judging.quorum import Quorum
 from telemetry.nomad.bodies import Member, Node, typed
 from telemetry.scrape.duration import parse_duration
 from telemetry.shared.address import is_host_port
@@ -162,6 +163,7 @@ class RegionFacts:
     nodes: tuple[Mapping[str, Any], ...] = ()
     leader: str = ""
     errors: tuple[str, ...] = ()
+    quorum: Quorum = field(default_factory=Quorum)
 
     @cached_property
     def servers(self) -> list[Member]:

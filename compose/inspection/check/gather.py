@@ -27,6 +27,7 @@ from compose.inspection.check.facts import (
     ScrapeTarget,
 )
 from compose.inspection.check.needed import SeriesQueries
+from compose.inspection.servers.survey import survey
 from compose.settings.yaml_loader import YamlError, load_values
 from telemetry.apis.certificate import Validity
 from telemetry.apis.nomad_api import ApiFailure, ApiSettings, NomadApi, with_overrides
@@ -103,8 +104,11 @@ def with_disks(agent: AgentFacts, api: ApiSettings) -> AgentFacts:
     return agent
 
 
-def ask_region(name: str, address: str, api: ApiSettings) -> RegionFacts:
-    """Query the agent at *address* about its region *name*. A failed read leaves its field empty and adds an error."""
+def ask_region(name: str, address: str, api: ApiSettings, others: Sequence[str] = ()) -> RegionFacts:
+    """Query the agent at *address* about its region *name*. A failed read leaves its field empty and adds an error.
+
+    *others* are the URLs of the region's servers, as far as they are known.
+    """
     reader = Reader(replace(api, address=address))
     leader = reader.optional("leader", "", "/v1/status/leader", str) or ""
     gossip, nodes, health = reader.agents(with_health=bool(leader))
@@ -116,6 +120,7 @@ def ask_region(name: str, address: str, api: ApiSettings) -> RegionFacts:
         nodes=tuple(to_builtins(nodes or ())),
         leader=leader,
         errors=tuple(sorted(errors)),
+        quorum=survey(api, dict.fromkeys((address, *others), "")).quorum(health),
     )
 
 

@@ -8,6 +8,7 @@ from compose.inspection.check.check import Check, Seen, counted
 from compose.inspection.check.facts import AgentFacts, Facts, RegionFacts
 from telemetry.catalogue import outrider, raft
 from telemetry.catalogue.metric import Metric
+from telemetry.judging.quorum_texts import outage
 from telemetry.nomad.bodies import Health, typed, votes
 from telemetry.shared.finding import Weight
 from telemetry.shared.scraped import Scrape
@@ -125,9 +126,9 @@ def _autopilot(region: RegionFacts, _: Facts) -> Iterator[Seen]:
                 f"autopilot reports the server as unhealthy; its last contact with the leader was {contact} ago",
             )
     voters = len(health.Voters or ())
-    tolerance = health.FailureTolerance
+    tolerance = region.quorum.tolerated
     expected = voters - (voters // 2 + 1)
-    if voters > 2 and tolerance < expected:
+    if voters > 2 and tolerance is not None and tolerance < expected:
         yield Seen(
             Weight.ERROR,
             _named(region),
@@ -150,9 +151,8 @@ def _autopilot(region: RegionFacts, _: Facts) -> Iterator[Seen]:
 def _leader(region: RegionFacts, facts: Facts) -> Iterator[Seen]:
     leaders = [agent.name for agent in facts.servers_of(region.name) if agent.is_leader]
     if not region.leader and not leaders:
-        answering = sum(agent.answered for agent in facts.servers_of(region.name))
-        is_lost = region.name in facts.expected and answering <= facts.expected[region.name].servers // 2
-        remedy = "Read the runbook: `outrider runbook NomadQuorumLost`." * is_lost
+        is_lost = bool(region.quorum.gone and region.quorum.missing)
+        remedy = f"{outage(region.quorum, {})} Read the runbook: `outrider runbook NomadQuorumLost`." * is_lost
         yield Seen(Weight.ERROR, _named(region), "the region has no leader", remedy=remedy)
     if len(leaders) > 1:
         yield Seen(Weight.ERROR, _named(region), f"more than one server claims to be the leader: {', '.join(leaders)}")

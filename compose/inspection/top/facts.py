@@ -6,9 +6,10 @@ configuration. Source: responses of Nomad 2.0.5, both healthy and without a lead
 
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
+from telemetry.judging.quorum import GONE, Quorum
 from telemetry.nomad.bodies import Gossip, Health, Node, RaftConfiguration, go_seconds, typed
 
 ALIVE = "alive"
@@ -32,6 +33,8 @@ class Server:
     """Time since the leader's last contact with this server."""
     entries_behind: int | None = None
     """Log entries that this server has not acknowledged."""
+    trouble: str = ""
+    """How it fails to answer, such as "refuses connections". Gossip needs up to 66 s to notice that."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -72,7 +75,7 @@ class Facts:
     needed: int | None = None
     expected: int | None = None
     tolerance: int | None = None
-    """How many more server failures the region tolerates, according to the leader."""
+    """How many more server failures the region tolerates."""
     nodes: Nodes | None = None
     waiting: int | None = None
     """Evaluations that no scheduler has finished."""
@@ -85,11 +88,11 @@ class Facts:
 
     @property
     def alive(self) -> int | None:
-        """The number of voters alive in gossip, or of servers if the voters are unknown. None without gossip data."""
+        """The number of voters that are alive, or of servers if the voters are unknown. None without gossip data."""
         if all(server.status == UNKNOWN for server in self.servers):
             return None
         voters = [server for server in self.servers if server.is_voter] or list(self.servers)
-        return sum(server.status == ALIVE for server in voters)
+        return sum(server.status == ALIVE and not server.trouble for server in voters)
 
 
 @dataclass(slots=True)
@@ -120,8 +123,7 @@ def servers_of(bodies: Bodies, region: str, leader_address: str) -> tuple[Server
     found = {own: (each.Node or own, each.Address, UNKNOWN) for own, each in voters.items()}
     found |= {own: (each.Name or own, each.Address, each.SerfStatus or UNKNOWN) for own, each in health.items()}
     for member in (bodies.members or Gossip()).servers(region):
-        address = f"{member.tag('rpc_addr') or member.Addr}:{member.tag('port')}"
-        found[member.tag("id") or member.Name] = member.Name, address, member.Status
+        found[member.tag("id") or member.Name] = member.Name, member.rpc_address, member.Status
 
     def server(own: str, name: str, address: str, status: str) -> Server:
         reported, voter = health.get(own), voters.get(own) or health.get(own)
@@ -140,11 +142,19 @@ def servers_of(bodies: Bodies, region: str, leader_address: str) -> tuple[Server
     return tuple(sorted((server(own, *each) for own, each in found.items()), key=lambda each: each.name))
 
 
-def needed_of(bodies: Bodies) -> int | None:
-    """Return how many servers are a majority of the voters, None when the voters are not known."""
-    voters = sum(each.Voter for each in (bodies.raft and bodies.raft.Servers) or ())
-    voters = voters or len((bodies.autopilot and bodies.autopilot.Voters) or bodies.peers or ())
-    return voters // 2 + 1 if voters else None
+def with_answers(servers: Iterable[Server], quorum: Quorum) -> tuple[Server, ...]:
+    """Return *servers* with what the verdict knows from their own answers."""
+    judged = {each.member: each for each in quorum.servers.values()}
+
+    def completed(server: Server) -> Server:
+        if (own := judged.get(server.name)) is None:
+            return server
+        is_voter = own.raft_id in quorum.voters if quorum.voters else server.is_voter
+        return replace(
+            server, is_voter=is_voter, trouble=own.answer.value * (own.answer in GONE and server.status == ALIVE)
+        )
+
+    return tuple(map(completed, servers))
 
 
 def expected_of(bodies: Bodies, region: str) -> int | None:

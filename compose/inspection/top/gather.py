@@ -10,6 +10,7 @@ from alert_rules.choices.settings import RuleSettings
 from alert_rules.queries.dialect import INSTANCE
 from alert_rules.queries.matchers import quoted
 from compose.alertmanager.firing import AlertSources
+from compose.inspection.servers.survey import survey
 from compose.inspection.top.facts import (
     Alert,
     Bodies,
@@ -17,9 +18,9 @@ from compose.inspection.top.facts import (
     count_of,
     expected_of,
     leads_since,
-    needed_of,
     nodes_of,
     servers_of,
+    with_answers,
 )
 from telemetry.apis.nomad_api import ApiFailure, ApiSettings
 from telemetry.apis.prometheus_api import Prometheus, PrometheusFailure
@@ -63,14 +64,15 @@ def look(
     except ApiFailure:
         reasons = "; ".join(f"{address}: {reason_of(error)}" for address, error in reader.passed_over.items())
         raise NobodyAnswered(f"no agent answered: {reasons}; pass other agents with --address") from None
-    facts = _facts(reader, leader, clock.wall())
+    facts = _facts(reader, addresses, leader, clock.wall())
     return facts if prometheus is None else _with_prometheus(facts, AlertSources((), [prometheus], cluster, rules))
 
 
-def _facts(reader: Reader, leader: str, at: float) -> Facts:
+def _facts(reader: Reader, addresses: Sequence[str], leader: str, at: float) -> Facts:
     evaluations = partial(reader.optional, "evaluations", "read-job", "/v1/evaluations", list[dict[str, Any]])
     with ThreadPoolExecutor(thread_name_prefix="top") as threads:
         asked = threads.map(evaluations, ({"namespace": "*", "status": each} for each in (_PENDING, _BLOCKED)))
+        surveyed = threads.submit(survey, reader.api, dict.fromkeys(addresses, ""))
         agents = threads.submit(reader.agents, with_health=bool(leader))
         try:
             raft, peers = reader.get("/v1/operator/raft/configuration", RaftConfiguration), None
@@ -84,16 +86,17 @@ def _facts(reader: Reader, leader: str, at: float) -> Facts:
     waiting = None if pending is None or blocked is None else pending + blocked
     bodies = Bodies(gossip, raft, health, nodes, waiting, notes, peers)
     region = reader.api.region or (gossip or Gossip()).ServerRegion or "global"
-    servers = servers_of(bodies, region, leader)
+    quorum = surveyed.result().quorum(health)
+    servers = with_answers(servers_of(bodies, region, leader), quorum)
     return Facts(
         region=region,
         asked=reader.api.address,
         at=at,
         leader=next((server.name for server in servers if server.is_leader), leader),
         servers=servers,
-        needed=needed_of(bodies),
+        needed=quorum.needed if quorum.servers else None,
         expected=expected_of(bodies, region),
-        tolerance=health.FailureTolerance if health else None,
+        tolerance=quorum.tolerated,
         nodes=nodes_of(bodies),
         waiting=count_of(bodies, _PENDING),
         blocked=count_of(bodies, _BLOCKED),

@@ -185,8 +185,10 @@ def _state(server: Server, facts: Facts) -> Text:
 def _words(server: Server, facts: Facts) -> Iterator[Text]:
     if server.is_leader:
         yield Text("leader", style=_GOOD)
-    elif server.status == ALIVE:
+    elif server.status == ALIVE and not server.trouble:
         yield Text("follower" if facts.leader else "alive")
+    if server.trouble:
+        yield Text(server.trouble, style=_BAD)
     if server.status != ALIVE:
         yield Text(server.status, style=_CAUTION if server.status in {"leaving", "left"} else _BAD)
     if server.is_healthy is False:

@@ -1,6 +1,5 @@
 """An explanation, and its text for a terminal. Pure."""
 
-import shlex
 from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import UTC, datetime
@@ -74,14 +73,3 @@ def clock_time(at: float, now: float) -> str:
 def moment(at: float, now: float) -> str:
     """Return a time with its age: "12:03:11 UTC (4m 2s ago)"."""
     return f"{clock_time(at, now)} UTC ({span(now - at)} ago)"
-
-
-def command(*words: str) -> str:
-    """Return *words* as a command for bash or zsh. It runs as it is printed, whatever characters the words have."""
-    return " ".join(map(_quoted, words))
-
-
-def _quoted(word: str) -> str:
-    if word.isprintable():
-        return shlex.quote(word)
-    return "$'" + "".join(f"\\x{byte:02x}" for byte in word.encode(errors="replace")) + "'"

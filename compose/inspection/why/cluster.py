@@ -8,16 +8,20 @@ from dataclasses import dataclass, replace
 from alert_rules.alerts import BY_NAME
 from alert_rules.model.spec import OUTAGE
 from compose.alertmanager.firing import AlertSources, Firing
-from compose.inspection.why.answer import Answer, command, moment
+from compose.inspection.servers.survey import survey
+from compose.inspection.why.answer import Answer, moment
 from compose.inspection.why.gather import CannotExplain, Gatherer, cannot_read
 from compose.inspection.why.job import explain
 from telemetry.apis.nomad_api import ApiFailure
-from telemetry.exporting.polling.job_lists import ANY_NAMESPACE
 from telemetry.judging.incidents import CAUSE_SECONDS
+from telemetry.judging.quorum import GONE, Quorum
+from telemetry.judging.quorum_texts import Seen, outage, state
 from telemetry.nomad.bodies import Gossip, Node, node_counts
 from telemetry.nomad.diagnosis import Kind
 from telemetry.nomad.job_bodies import NANOSECONDS, JobStub
 from telemetry.nomad.reader import Reader
+from telemetry.nomad.source import ANY_NAMESPACE
+from telemetry.shared.terminal import command, printable
 
 JOBS_MAX = 4
 """The maximum number of jobs to explain."""
@@ -66,6 +70,9 @@ def explain_cluster(reader: Gatherer, sources: AlertSources, flags: Sequence[str
         asked = threads.submit(
             sources.read, region, reader.now(), lambda text: notes.append(f"Cannot read the alerts: {text}")
         )
+        surveyed = threads.submit(
+            survey, reader.nomad.api, {reader.nomad.api.address: ""} if leader is not None else {}
+        )
         members, nodes, stubs = _lists(reader.nomad, threads, notes) if leader is not None else (None, None, None)
         alerts = asked.result()
         if leader is None and alerts is None:
@@ -74,7 +81,7 @@ def explain_cluster(reader: Gatherer, sources: AlertSources, flags: Sequence[str
         keys = list(dict.fromkeys((*(each.job for each in ordered if each.job), *_suspects(stubs or []))))
         chosen = keys[:JOBS_MAX] if leader is not None else []
         jobs = dict(zip(chosen, threads.map(lambda key: _job(reader, key, place, notes), chosen), strict=True))
-    seen = [*_of_servers(leader, members, region, place), *_of_clients(nodes or [], place)]
+    seen = [*_of_servers(leader, surveyed.result().quorum(), place), *_of_clients(nodes or [], place)]
     problems = _ranked(ordered, seen, jobs, (*place, *flags))
     if len(keys) > len(chosen):
         notes.append(
@@ -147,14 +154,28 @@ def _job(reader: Gatherer, key: _Key, place: tuple[str, ...], notes: list[str]) 
         return None
 
 
-def _of_servers(leader: str | None, members: Gossip | None, region: str, place: tuple[str, ...]) -> Iterator[Problem]:
-    failed = [each.Name for each in (members or Gossip()).servers(region) if each.Status == "failed"]
-    gone = f"Failed servers: {_some(failed)}." if failed else ""
+def _of_servers(leader: str | None, quorum: Quorum, place: tuple[str, ...]) -> Iterator[Problem]:
+    # A server that Raft has removed is missed only while the region is smaller than it should be.
+    is_short = len(quorum.voters) < quorum.expected
+    down = [each for each in quorum.servers.values() if each.answer in GONE and (is_short or not each.is_removed)]
     if leader == "":
-        text = f"The servers have no leader, so Nomad cannot schedule work or accept changes. {gone}".strip()
-        yield Problem(kind="no leader", text=text, next=("outrider runbook NomadQuorumLost",))
-    elif failed:
-        yield Problem(kind="lost server", text=gone, next=(command("nomad", "server", "members", *place),))
+        text = f"The servers have no leader, so Nomad cannot schedule work or accept changes. {outage(quorum, {})}"
+        yield Problem(kind="no leader", text=text.strip(), next=outage_commands(quorum, place))
+    elif down:
+        text = " ".join(f"Server {each.name} {state(each, Seen())}." for each in down[:NAMES_MAX])
+        yield Problem(kind="lost server", text=text, next=(command("nomad", "server", "members", *place),))
+
+
+def outage_commands(quorum: Quorum, flags: Sequence[str] = ()) -> tuple[str, ...]:
+    """Return what to run in a region without a leader."""
+    if not (quorum.gone and quorum.missing):
+        return ("outrider runbook NomadNoLeader",)
+    down = sorted(name for name in quorum.gone if quorum.may_vote(quorum.servers[name]))
+    lost = (word for name in down for word in ("--lost", name))
+    return (
+        f"systemctl start nomad    # on {printable(', '.join(down))}",
+        f"{command('outrider', 'recovery-plan', *flags, *lost)}    # only if they cannot come back",
+    )
 
 
 def _of_clients(nodes: Sequence[Node], place: tuple[str, ...]) -> Iterator[Problem]:
@@ -204,12 +225,14 @@ def _ranked(
     silent = (key for key in troubled if all(key != each.job for each in alerts))
     others = sorted((of_job(key, troubled[key], troubled[key].since) for key in silent), key=lambda each: -each.since)
     leaderless = [each for each in seen if each.kind == "no leader"]
-    if firing and not any(each.is_critical and each.job is None for each in alerts):
-        return [*leaderless, *firing.values(), *seen[len(leaderless) :], *others]
+    if leaderless:
+        # The servers' own answers are newer than the alert's text.
+        since = min((firing.pop(name).since for name in OUTAGE if name in firing), default=0.0)
+        return [replace(leaderless[0], since=since), *firing.values(), *seen[1:], *others]
     if not firing and others and others[0].kind not in _OF_CLIENTS:
         # Rank this job above the lost clients. They did not cause its failure, and Nomad does not list when a client
         # was lost.
-        return [*leaderless, others[0], *seen[len(leaderless) :], *others[1:]]
+        return [others[0], *seen, *others[1:]]
     return [*firing.values(), *seen, *others]
 
 
@@ -225,10 +248,10 @@ def _answer(problems: list[Problem], region: str, now: float, *, is_whole: bool)
     older = [each for each in others if 0 < each.since < first.since - CAUSE_SECONDS]
     also = _lines([each for each in others if each not in older])
     details = first.answer or Answer(state="", is_well=False)
-    state = f"{name} {since}." if first.answer is None else f"{name} {since}. {details.state}"
+    text = f"{name} {since}." if first.answer is None else f"{name} {since}. {details.state}"
     return replace(
         details,
-        state=state,
+        state=text,
         kind=first.kind,
         cause=first.text,
         also=also,

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 
-from compose.inspection.why.answer import Answer, clock_time, command, moment, span
+from compose.inspection.why.answer import Answer, clock_time, moment, span
 from compose.inspection.why.changes import changes_of
 from compose.inspection.why.evidence import Evidence
 from compose.inspection.why.groups import GroupCase, GroupReport
@@ -14,6 +14,7 @@ from telemetry.jobs.owner import owner_of
 from telemetry.judging.records import duration
 from telemetry.nomad.diagnosis import Fault, Kind, faults_of, unplaced
 from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, Job, TaskGroup
+from telemetry.shared.terminal import command
 
 EVENTS_MAX = STDERR_LINES_MAX = 5
 CHANGES_MAX = 4

@@ -10,10 +10,11 @@ from http import HTTPStatus
 
 from compose.inspection.check.facts import AgentFacts
 from compose.install.configure.found import ConfigureError, FoundCluster, FoundRegion, Server
-from compose.install.configure.members import http_addresses, servers_among
+from compose.install.configure.members import servers_among
 from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, ApiUnreachable, NomadApi
 from telemetry.catalogue.metric import Role
 from telemetry.nomad.bodies import Gossip, Member, Node, NodeDetails, votes
+from telemetry.nomad.guessing import http_addresses
 from telemetry.nomad.reader import Reader
 from telemetry.nomad.refusals import READING_TOKEN, explained, is_refusal
 from telemetry.scrape.access import REGION, ROLE, Access

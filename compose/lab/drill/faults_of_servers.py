@@ -78,7 +78,7 @@ _THAWED_SECONDS = 60.0
 
 AT_RISK = one("NomadQuorumAtRisk")
 SHRUNK = one("NomadClusterShrunk", needs_seconds=_PRUNED_SECONDS)
-"""Autopilot shrinks five servers to three voters before NomadQuorumAtRisk can notify."""
+"""Autopilot shrinks five servers to three voters, which ends NomadQuorumAtRisk. The fall-back waits for that."""
 DOWN = one("NomadServerDown")
 UNHEALTHY = one("NomadServerUnhealthy")
 LOST = one("NomadQuorumLost")
@@ -150,13 +150,15 @@ KILLED = (
         name="kill-minority",
         what="Two followers of five servers are killed.",
         action=Kill(MINORITY),
-        arrives={5: (SHRUNK,)},
+        arrives={5: (temporary(AT_RISK), SHRUNK)},
+        arrives_without_serve={5: (SHRUNK,)},
     ),
     Fault(
         name="kill-minority-with-leader",
         what="The leader and a follower of five servers are killed.",
         action=Kill(MINORITY_WITH_LEADER),
-        arrives={5: (SHRUNK,)},
+        arrives={5: (temporary(AT_RISK), SHRUNK)},
+        arrives_without_serve={5: (SHRUNK,)},
     ),
     Fault(
         name="kill-majority",
@@ -227,7 +229,8 @@ PAUSED = (
         name="pause-minority",
         what="Two followers of five servers stop in their tracks.",
         action=Pause(MINORITY),
-        arrives={5: (SHRUNK,)},
+        arrives={5: (temporary(AT_RISK), SHRUNK)},
+        arrives_without_serve={5: (SHRUNK,)},
         side_effects=_STRANDED_CLIENTS,
     ),
     Fault(
@@ -257,7 +260,8 @@ CUT = (
         name="cut-minority",
         what="Two followers of five servers are cut from all other agents.",
         action=Isolate(MINORITY),
-        arrives={5: (SHRUNK,)},
+        arrives={5: (temporary(AT_RISK), SHRUNK)},
+        arrives_without_serve={5: (SHRUNK,)},
         side_effects=_STRANDED_CLIENTS,
     ),
     Fault(
@@ -341,7 +345,8 @@ GONE = (
         name="pruned-to-three",
         what="Two followers of five die, autopilot removes them, and a third one dies.",
         action=KillInTurn(MAJORITY, at_first=2, after_seconds=_PRUNED_SECONDS + 10.0),
-        arrives={5: (one("NomadQuorumAtRisk", needs_seconds=_PRUNED_SECONDS + 10.0), SHRUNK)},
+        arrives={5: (AT_RISK, SHRUNK)},
+        arrives_without_serve={5: (one("NomadQuorumAtRisk", needs_seconds=_PRUNED_SECONDS + 10.0), SHRUNK)},
     ),
     Fault(
         name="zone-lost",

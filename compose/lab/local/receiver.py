@@ -103,6 +103,7 @@ def _details(alert: Alert) -> list[str]:
         f"{name}={value}" for name, value in sorted(alert.labels.items()) if name not in {"alertname", "severity"}
     )
     rows = {
+        "title": alert.annotations.get("title", ""),
         "summary": alert.annotations.get("summary", ""),
         "description": alert.annotations.get("description", ""),
         "since": times,

@@ -1,7 +1,7 @@
 """What one visitor sees of one region."""
 
 import json
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from functools import cached_property
 from urllib.parse import quote, urlencode
 
@@ -9,6 +9,7 @@ from alert_rules.alerts import BY_NAME as SPECS
 from alert_rules.queries.series import judges_of, subject_of
 from alert_rules.texts.views import dashboard_address
 from compose.inspection.why.answer import Answer
+from compose.inspection.why.cluster import outage_commands
 from compose.inspection.why.gather import CannotExplain, Gatherer
 from compose.inspection.why.job import explain
 from compose.serve.chronicle import Incident, Submission
@@ -18,6 +19,7 @@ from compose.serve.service import Service
 from compose.serve.web.visitors import Rights
 from telemetry.judging.alerts import BY_NAME, JOB_DOWN
 from telemetry.judging.causes import counted
+from telemetry.judging.quorum_texts import Seen, need, state
 from telemetry.judging.records import Ending, Record
 from telemetry.shared.address import watcher
 
@@ -48,7 +50,7 @@ class RegionView:
         Without a leader, every visitor sees them, because Nomad may be unable to verify tokens. Nomad itself tells any
         caller that it has no leader.
         """
-        return self.status.tolerated is None or self.rights.reads_agents
+        return self.status.quorum.tolerated is None or self.rights.reads_agents
 
     @cached_property
     def incidents(self) -> list[Incident]:
@@ -78,7 +80,25 @@ class RegionView:
         first = incident.first
         if first.shared and len(incident.records) < self._sizes[first.incident]:
             return f"{counted(len(incident.records), 'alert')} of a larger incident"
+        if SPECS[first.alert].title and first.argument:
+            return first.argument
         return first.about.removesuffix(".") or " ".join((first.alert, *first.subject[:1]))
+
+    def servers(self) -> list[tuple[str, str]]:
+        """Return the name and the state of each server."""
+        servers, seen = self.status.quorum.servers, self.status.seen
+        return [(name, state(each, seen.get(name, Seen()))) for name, each in servers.items()]
+
+    @property
+    def need(self) -> str:
+        """Which servers must come back now; empty with a leader."""
+        return need(self.status.quorum) if self.status.quorum.is_leaderless else ""
+
+    def commands(self, incident: Incident | None, why: Answer | None) -> Sequence[str]:
+        """Return the next commands."""
+        if self.status.quorum.is_leaderless:
+            return outage_commands(self.status.quorum)
+        return (why.next if why and not (incident and not incident.first.job) else ()) or ("outrider why",)
 
     def tone(self, incident: Incident) -> str:
         """Return "resolved", "expired", "critical" or "warning"."""

@@ -34,8 +34,6 @@ PAGE_ITEMS = 500
 CATCH_UP_SECONDS = 2.0
 EXPLAINED_MAX = 200
 """Maximum number of unplaced jobs whose evaluations are read in one pass."""
-ANY_NAMESPACE = "outrider-any-namespace"
-"""A name that nobody uses: only a token for all namespaces may list it."""
 _ALL: dict[str, str | int] = {"namespace": "*"}
 _LISTS = ("/v1/jobs", "/v1/allocations", "/v1/deployments")
 

@@ -11,7 +11,7 @@ from functools import partial
 
 from telemetry.apis.nomad_api import ApiError, ApiUnreachable, NomadApi
 from telemetry.exporting.polling.event_stream import LINES_MAX, SILENCE_SECONDS, TOPICS, Stream
-from telemetry.exporting.polling.job_lists import ANY_NAMESPACE, PAGE_ITEMS, JobLists, NoLeader, T
+from telemetry.exporting.polling.job_lists import PAGE_ITEMS, JobLists, NoLeader, T
 from telemetry.exporting.polling.readers import AVOIDED_SECONDS, Reading
 from telemetry.exporting.state.journal import DENIED, Trouble
 from telemetry.exporting.state.settings import LEADERLESS_POLL_SECONDS, LIST_TIMEOUT_SECONDS, ExporterSettings
@@ -21,7 +21,7 @@ from telemetry.jobs.sight import STALE_SECONDS, Blindness
 from telemetry.jobs.workload import Workload
 from telemetry.nomad.job_bodies import decode_events
 from telemetry.nomad.refusals import is_refusal
-from telemetry.nomad.source import Source
+from telemetry.nomad.source import ANY_NAMESPACE, Source
 
 __all__ = ["LINES_MAX", "PAGE_ITEMS", "SILENCE_SECONDS", "TOPICS", "JobsReader", "T"]
 

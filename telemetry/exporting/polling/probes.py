@@ -1,4 +1,4 @@
-"""The probes that verdicts are based on. Asking for the leader needs no token, and costs a server almost nothing."""
+"""The probes that verdicts are based on."""
 
 from collections.abc import Collection
 from concurrent.futures import ThreadPoolExecutor
@@ -10,17 +10,14 @@ from urllib.parse import quote
 from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiMalformed, ApiUnreachable, NomadApi, Params
 from telemetry.exporting.polling.readers import Reading
 from telemetry.exporting.state.settings import CLIENTS_ASKED, ExporterSettings
-from telemetry.judging.servers import Answer
 from telemetry.nomad import bodies
+from telemetry.nomad.answers import Answer, answer_of, ask_for_leader
 from telemetry.nomad.bodies import BodyError
-from telemetry.nomad.source import Source
 from telemetry.scrape.description import Target
 from telemetry.shared.address import is_host_port
 
 PROBE_SECONDS = 1.0
 
-_DENIALS = {HTTPStatus.BAD_REQUEST, HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN}
-"""Nomad answers 400 to plain HTTP on a TLS port."""
 _HEALTH = "/v1/agent/health"
 _SILENT_SECONDS = 360.0
 """A client that Nomad still lists as ready after this long sends heartbeats, even if there was an election."""
@@ -49,11 +46,9 @@ class ServerProbe:
         """Probe the server once."""
         began = self._reading.clock.monotonic()
         try:
-            answer = _ask_for_leader(self._api)
-        except ApiUnreachable as error:
-            answer = Answer.REFUSED if error.is_refused else Answer.DENIED if error.is_about_tls else Answer.SILENT
+            answer = ask_for_leader(self._api)
         except (ApiFailure, BodyError) as error:
-            answer = Answer.DENIED if isinstance(error, ApiError) and error.status in _DENIALS else Answer.UNCLEAR
+            answer = answer_of(error)
         now = self._reading.clock.monotonic()
         if not self._reading.is_over:
             self._reading.board.probed(self._name, answer, now)
@@ -101,7 +96,7 @@ class ClientsProbe:
             if not _answers(api, _HEALTH, accept={HTTPStatus.INTERNAL_SERVER_ERROR}):
                 return Answer.SILENT
             try:
-                return _ask_for_leader(api)
+                return ask_for_leader(api)
             except ApiUnreachable:
                 # A client that reaches no server keeps trying for longer than the timeout.
                 return Answer.NO_LEADER
@@ -232,12 +227,6 @@ def _answers(api: NomadApi, path: str, params: Params | None = None, accept: Col
     except ApiFailure:
         return False
     return True
-
-
-def _ask_for_leader(api: NomadApi) -> Answer:
-    """Return whether the agent knows a leader. Raises ApiFailure and BodyError."""
-    leader = bodies.leader_address(api.get(Source.LEADER.path, stale=True).value)
-    return Answer.LEADER if leader else Answer.NO_LEADER
 
 
 def _address(api: NomadApi, node_id: str) -> str:

@@ -35,8 +35,9 @@ from telemetry.judging.definition import Alert
 from telemetry.judging.figures import FIGURES
 from telemetry.judging.ledger import Ledger
 from telemetry.judging.records import Judgement
-from telemetry.judging.servers import Answer, Evidence, Servers
+from telemetry.judging.servers import Evidence, Servers
 from telemetry.metrics.registry import Sampled
+from telemetry.nomad.answers import Answer
 from telemetry.nomad.bodies import Autopilot, Client, NodeCounts, Troubles
 from telemetry.nomad.source import OF_EACH_SERVER, OF_THE_CLUSTER, Source
 
@@ -307,16 +308,16 @@ class Board:
         view = workload.view(wall, sight) if workload else View(reasons=[sight.lost or Blindness.STARTING])
         with self._lock:
             is_denied = {source.value: each for source, each in self._denied.items()}
-            access = Access(is_denied=is_denied, has_outage=bool(self._server_judge.tally.is_leaderless))
+            access = Access(is_denied=is_denied, has_outage=bool(self._server_judge.quorum.is_leaderless))
         self.ledger.judge(judge_blindness(view, sight, access, self.ledger), wall)
 
     def status(self, now: float) -> Status:
         """Return the servers and clients as they were last judged."""
         with self._lock:
-            tally, tolerated, nodes = self._server_judge.tally, self._server_judge.tolerated, self._current_nodes(now)
-            leaders = tally.having(Answer.LEADER).intersection(self._evidence(now).leaders)
+            quorum, tolerated, nodes = self._server_judge.quorum, self._server_judge.tolerated, self._current_nodes(now)
+            leaders = quorum.having(Answer.LEADER).intersection(self._evidence(now).leaders)
             clients = troubled_clients(nodes, self._client_judge) if nodes and tolerated is not None else None
-            return Status(", ".join(sorted(leaders)), bool(tally.is_leaderless), tolerated, tally.answers, clients)
+            return Status(", ".join(sorted(leaders)), quorum, self._server_judge.seen(), clients)
 
     def memory(self) -> Memory:
         """Return the state to keep across a restart."""

@@ -4,17 +4,17 @@ from collections.abc import Mapping
 from typing import NamedTuple
 
 from telemetry.judging.clients import Clients
-from telemetry.judging.servers import Answer
+from telemetry.judging.quorum import Quorum
+from telemetry.judging.quorum_texts import Seen
 from telemetry.nomad.bodies import NodeCounts
 
 
 class Status(NamedTuple):
-    """*tolerated* is None without a leader. *clients* lists (name, state) of problem clients, or is None if unknown."""
+    """*clients* lists (name, state) of problem clients, or is None if unknown."""
 
     leader: str
-    is_leaderless: bool
-    tolerated: int | None
-    servers: Mapping[str, Answer]
+    quorum: Quorum
+    seen: Mapping[str, Seen]
     clients: list[tuple[str, str]] | None
 
 

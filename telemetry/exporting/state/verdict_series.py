@@ -39,12 +39,12 @@ class VerdictSeries:
 
     def update(self, nodes: NodeCounts | None, now: float, hold_seconds: float) -> None:
         """Rebuild the samples. A verdict stays 1 for at least *hold_seconds*, so that a slow scraper sees it."""
-        tally, tolerated = self._servers.tally, self._servers.tolerated
-        self._unknown_since = min(self._unknown_since, now) if tally.is_leaderless is None else math.inf
+        quorum, tolerated = self._servers.quorum, self._servers.tolerated
+        self._unknown_since = min(self._unknown_since, now) if quorum.is_leaderless is None else math.inf
         self.samples = [
             *self._records(now, hold_seconds),
             Sampled(series.UNKNOWN, float(now - self._unknown_since >= UNKNOWN_SECONDS)),
-            Sampled(series.SERVERS_SILENT, float(len(tally.gone)), (listed(tally.gone),)),
+            Sampled(series.SERVERS_SILENT, float(len(quorum.gone)), (listed(quorum.gone),)),
             *([] if tolerated is None else [Sampled(series.FAILURES_TOLERATED, float(tolerated))]),
             *([] if nodes is None else self._clients(nodes, now, hold_seconds)),
         ]
@@ -54,7 +54,7 @@ class VerdictSeries:
             opened, is_judged = self._ledger.open(alert), self._ledger.is_judged(alert)
             records = (*opened.values(), *self._ledger.ended(alert, now - hold_seconds))
             held = {each.subject for each in records if now - each.opened_at < hold_seconds}
-            subjects: list[Subject] = [(name,) for name in self._servers.tally.answers] if alert.subject else [()]
+            subjects: list[Subject] = [(name,) for name in self._servers.quorum.answers] if alert.subject else [()]
             for subject in subjects:
                 if is_judged or subject in held:
                     yield Sampled(metric, float(subject in opened or subject in held), subject)

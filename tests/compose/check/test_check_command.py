@@ -313,7 +313,7 @@ def test_without_a_leader_nothing_is_asked_that_a_nomad_holds():
     assert "" == region.leader
     assert 2 == len(region.nodes)
     assert "/v1/operator/autopilot/health" not in nomad.paths()
-    assert all("stale" in path for path in nomad.seen)
+    assert all("stale" in path for path in nomad.seen if path != "/v1/agent/self")
 
 
 def test_alerts_that_cannot_fire_are_named_with_what_they_need(world):

@@ -11,6 +11,7 @@ from compose.inspection.check.facts import JobFacts, LoadedRule
 from compose.inspection.check.region import SIZES, typical
 from telemetry.apis.certificate import Validity
 from telemetry.catalogue import raft
+from telemetry.judging.quorum import Quorum
 from telemetry.nomad.bodies import go_seconds
 from telemetry.shared.finding import Weight
 from telemetry.shared.scraped import Sample, read_exposition
@@ -194,7 +195,7 @@ def test_what_autopilot_finds_unhealthy_is_an_error(facts):
     """The server is named, and that no further one may be lost."""
     health = dict(facts.regions[0].autopilot)
     health["Servers"] = [{**health["Servers"][0], "Healthy": False, "LastContact": "8s"}, *health["Servers"][1:]]
-    sick = with_region(facts, autopilot={**health, "FailureTolerance": 0})
+    sick = with_region(facts, autopilot=health, quorum=Quorum(expected=3, tolerated=0))
 
     assert [
         ("autopilot", Weight.ERROR, "server s1.global", Says("unhealthy", "8s")),

@@ -22,6 +22,7 @@ from compose.inspection.check.needed import (
     shortest_window_seconds,
     written_rules,
 )
+from telemetry.judging.quorum import Quorum
 from telemetry.shared.scraped import read_exposition
 from tests.compose.check.fakes import GOLDEN, golden
 
@@ -89,6 +90,7 @@ def healthy():
                 voters=tuple(golden("operator-raft-configuration.json")["Servers"]),
                 nodes=tuple(golden("nodes.json")),
                 leader="127.0.0.12:4647",
+                quorum=Quorum(expected=3, tolerated=1),
             ),
         ),
         prometheus=(

@@ -93,7 +93,7 @@ def test_the_table_of_what_arrives_is_kept():
     """
     The lines of the design: back soon is nothing, one of three a risk, one of five a server down, a majority one page.
 
-    A minority of five is removed by autopilot before its risk is told: the cluster has shrunk.
+    A minority of five is a risk until autopilot removes it, and then the cluster has shrunk.
     """
     arrives = {
         (fault.name, size): [arrival.alerts[0] for arrival in arrivals]
@@ -112,7 +112,7 @@ def test_the_table_of_what_arrives_is_kept():
     for name in ("kill-leader", "kill-follower", "pause-leader"):
         assert ["NomadServerDown"] == arrives[name, 5]
     for name in ("kill-minority", "pause-minority", "cut-minority"):
-        assert ["NomadClusterShrunk"] == arrives[name, 5]
+        assert ["NomadQuorumAtRisk", "NomadClusterShrunk"] == arrives[name, 5]
     for name in ("leave-follower", "leave-leader"):
         assert [] == arrives[name, 5]
     assert ["NomadQuorumAtRisk", "NomadClusterShrunk"] == arrives["pruned-to-three", 5]

@@ -1,15 +1,18 @@
 """The judges of servers and clients, fed second by second."""
 
+from dataclasses import replace
+
 from telemetry.catalogue import verdicts
 from telemetry.exporting.state.memory import Memory, decoded, encoded
 from telemetry.exporting.state.verdict_series import VerdictSeries
 from telemetry.judging.clients import Clients
 from telemetry.judging.ledger import Ledger
-from telemetry.judging.servers import Answer, Evidence, Servers
-from telemetry.nomad.bodies import Autopilot, OwnView, node_counts
+from telemetry.judging.servers import Evidence, Servers
+from telemetry.nomad.answers import Answer
+from telemetry.nomad.bodies import Autopilot, OwnView, RaftPeer, node_counts
 
 HOLD = 75
-ANSWERS = dict(zip("Lnr-x?", Answer, strict=True))
+ANSWERS = dict(zip("Lnr-x?m", Answer, strict=True))
 PAGES = (verdicts.QUORUM_LOST, verdicts.NO_LEADER, verdicts.UNKNOWN)
 
 
@@ -18,6 +21,7 @@ class Region:
 
     def __init__(self, expected=0):
         self.now, self.expected, self.nodes, self.counts = 100_000, expected, {}, None
+        self.addresses, self.peers, self.contacts = {}, (), {}
         self._start(Memory())
 
     def _start(self, memory):
@@ -32,7 +36,7 @@ class Region:
 
     def view(self, name, index=0, *, leads=False, term=1):
         own = OwnView(f"{name}.global", leads, "", term, index, index, index, 0, 0.0, 3, {}, 3, "", f"z{name[1:]}")
-        self.servers.viewed(name, own)
+        self.servers.viewed(name, replace(own, raft_id=name, address=self.addresses.get(name, name), peers=self.peers))
         return self
 
     def see(self, servers="LLL", seconds=1, *, clients="?", healthy=None, voters=0, leaders=()):
@@ -42,7 +46,9 @@ class Region:
             self.view(name)
         spare = max(0, (healthy or 0) - (voters or len(servers)) // 2 - 1)
         members = frozenset((f"{name}.global", name, "healthy") for name in list(answers)[: voters or None])
-        pilot = Autopilot("s1", healthy=True, failure_tolerance=spare, voters_healthy=healthy, members=members)
+        pilot = Autopilot(
+            "s1", healthy=True, failure_tolerance=spare, voters_healthy=healthy, members=members, contacts=self.contacts
+        )
         evidence = Evidence(
             servers=answers,
             clients=ANSWERS[clients],
@@ -57,6 +63,14 @@ class Region:
             self.clients.judge(self.counts, self.now)
             self.series.update(self.counts, self.now, HOLD)
         return self
+
+    def raft(self, **addresses):
+        """Let s1 show a Raft configuration with these voters."""
+        self.peers = tuple(RaftPeer(name, address) for name, address in addresses.items())
+        return self.view("s1", leads=True)
+
+    def titles(self, *alerts):
+        return [record.argument for alert in alerts for record in self.ledger.open(alert).values()]
 
     def wait(self, seconds=1):
         return self.see("LLL", seconds)

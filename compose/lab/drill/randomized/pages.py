@@ -12,7 +12,8 @@ from compose.lab.drill.randomized.record import Job, Message
 JOB_DOWN = "NomadJobDown"
 UPDATE = 300.0
 """The interval in seconds between two messages of a shared incident."""
-_TITLE = re.compile(r"(\w+): (\w+)")
+_TITLE = re.compile(r"(\w+): (?:(?!Nomad).* \((?=Nomad\w+ in ))?(\w+)")
+"""The state and the alert. An alert about servers has its name in brackets, after its own title."""
 _LINK = re.compile(r"<(https?://[^|>]*)[^>]*>")
 _MATCHER = re.compile(r'(\w+)="((?:[^"\\]|\\.)*)"')
 _ADVICE = re.compile(r"\W*What to do")

@@ -1,0 +1,175 @@
+"""`outrider ok-to-stop` and `outrider recovery-plan`: keep the quorum, and get it back. Both only read from Nomad."""
+
+import os
+import socket
+import sys
+import threading
+from contextlib import suppress
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+from uuid import UUID
+
+import click
+
+from compose.commands.shared import DEFAULT_FILE, Duration, errors_as_sentences, file_option, note
+from compose.inspection.check.options import url_of
+from compose.inspection.servers.recovery import FILE, Refused, plan
+from compose.inspection.servers.stopping import Code, Question, UnknownName, decide, unread
+from compose.inspection.servers.survey import TIMEOUT_SECONDS, survey
+from telemetry.apis.nomad_api import ApiSettings, from_options, with_overrides
+from telemetry.cli.credentials import taken_credentials, with_credentials
+from telemetry.cli.dashes import DashedCommand
+from telemetry.judging.quorum import RUNNING
+from telemetry.shared.address import split_address
+from telemetry.shared.clock import SystemClock
+from telemetry.shared.terminal import fail, say
+from telemetry.shared.whole_files import File, NotWritten, Way, write_files
+
+RETRY_SECONDS = 1.0
+_WORDS = {Code.YES: "Yes", Code.NO: "No", Code.UNKNOWN: "Cannot tell"}
+
+_address = click.option(
+    "--address",
+    "addresses",
+    metavar="URL",
+    multiple=True,
+    help="Address of an agent. Can be repeated. [env: NOMAD_ADDR]",
+)
+_region = click.option("--region", metavar="NAME", help="Region to ask. [env: NOMAD_REGION]")
+_file = file_option(
+    help="The settings file. It has the servers' addresses, the TLS files and a token. [default: outrider.yaml, unless"
+    " you give a token]"
+)
+
+
+def _agents(options: dict[str, Any]) -> tuple[ApiSettings, dict[str, str]]:
+    """Return how to connect, and the URLs to ask first with their names in the settings."""
+    file, addresses = options["file"], options["addresses"]
+    try:
+        api = from_options({"region": options["region"]} | taken_credentials(options))
+        given = {with_overrides(api, {"address": each}).address.rstrip("/"): "" for each in addresses or (api.address,)}
+    except ValueError as error:
+        raise click.UsageError(str(error)) from None
+    # An outrider.yaml that happens to be in the directory must not decide where a token goes.
+    if file is None and (api.token or not DEFAULT_FILE.exists()):
+        return api, given
+    # Loading the settings takes longer than all reads together.
+    from compose.api_access import named, optional_settings, with_access, with_serve_token  # noqa: PLC0415
+    from compose.settings.file import load_settings  # noqa: PLC0415
+    from compose.settings.yaml_reader import SettingsError  # noqa: PLC0415
+
+    with errors_as_sentences(SettingsError, code=Code.UNKNOWN):
+        settings = load_settings(file) if file else optional_settings(DEFAULT_FILE, note)
+        if settings is None:
+            return api, given
+        access, is_asked = settings.description.access, bool(addresses or os.environ.get("NOMAD_ADDR"))
+        regions = [each for each in settings.description.regions if api.region in {"", each.name}]
+        hosts = {url.partition("://")[2] for url in given} if is_asked else set()
+        listing = [each for each in regions if hosts & {one.address for one in (*each.servers, *each.clients)}]
+        # An agent that the file does not list may belong to another cluster, which must not get the file's token.
+        if is_asked and not listing and not file:
+            return api, given
+        if len(listing or regions) != 1:
+            raise SettingsError(f"{file or DEFAULT_FILE}: choose one of its regions with --region or --address")
+        [region] = listing or regions
+        api = with_access(with_serve_token(api, settings, note), access, file or DEFAULT_FILE)
+    api = named(replace(api, region=region.name), access.server_name_of("server", region.name))
+    servers = {url_of(each.address, api, is_https=access.is_https): each.name for each in region.servers}
+    return api, (given if is_asked or not servers else {}) | servers
+
+
+@click.command("ok-to-stop", cls=DashedCommand)
+@click.argument("names", metavar="[NAME]...", nargs=-1)
+@click.option("--datacenter", "datacenters", metavar="NAME", multiple=True, help="Ask about all its agents.")
+@click.option("--wait", "seconds", type=Duration(), default="0s", help="Wait this long for a yes, such as 5m.")
+@_address
+@_region
+@_file
+@with_credentials
+def ok_to_stop_command(*, names: tuple[str, ...], datacenters: tuple[str, ...], seconds: float, **options: Any) -> None:
+    """Say whether these servers and clients may be stopped together.
+
+    A server may be stopped if the others keep the quorum. A client may be stopped if every job keeps a serving
+    allocation, and no batch run is killed. The command takes no lock, so ask and stop from one place at a time.
+
+    The exit code is 0 for yes, 1 for no, and 2 if the command cannot tell.
+    """
+    if not names and not datacenters:
+        raise click.UsageError("give the name of a server or a client, or --datacenter NAME")
+    (api, given), clock, pause = _agents(options), SystemClock(), threading.Event().wait
+    deadline, reason = clock.monotonic() + seconds, ""
+    while True:
+        with errors_as_sentences(UnknownName, code=Code.UNKNOWN):
+            verdict = decide(Question(names, datacenters), api, given, clock, pause)
+        if verdict.code is Code.YES or clock.monotonic() >= deadline:
+            break
+        if verdict.reason != reason:
+            say(f"Waiting: {verdict.reason}.", err=True)
+        reason = verdict.reason
+        pause(min(RETRY_SECONDS, deadline - clock.monotonic()))
+    say(f"{_WORDS[verdict.code]}: {verdict.reason}.")
+    for each in verdict.notes:
+        note(each)
+    sys.exit(verdict.code)
+
+
+def _ids(_context: click.Context, option: click.Parameter, texts: tuple[str, ...]) -> dict[str, str]:
+    found = dict(text.partition("=")[::2] for text in texts)
+    for address, raft_id in found.items():
+        try:
+            split_address(address)
+            found[address] = str(UUID(raft_id.strip()))
+        except ValueError:
+            problem = f"{address}={raft_id} is not HOST:PORT=ID; the ID is in DATA_DIR/server/node-id on that server"
+            raise click.BadParameter(problem, param=option) from None
+    return found
+
+
+def _listens(address: str) -> bool:
+    with suppress(OSError), socket.create_connection(split_address(address), TIMEOUT_SECONDS):
+        return True
+    return False
+
+
+@click.command("recovery-plan", cls=DashedCommand)
+@click.option("--lost", metavar="NAME", multiple=True, help="A server that will never come back. Can be repeated.")
+@click.option(
+    "--survivor",
+    "ids",
+    metavar="HOST:PORT=ID",
+    multiple=True,
+    callback=_ids,
+    help="The RPC address and the Raft ID of a server that no longer accepts your token. Can be repeated.",
+)
+@_address
+@_region
+@_file
+@with_credentials
+def recovery_plan_command(*, lost: tuple[str, ...], ids: dict[str, str], **options: Any) -> None:
+    """Print the steps that give a region without a quorum a leader again, and write peers.json.
+
+    Use it if most servers are gone for good, or if the servers have new addresses. It changes nothing on any server,
+    and overwrites no file.
+
+    The exit code is 0 with a plan, 1 if peers.json is not the remedy, and 2 if no agent answers.
+    """
+    found, path = survey(*_agents(options)), Path(FILE)
+    if not any(each.answer in RUNNING for each in found.replies):
+        fail(f"Error: {unread(found)}. A plan needs a surviving server that runs.", Code.UNKNOWN)
+    try:
+        steps = plan(found, lost, ids, _listens)
+    except Refused as error:
+        say(f"No plan: {error}", err=True)
+        sys.exit(Code.NO)
+    if os.path.lexists(path) and not _has(path, steps.peers):
+        fail(f"Error: this folder has another {FILE}. Move it away, or run the command in another folder.")
+    with errors_as_sentences(NotWritten):
+        write_files([] if os.path.lexists(path) else [File(path, steps.peers, Way.CREATE)])
+    say(*steps.lines(SystemClock().wall()))
+
+
+def _has(path: Path, text: str) -> bool:
+    with suppress(OSError):
+        return path.is_file() and path.read_bytes() == text.encode()
+    return False

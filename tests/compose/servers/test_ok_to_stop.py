@@ -1,0 +1,144 @@
+"""`ok-to-stop` about servers, and the same verdict in `why`, `top` and `check`."""
+
+import json
+import threading
+from random import Random
+
+import pytest
+
+from compose.inspection.check.gather import ask_region
+from compose.inspection.servers import stopping
+from compose.inspection.servers.survey import survey
+from telemetry.apis.nomad_api import ApiSettings
+from tests.compose.check.fakes import Answer, serving
+from tests.compose.servers.fakes import TOKEN, Fake, FakeRegion
+
+TROUBLES = {
+    "refuses connections": {"is_dead": True},
+    "has no leader": {"has_leader": False},
+    "has no vote": {"suffrage": "Nonvoter"},
+    "follows another leader": {"term": 1},
+    "has lost contact with the leader": {"contact": "2.5s"},
+    "has not caught up": {"index": 99},
+    "is not alive in gossip": {"status": "failed"},
+}
+
+
+@pytest.fixture(autouse=True)
+def _quick(monkeypatch, tmp_path):
+    monkeypatch.setattr(stopping, "SETTLE_SECONDS", 0.03)
+    monkeypatch.setattr(stopping, "SLOW_SECONDS", 0.1)
+    monkeypatch.chdir(tmp_path)
+
+
+def three(**third):
+    return FakeRegion(Fake("s1"), Fake("s2", zone="dc2"), Fake("s3", **third))
+
+
+@pytest.mark.parametrize("trouble", TROUBLES)
+def test_a_server_in_trouble_does_not_count_but_may_be_stopped(trouble):
+    with three(**TROUBLES[trouble]) as region:
+        code, text = region.run("ok-to-stop", "s2")
+
+        assert (1, True) == (code, text.endswith(f": s3 {trouble}.")), text
+        assert 0 == region.run("ok-to-stop", "s3")[0]
+
+
+@pytest.mark.parametrize("seed", range(25))
+def test_yes_means_that_a_majority_of_the_voters_keeps_working(seed):
+    random = Random(seed)
+    troubles = [{}, *(random.choice([{}] * 12 + [*TROUBLES.values()]) for _ in range(random.choice((2, 4))))]
+    servers = [Fake(f"s{number}", **each) for number, each in enumerate(troubles)]
+    stopped = random.sample(servers, random.choice((1, 1, 2)))
+    working = [each for each, trouble in zip(servers, troubles, strict=True) if not trouble and each not in stopped]
+    # A new server that is stopped may still be promoted.
+    voters = [each for each in servers if each.suffrage == "Voter" or each in stopped]
+
+    with FakeRegion(*servers) as region:
+        code, text = region.run("ok-to-stop", *(each.name for each in stopped))
+
+    assert (0 if 2 * len(working) > len(voters) else 1) == code, text
+
+
+def test_a_datacenter_is_all_its_agents():
+    with three() as region:
+        assert [1, 0] == [region.run("ok-to-stop", "--datacenter", each)[0] for each in ("dc1", "dc2")]
+        assert (2, "Error: no agent is in datacenter 'x' in region global; the datacenters are dc1, dc2") == region.run(
+            "ok-to-stop", "--datacenter", "x"
+        )
+
+
+def test_a_server_has_several_names_and_a_wrong_one_is_no_yes():
+    with three() as region:
+        third = region.servers[2]
+
+        assert {0} == {region.run("ok-to-stop", each)[0] for each in ("s3.global", third.raft_id, third.address)}
+        assert 1 == region.run("ok-to-stop", "127.0.0.1")[0]
+        assert 2 == region.run("ok-to-stop", "--wait", "1h", "s4")[0]
+
+
+def test_without_a_leader_even_a_dead_server_gets_a_no():
+    with FakeRegion(Fake("s1", is_dead=True), Fake("s2", has_leader=False), Fake("s3", is_dead=True)) as region:
+        assert (1, "No: the region has no leader, and these servers are down: s1, s3.") == region.run(
+            "ok-to-stop", "s3"
+        )
+
+
+def test_it_cannot_tell_what_it_cannot_read():
+    with three(denies=True) as region:
+        assert 2 == region.run("ok-to-stop", "s2")[0]
+        assert 0 == region.run("ok-to-stop", "s3")[0]
+    with three(is_dead=True) as region:
+        code, text = region.run("ok-to-stop", "s3", through=region.servers[2].url)
+
+        assert (2, True) == (code, "--address URL" in text)
+
+
+def test_it_waits_for_a_yes():
+    with three(index=1) as region:
+        timer = threading.Timer(0.5, setattr, (region.servers[2], "index", 100))
+        timer.start()
+
+        assert 0 == region.run("ok-to-stop", "--wait", "30s", "s2")[0]
+        assert 100 == region.servers[2].index
+        timer.join()
+
+
+def test_the_settings_name_other_servers_but_do_not_get_a_token_unasked(tmp_path):
+    with three(is_dead=True) as region:
+        servers = [{"name": each.name, "address": each.url[7:]} for each in region.servers]
+        (tmp_path / "outrider.yaml").write_text(json.dumps({"cluster": "c", "servers": servers}))
+        dead = region.servers[2].url
+
+        assert 2 == region.run("ok-to-stop", "s3", through=dead)[0]
+        assert [] == region.servers[0].asked
+        assert 0 == region.run("ok-to-stop", "s3", "-f", "outrider.yaml", through=dead)[0]
+        assert 0 == region.run("ok-to-stop", "s3", through=dead, token="")[0]
+
+
+def test_only_a_raft_peer_gets_the_token():
+    with FakeRegion(Fake("s1"), Fake("s2"), Fake("stranger", suffrage="")) as region:
+        found = survey(ApiSettings(token=TOKEN), {region.servers[0].url: ""}).found
+
+    assert [TOKEN, TOKEN, ""] == [each.reply.api.token for each in found.values()]
+
+
+def test_servers_behind_a_proxy_are_not_called_dead():
+    with FakeRegion(*(Fake(f"s{number}", is_dead=True) for number in (1, 2, 3))) as region:
+        bodies = region.bodies(region.servers[0])
+        with serving({path: Answer(json.dumps(body)) for path, body in bodies.items()}) as proxy:
+            assert 2 == region.run("ok-to-stop", "s2", through=proxy)[0]
+            assert 0 == region.run("why", through=proxy)[0]
+
+
+def test_every_command_names_both_dead_servers():
+    """Gossip still lists one as alive, and Raft has removed the other."""
+    dead = Fake("s2", is_dead=True), Fake("s3", is_dead=True, suffrage="", status="left")
+    with FakeRegion(Fake("s1", has_leader=False), *dead) as region:
+        why, top = region.run("why")[1], " ".join(region.run("top")[1].split())
+        checked = ask_region("global", region.servers[0].url, ApiSettings()).quorum
+
+    assert "For a majority, s2 must come back. Server s2 refuses connections. Server s3 refuses" in why
+    assert "outrider recovery-plan --lost s2 " in why
+    assert "1 alive, 2 needed" in top
+    assert ({"s2", "s3"}, 1) == (checked.gone, checked.missing)

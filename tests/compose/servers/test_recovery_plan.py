@@ -1,0 +1,102 @@
+"""`recovery-plan`: its file, its steps, and each reason to refuse. tests/integration/quorum follows it on live servers."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+from tests.compose.servers.fakes import Fake, FakeRegion
+
+LOST = ("recovery-plan", "--lost", "s2", "--lost", "s3")
+FILE = Path("peers.json")
+
+
+@pytest.fixture(autouse=True)
+def _folder(monkeypatch, tmp_path):
+    monkeypatch.chdir(tmp_path)
+
+
+def outage(*changes, **options):
+    return FakeRegion(*(Fake(f"s{n}", **{"has_leader": False} | each) for n, each in enumerate(changes, 1)), **options)
+
+
+DEAD = {"is_dead": True}
+
+
+def written():
+    return [(each["id"], each["address"], each["non_voter"]) for each in json.loads(FILE.read_text())]
+
+
+@pytest.mark.parametrize(("version", "has_key_files"), [("1.3.14", False), ("1.5.6", True), ("1.11.3", False)])
+def test_the_plan_has_this_clusters_values(version, has_key_files):
+    with outage({}, DEAD, DEAD, version=version) as region:
+        (code, text), first = region.run(*LOST), region.servers[0]
+
+    assert (0, [(first.raft_id, first.address, False)]) == (code, written())
+    assert text.startswith("Recent writes can be lost")
+    assert text.index("must never run Nomad with their old data") < text.index("1. ")
+    assert "on s1: install -m 644 peers.json '/opt/s1 data/server/raft/peers.json'" in text
+    assert (True, True, has_key_files) == ("Keep peers.info" in text, version in text, "nks.json" in text)
+
+
+def test_servers_on_new_addresses_need_no_lost_one():
+    with outage(*({"listed": f"127.0.0.1:{number}"} for number in (1, 2, 3))) as region:
+        assert 0 == region.run("recovery-plan")[0]
+
+    assert [(each.raft_id, each.address, False) for each in region.servers] == written()
+
+
+@pytest.mark.parametrize(
+    ("changes", "words", "reason"),
+    [
+        (({"has_leader": True}, DEAD, DEAD), LOST, "has a leader"),
+        (({}, {}, DEAD), LOST, "s2 answers, so it is not lost"),
+        (({}, {"suffrage": ""}, DEAD), LOST, "s2 answers, but has lost its data"),
+        (({}, DEAD, DEAD), LOST[:3], "s3 refuses connections: start Nomad there. With that, a majority is back"),
+        (({}, DEAD, DEAD), LOST[:1], "add --lost s2 --lost s3"),
+        (
+            ({}, DEAD, {}),
+            LOST[:3],
+            "s1, s3 are a majority, and can elect a leader without peers.json. Open the TCP ports",
+        ),
+        (({}, DEAD, DEAD), (*LOST, "--lost", "s9"), "--lost s9 names no server"),
+        (({}, DEAD, DEAD), (*LOST, "--lost", "127.0.0.1"), "names several servers"),
+    ],
+)
+def test_it_refuses_and_says_what_helps(changes, words, reason):
+    with outage(*changes) as region:
+        code, text = region.run(*words)
+
+    assert (1, True, False) == (code, reason in text, FILE.exists()), text
+
+
+def test_a_lost_server_whose_raft_port_is_open_may_come_back():
+    with outage({}, DEAD, DEAD) as region:
+        region.servers[1].rpc.listen()
+
+        assert "s2 is not lost" in region.run(*LOST)[1]
+
+
+def test_a_survivor_that_knows_no_token_is_given_by_its_id():
+    with outage({"denies": True}, DEAD, DEAD) as region:
+        first, *dead = region.servers
+        words = ["recovery-plan", *(f"--lost={each.address}" for each in dead)]
+
+        assert region.run(*words)[1].endswith(f"--survivor {first.address}=ID")
+        assert 2 == region.run(*words, f"--survivor={first.address}=ID")[0]
+        assert 0 == region.run(*words, f"--survivor={first.address}={first.raft_id}")[0]
+
+    assert [(first.raft_id, first.address, False)] == written()
+
+
+def test_it_overwrites_no_file():
+    with outage({}, DEAD, DEAD) as region:
+        assert [0, 0] == [region.run(*LOST)[0] for _ in range(2)]
+        FILE.write_text("mine")
+
+        assert (1, "mine") == (region.run(*LOST)[0], FILE.read_text())
+
+
+def test_it_needs_a_survivor():
+    with outage(DEAD, DEAD, DEAD) as region:
+        assert 2 == region.run(*LOST, through=region.servers[0].url)[0]
