@@ -35,6 +35,10 @@ def until_steady(faults: Spans, sight: Sight) -> Spans:
     return Spans(found)
 
 
+def _lasting(spans: Spans) -> Spans:
+    return Spans((start, end) for start, end in spans if end - start >= STEADY - MARGIN)
+
+
 class Relapses:
     """The pages of one group that say "is flapping"."""
 
@@ -44,7 +48,11 @@ class Relapses:
         long = (each for each in truth.possible if each.down.within(each.start + STEADY - MARGIN, each.end))
         self._outages = Spans((each.stopped, each.end) for each in long)
         self._claimed = [each for each in self._own if each.is_flapping]
-        self._true = [each for each in self._claimed if is_relapse(each, self._own, self._outages, truth.blind)]
+        # Health that lasts 30 s within the margin may or may not have ended an outage.
+        readings = self._outages, _lasting(self._outages - _lasting(truth.serving))
+        self._true = [
+            each for each in self._claimed if any(is_relapse(each, self._own, one, truth.blind) for one in readings)
+        ]
         self._steadying = until_steady(truth.doubtful.moved(0, STEADY + MARGIN), sight) if self._true else Spans()
 
     def held(self) -> Spans:

@@ -244,6 +244,15 @@ def test_only_a_relapse_that_says_so_stays_open():
     assert [TEXT, ENDLESS] == relapse(600, 1_000)
 
 
+@pytest.mark.parametrize(("crashed", "healthy", "is_relapse"), [(100, 33, True), (100, 20, False), (155, 33, False)])
+def test_a_recovery_within_the_margin_allows_a_relapse(crashed, healthy, is_relapse):
+    """Nobody was notified of the first outage."""
+    lives = [life(0, crashed, crashed=True), life(160, 160 + healthy, crashed=True), life(300, END)]
+    notices = paged("NomadJobDown", 240, 640, is_flapping=True, job=WEB.key, group="frontend")
+
+    assert is_relapse == (TEXT not in broken(WEB, lives, notices))
+
+
 def test_a_restart_of_serve_restarts_the_five_minutes():
     restart = [act(Kind.EXPORTER_RESTARTED, 500, 502)]
 
