@@ -199,10 +199,8 @@ class Servers:
         waits = {alerts.QUORUM_LOST: lost, alerts.NO_LEADER: leaderless}
         is_lost = not quorum.has_quorum_without(quorum.gone) and ledger.thresholds.is_enabled(alerts.QUORUM_LOST)
         chosen = next(filter(ledger.notified, waits), alerts.QUORUM_LOST if is_lost else alerts.NO_LEADER)
-        cause, title = (
-            texts.outage(quorum, self.seen()),
-            texts.outage_title(quorum, is_lost=chosen is alerts.QUORUM_LOST),
-        )
+        cause = texts.outage(quorum, self.seen())
+        title = texts.outage_title(quorum, is_lost=chosen is alerts.QUORUM_LOST)
         return {
             each: [Finding((), cause, title, wait_seconds=wait, may_open=each is chosen)]
             for each, wait in waits.items()

@@ -1,6 +1,6 @@
 """Reads typed responses from the first agent of a region that responds.
 
-Every request carries the token, so it goes only to the given agents, never to an address from Nomad. Reads are stale,
+Every request carries the token, so it goes only to the given agents. Reads are stale,
 because without a leader Nomad blocks any other read for five seconds and then fails it.
 """
 

@@ -9,6 +9,8 @@ import pytest
 
 from alert_rules.alertmanager import alertmanager_config
 from alert_rules.choices.settings import Times
+from compose.lab.drill.randomized.pages import Reader
+from compose.lab.drill.randomized.record import Message
 from telemetry.judging.records import EXPIRED, FLAPPING
 from tests.alert_rules.receiver_set_ups import NONE, SET_UPS, hook
 from tests.alert_rules.test_alertmanager_texts import (  # noqa: F401
@@ -83,6 +85,20 @@ def test_mute_times_hold_for_jobs_too():
 def test_the_title_names_the_job_or_counts_the_jobs(text, alerts, title):
     """Only the firing alerts count, as long as there are any."""
     assert f"{title} in demo/global" == text("title", notification(*alerts))
+
+
+def test_an_alert_about_servers_has_its_own_title(text):
+    """The drill still finds the alert's name in it."""
+    page = {"alertname": "NomadQuorumLost", "severity": "critical", "instance": ""}
+    lost = text("title", notification(alert(labels=page, title="Quorum lost: 2 of 3 servers are down")))
+    two = notification(*(alert(number, title=f"Server <s{number}> is down") for number in (1, 2)))
+
+    assert "CRITICAL: Quorum lost: 2 of 3 servers are down (NomadQuorumLost in demo/global)" == lost
+    assert "WARNING: Server <s1> is down, and 1 more (NomadServerDown in demo/global)" == text("title", two)
+    assert "Server &lt;s1&gt; is down" in text("html", two)
+    reader = Reader((), lambda *_: [], is_careful=True)
+    reader.read(Message(1, "operators", lost, ""))
+    assert ["NomadQuorumLost"] == [each.alert for each in reader.pages]
 
 
 def test_the_title_of_a_relapse_says_that_the_job_is_flapping(text):

@@ -15,7 +15,7 @@ from telemetry.nomad.bodies import Node
 from telemetry.nomad.refusals import explained
 from telemetry.shared.clock import Clock
 
-SETTLE_SECONDS = 0.3
+SETTLE_SECONDS = 0.2
 """The pause between two reads of the servers. A follower hears from its leader every 0.1 s."""
 SLOW_SECONDS = 1.5
 """How long a follower may take to hear from its leader, which `raft_multiplier` slows down."""
@@ -56,7 +56,7 @@ def decide(
 ) -> Verdict:
     """Ask the region, and return the answer. Raises UnknownName."""
     began, first = clock.monotonic(), survey(api, given)
-    read_at, quorum = clock.monotonic(), first.quorum()
+    quorum = first.quorum()
     if quorum.is_leaderless and first.found:
         down = f", and these servers are down: {listed(quorum.gone)}" * bool(quorum.gone)
         return Verdict(Code.NO, f"the region has no leader{down}")
@@ -64,13 +64,31 @@ def decide(
     if not led:
         return Verdict(Code.UNKNOWN, unread(first) or "no agent knows a server")
     workloads = Workloads(max(led, key=lambda each: bool(each.own and each.own.leads)).api, clock.wall())
+
+    def judged(servers: set[str]) -> Verdict:
+        """Judge a second read. A follower counts if it has heard from the leader after the question came."""
+        is_hopeless = of_servers(first, servers, SLOW_SECONDS).code is not Code.YES
+        pause(max(0.0, began + SETTLE_SECONDS - clock.monotonic()))
+        while True:
+            seconds = clock.monotonic() - began
+            verdict = of_servers(first.again(), servers, seconds)
+            if verdict.code is Code.YES or is_hopeless or seconds >= SLOW_SECONDS:
+                return verdict
+            pause(SETTLE_SECONDS)
+
+    # The servers come first, because a list of clients can hang while they have a problem.
+    servers = _chosen(question, first, [])[0]
+    verdict = judged(servers) if servers else Verdict(Code.YES, "")
+    if verdict.code is not Code.YES:
+        return verdict
+    if quorum.newest and any(quorum.servers[each].address == quorum.newest.leader_address for each in quorum.gone):
+        return Verdict(Code.UNKNOWN, "the leader does not answer")
     try:
-        nodes = [] if _are_only_servers(question, first) else workloads.nodes()
-        servers, clients = _chosen(question, first, nodes)
-        verdict = Verdict(Code.YES, "")
-        if servers:
-            pause(max(0.0, began + SETTLE_SECONDS - clock.monotonic()))
-            verdict = _when_settled(first, servers, lambda: clock.monotonic() - began, read_at - began, pause)
+        nodes = workloads.nodes()
+        hosts, clients, unknown = _chosen(question, first, nodes)
+        if unknown:
+            raise UnknownName(unknown[0])
+        verdict = verdict if hosts == servers else judged(hosts)
         if verdict.code is not Code.YES or not clients:
             return verdict
         if harm := workloads.harm(clients, nodes):
@@ -94,48 +112,24 @@ def unread(found: Survey) -> str:
     return ""
 
 
-def _are_only_servers(question: Question, found: Survey) -> bool:
-    replies = (found.found[name].reply for word in question.names for name in found.named(word))
-    is_plain = all(each and each.config and not (each.config.get("Client") or {}).get("Enabled") for each in replies)
-    return is_plain and not question.datacenters and all(word in found.found for word in question.names)
-
-
-def _chosen(question: Question, found: Survey, nodes: Sequence[Node]) -> tuple[set[str], set[str]]:
-    """Return the names of the servers and the IDs of the clients. An agent can be both."""
+def _chosen(question: Question, found: Survey, nodes: Sequence[Node]) -> tuple[set[str], set[str], list[str]]:
+    """Return the names of the servers, the IDs of the clients, and a message for each word that matches no agent."""
     names: set[str] = set()
+    unknown, place = [], f"in region {found.region}"
     for word in question.names:
         is_id = len(word) >= _ID_LETTERS_MIN
-        clients = (
-            each.Name for each in nodes if word in {each.Name, each.Address} or (is_id and each.ID.startswith(word))
-        )
+        clients = (e.Name for e in nodes if word in {e.Name, e.Address} or (is_id and e.ID.startswith(word)))
         if not (agents := {*found.named(word), *clients}):
-            raise UnknownName(_no_such(f"no server or client is called {word!r}", "servers", found.found, found))
+            unknown.append(f"no server or client is called {word!r} {place}; the servers are {listed(found.found)}")
         names |= agents
-    zones = [*((each.member.tag("dc"), name) for name, each in found.found.items())]
+    zones = [(each.member.tag("dc"), name) for name, each in found.found.items()]
     zones += ((each.Datacenter, each.Name) for each in nodes)
     for zone in question.datacenters:
         if not (agents := {name for each, name in zones if each == zone}):
-            known = {each for each, _ in zones} - {""}
-            raise UnknownName(_no_such(f"no agent is in datacenter {zone!r}", "datacenters", known, found))
+            known = listed({each for each, _ in zones} - {""})
+            unknown.append(f"no agent is in datacenter {zone!r} {place}; the datacenters are {known}")
         names |= agents
-    return names & found.found.keys(), {each.ID for each in nodes if each.Name in names}
-
-
-def _no_such(problem: str, what: str, known: Collection[str], found: Survey) -> str:
-    return f"{problem} in region {found.region}; the {what} are {listed(known)}"
-
-
-def _when_settled(
-    first: Survey, stopped: set[str], elapsed: Callable[[], float], took: float, pause: Callable[[float], object]
-) -> Verdict:
-    """Judge the servers on a second read. A follower counts if it has heard from the leader after the question came."""
-    while True:
-        seconds, again = elapsed(), first.again()
-        verdict = of_servers(again, stopped, seconds)
-        is_hopeless = of_servers(first, stopped, SLOW_SECONDS).code is not Code.YES
-        if verdict.code is Code.YES or is_hopeless or elapsed() >= max(took, SLOW_SECONDS):
-            return verdict
-        pause(SETTLE_SECONDS)
+    return names & found.found.keys(), {each.ID for each in nodes if each.Name in names}, unknown
 
 
 def of_servers(found: Survey, stopped: Collection[str], contact_seconds: float) -> Verdict:

@@ -21,7 +21,7 @@ from telemetry.nomad.guessing import http_addresses
 from telemetry.nomad.reader import read
 from telemetry.shared.address import is_host_port, split_address
 
-TIMEOUT_SECONDS = 1.2
+TIMEOUT_SECONDS = 1.0
 """A server that hangs delays the answer by this long."""
 ASKED_MAX = 64
 
@@ -194,10 +194,12 @@ class _Known:
         self._peers = {each.address: each.raft_id for each in own.peers} if own else listed
         self.members = list(members.values())
         taken = {each.raft_id if own else each.rpc_address for each in self.members}
+        # A server that was wiped has a new ID at the address of its old one.
+        replaced = {each.rpc_address for each in self.members if each.raft_id not in self._peers.values()}
         self.members += [
             _member(address, address, raft_id, self.region)
             for address, raft_id in self._peers.items()
-            if (raft_id or address) not in taken and is_host_port(address)
+            if (raft_id or address) not in taken and address not in replaced and is_host_port(address)
         ]
 
     def is_peer(self, member: Member) -> bool:

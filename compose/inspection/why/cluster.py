@@ -4,6 +4,7 @@ import math
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
+from itertools import pairwise
 
 from alert_rules.alerts import BY_NAME
 from alert_rules.model.spec import OUTAGE
@@ -81,7 +82,7 @@ def explain_cluster(reader: Gatherer, sources: AlertSources, flags: Sequence[str
         keys = list(dict.fromkeys((*(each.job for each in ordered if each.job), *_suspects(stubs or []))))
         chosen = keys[:JOBS_MAX] if leader is not None else []
         jobs = dict(zip(chosen, threads.map(lambda key: _job(reader, key, place, notes), chosen), strict=True))
-    seen = [*_of_servers(leader, surveyed.result().quorum(), place), *_of_clients(nodes or [], place)]
+    seen = [*_of_servers(leader, surveyed.result().quorum(), place, flags), *_of_clients(nodes or [], place)]
     problems = _ranked(ordered, seen, jobs, (*place, *flags))
     if len(keys) > len(chosen):
         notes.append(
@@ -154,13 +155,14 @@ def _job(reader: Gatherer, key: _Key, place: tuple[str, ...], notes: list[str]) 
         return None
 
 
-def _of_servers(leader: str | None, quorum: Quorum, place: tuple[str, ...]) -> Iterator[Problem]:
+def _of_servers(leader: str | None, quorum: Quorum, place: tuple[str, ...], flags: Sequence[str]) -> Iterator[Problem]:
     # A server that Raft has removed is missed only while the region is smaller than it should be.
     is_short = len(quorum.voters) < quorum.expected
     down = [each for each in quorum.servers.values() if each.answer in GONE and (is_short or not each.is_removed)]
     if leader == "":
         text = f"The servers have no leader, so Nomad cannot schedule work or accept changes. {outage(quorum, {})}"
-        yield Problem(kind="no leader", text=text.strip(), next=outage_commands(quorum, place))
+        sources = (word for pair in pairwise(flags) if pair[0] in {"-f", "--address"} for word in pair)
+        yield Problem(kind="no leader", text=text.strip(), next=outage_commands(quorum, (*place, *sources)))
     elif down:
         text = " ".join(f"Server {each.name} {state(each, Seen())}." for each in down[:NAMES_MAX])
         yield Problem(kind="lost server", text=text, next=(command("nomad", "server", "members", *place),))
