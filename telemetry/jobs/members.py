@@ -78,6 +78,8 @@ class Member:
     is_rescheduled: bool = False
     is_migrated: bool = False
     is_collected: bool = False
+    has_vanished: bool = False
+    """Whether Nomad collected it before the exporter saw why it ended."""
     is_stopped_by_revert: bool = False
     """Whether a revert stopped the job and so ended the allocation. That is not a replacement, so no grace applies."""
     has_forgotten: bool = False
@@ -169,7 +171,7 @@ class Member:
 
     def take(self, allocation: Allocation, roles: Mapping[str, Role]) -> None:
         """Apply a newer state of the allocation. *roles* holds the tasks that have a `lifecycle`."""
-        self.is_collected, self.standing.modified = False, allocation.ModifyIndex
+        self.is_collected, self.has_vanished, self.standing.modified = False, False, allocation.ModifyIndex
         self.replacement = allocation.NextAllocation or ""
         if self.client_status == "lost":
             # Ignore the task times. A returning client reports that its tasks have just ended, although they may have
@@ -240,6 +242,7 @@ class Member:
         """Mark the allocation as garbage-collected. If its end was not seen, assume that it ended *now*."""
         self.is_collected = True
         if self.client_status not in _OVER:
+            self.has_vanished = self.runs and not self.is_lost
             self.client_status = self.standing.status = "complete"
             self.since = now
             self.spans = [Span(start, min(end, now)) for start, end in self.spans]

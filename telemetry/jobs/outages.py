@@ -222,11 +222,11 @@ def _last_grace(history: History, served: list[Span], since: float | None) -> tu
 
 def _grace_until(history: History, since: float | None) -> float:
     """Return when the replacement grace period ends, or 0. *since* is when the group last served, or None if unknown."""
-    if since is None:
+    if since is None or any(each.has_vanished and each.since == since for each in history.members):
         # Nomad has garbage-collected the allocation that served. A rescheduled successor shows that it failed.
-        if any(each.is_rescheduled for each in history.members):
+        if any(each.is_rescheduled and not each.has_vanished for each in history.members):
             return 0.0
-        since, stopped = history.began_at, []
+        since, stopped = history.began_at if since is None else since, []
     elif not (stopped := [each for each in history.members if each.was_stopped_at(since)]):
         return 0.0
     is_migrated = any(each.is_migrated for each in stopped)

@@ -16,6 +16,7 @@ from telemetry.nomad.job_bodies import (
     JobStub,
     Limits,
     Payload,
+    Reschedules,
     TaskGroup,
     TaskState,
     decode_events,
@@ -115,6 +116,23 @@ def test_a_deployment_may_replace_the_only_allocation_until_its_deadline(life):
 
     assert "down" not in life.said(399.0)
     assert [0.0, 1.0] == [life.said(at)["down"] for at in (429.0, 431.0)]
+
+
+@pytest.mark.parametrize(
+    ("successors", "paged_at"), [([{}], 436.0), ([{"RescheduleTracker": Reschedules()}], 136.0), ([], 136.0)]
+)
+def test_a_replacement_keeps_its_grace_if_the_old_allocation_was_collected_unseen(life, successors, paged_at):
+    """A rescheduled successor shows a failure."""
+    created = int((START + 101) * NANOSECONDS)
+    listed = [
+        Allocation(
+            "a2", "default", "web", "g", "web.g[0]", "pending", "run", CreateTime=created, ModifyIndex=99, **each
+        )
+        for each in successors
+    ]
+    life.workload.load([], [JobStub("web")], listed, [], START + 105)
+
+    assert [0.0, 1.0] == [life.said(at).get("down", 0.0) for at in (105.0, paged_at - 2, paged_at)][1:]
 
 
 def test_a_drain_may_replace_the_only_allocation(life):
