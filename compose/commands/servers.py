@@ -81,7 +81,13 @@ def _agents(options: dict[str, Any]) -> tuple[ApiSettings, dict[str, str]]:
 
 @click.command("ok-to-stop", cls=DashedCommand)
 @click.argument("names", metavar="[NAME]...", nargs=-1)
-@click.option("--datacenter", "datacenters", metavar="NAME", multiple=True, help="Ask about all its agents.")
+@click.option(
+    "--datacenter",
+    "datacenters",
+    metavar="NAME",
+    multiple=True,
+    help="Check every agent in this datacenter. Can be repeated.",
+)
 @click.option("--wait", "seconds", type=Duration(), default="0s", help="Wait this long for a yes, such as 5m.")
 @_address
 @_region
@@ -152,7 +158,7 @@ def recovery_plan_command(*, lost: tuple[str, ...], ids: dict[str, str], **optio
     Use it if most servers are gone for good, or if the servers have new addresses. It changes nothing on any server,
     and overwrites no file.
 
-    The exit code is 0 with a plan, 1 if peers.json is not the remedy, and 2 if no agent answers.
+    The exit code is 0 with a plan, 1 if it refuses, and 2 if no agent answers.
     """
     found, path = survey(*_agents(options)), Path(FILE)
     if not any(each.answer in RUNNING for each in found.replies):

@@ -5,6 +5,7 @@ from http import HTTPStatus
 
 from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiMalformed, ApiSettings, ApiUnreachable
 
+RESTARTED = "A server that restarted without a leader may reject every token."
 READING_TOKEN = "a token with agent:read and node:read"  # noqa: S105
 MANAGEMENT_TOKEN = "a management token"  # noqa: S105
 _SHOWN_MAX = 120

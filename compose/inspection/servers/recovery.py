@@ -39,6 +39,8 @@ class Survivor:
     folder: str = _UNKNOWN_FOLDER
     version: str = ""
     is_nomad: bool = True
+    is_given: bool = False
+    """Whether a person gave its ID."""
 
     def run(self, *words: str) -> str:
         """Return a line with a command for its host."""
@@ -69,7 +71,7 @@ class Plan:
             yield "off for good, or wipe their data directories before they start:"
             yield from (f"   {each.name} ({each.address})" for each in self.lost)
         if running := [each.name for each in self.lost if each.answer is Answer.REFUSED]:
-            yield f"A host is up at the address of {listed(running)}. If it still has its data, start Nomad there instead."
+            yield f"These hosts are up: {listed(running)}. If one has its data, start Nomad there and skip this plan."
         versions = listed(
             {f"{'Nomad' if each.is_nomad else 'Outrider'} {each.version}".strip() for each in self.survivors}
         )
@@ -84,6 +86,11 @@ class Plan:
         all_, stamp = self.survivors, f"{datetime.fromtimestamp(now, UTC):%Y%m%d-%H%M%S}"
         if self.strangers:
             yield (f"Stop {listed(self.strangers)}, which Raft does not list. Wipe each one's data directory.",)
+        if given := [each for each in all_ if each.is_given]:
+            yield (
+                "Check that each command prints the ID that you gave for that server. If not, delete peers.json and start again.",
+                *(each.run("cat", f"{each.folder}/node-id") for each in given),
+            )
         yield "Stop every surviving server.", *(each.run("systemctl", "stop", "nomad") for each in all_)
         yield "Back up their data.", *(each.run("cp", "-a", each.folder, f"{each.folder}.{stamp}") for each in all_)
         if keyed := [each for each in all_ if each.is_nomad and _has_key_files(each.version)]:
@@ -91,7 +98,7 @@ class Plan:
                 "Nomad 1.4 to 1.8 needs its key files to decrypt variables. If no server has any, restore them from a backup.",
                 *(each.run("find", f"{each.folder}/keystore", "-name", "*.nks.json") for each in keyed),
             )
-        keep = " Keep peers.info there: without it, Nomad deletes peers.json unread." * all_[0].is_nomad
+        keep = " Keep peers.info there, or Nomad ignores peers.json." * all_[0].is_nomad
         yield (
             f"Copy {FILE} to every surviving server, and put it into the Raft folder.{keep}",
             *(each.run("install", "-m", "644", FILE, f"{each.folder}/raft/{FILE}") for each in all_),
@@ -103,7 +110,8 @@ class Plan:
         yield ("Check that `outrider top` shows a leader. That takes a few seconds.",)
         if len(all_) < self.expected:
             yield (f"Start new servers with empty data directories, until the region has {self.expected} again.",)
-        yield ("If names or addresses have changed, update outrider.yaml and run `outrider build --apply`.",)
+        settings = "`servers` on every client, `retry_join` on every server, and outrider.yaml"
+        yield (f"If addresses have changed, correct {settings}. Then run `outrider build --apply`.",)
 
 
 def _has_key_files(version: str) -> bool:
@@ -118,8 +126,7 @@ def plan(found: Survey, words: Collection[str], ids: Mapping[str, str], listens:
     quorum = found.quorum()
     if not quorum.is_leaderless:
         raise Refused(
-            f"region {found.region} has a leader, so it needs no recovery. Start new servers; autopilot removes the"
-            " dead ones."
+            f"region {found.region} has a leader, so it needs no recovery. To replace a dead server, start a new one."
         )
     lost = _lost(found, quorum, words)
     if answering := [each for each in lost if each.answer in RUNNING]:
@@ -127,9 +134,12 @@ def plan(found: Survey, words: Collection[str], ids: Mapping[str, str], listens:
     members = [each for each in quorum.servers.values() if not each.is_removed and each not in lost]
     survivors = [_survivor(found.found[each.name], ids) for each in members if each.answer in RUNNING]
     if not all(each.raft_id for each in survivors) or not (survivors or ids):
-        raise Refused(_without_ids(found, survivors))
+        unused = ids.keys() - {each.address for each in survivors}
+        raise Refused(f"Raft lists no server at {listed(unused)}, and " * bool(unused) + _without_ids(found, survivors))
     taken = {each.address for each in survivors}
-    added = [Survivor(address, raft_id, address) for address, raft_id in ids.items() if address not in taken]
+    added = [
+        Survivor(address, raft_id, address, is_given=True) for address, raft_id in ids.items() if address not in taken
+    ]
     survivors += added
     if closed := [each.address for each in added if not listens(each.address)]:
         raise Refused(f"nothing listens at {listed(closed)}. Start that server, or correct --survivor.")
@@ -161,7 +171,10 @@ def _lost(found: Survey, quorum: Quorum, words: Collection[str]) -> list[Server]
     names = set()
     for word in words:
         if len(named := found.named(word)) != 1:
-            known = ", ".join(f"{name} ({each.address})" for name, each in quorum.servers.items())
+            known = ", ".join(
+                name if name == each.address else f"{name} ({each.address})" for name, each in quorum.servers.items()
+            )
+            known += ". No server shows their names, so use an address" * (not quorum.peers)
             raise Refused(
                 f"--lost {word} names {'several servers' if named else 'no server'}. The servers are {known}."
             )
@@ -175,7 +188,7 @@ def _survivor(found: Found, ids: Mapping[str, str]) -> Survivor:
     folder = PurePosixPath((config.get("Server") or {}).get("DataDir") or below or _UNKNOWN_FOLDER)
     address = member.tag(_RAFT_TAG) or server.address
     raft_id, version = server.raft_id or ids.get(address, ""), member.tag("build")
-    return Survivor(server.name, raft_id, address, str(folder), version, not member.tag(_RAFT_TAG))
+    return Survivor(server.name, raft_id, address, str(folder), version, not member.tag(_RAFT_TAG), not server.raft_id)
 
 
 def _without_ids(found: Survey, survivors: Sequence[Survivor]) -> str:
@@ -187,7 +200,7 @@ def _without_ids(found: Survey, survivors: Sequence[Survivor]) -> str:
     addresses = addresses or [join_host_port(each.hostname or "", (each.port or 4646) + 1) for each in urls]
     return (
         "the servers do not accept the token, so their Raft IDs are unknown. A server that restarted without a leader may"
-        " know no token. Read each survivor's ID from DATA_DIR/server/node-id, and give it with that server's RPC address: "
+        " reject every token. Read each survivor's ID from DATA_DIR/server/node-id, and give it with that server's RPC address: "
         + " ".join(f"--survivor {each}=ID" for each in addresses)
     )
 
@@ -210,7 +223,7 @@ def _about_absent(absent: Sequence[Server], quorum: Quorum, remaining: int) -> s
         step = "start Nomad there" if server.answer is Answer.REFUSED else "start its host, or open its ports"
         return f"{server.name} {server.answer.value}: {step}."
 
-    outlook = f" With that, a majority is back, and {FILE} is not needed." * (remaining >= quorum.needed)
+    outlook = f" If {quorum.missing or 1} of them can start, {FILE} is not needed." * (remaining >= quorum.needed)
     return (
         f"{' '.join(map(advice, absent))}{outlook} If a server has a new address, give that with --address. If it is gone"
         f" for good, add {' '.join(command('--lost', each.name) for each in absent)}."

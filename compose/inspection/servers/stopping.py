@@ -2,17 +2,18 @@
 
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
+from difflib import get_close_matches
 from enum import IntEnum
 
 from compose.inspection.servers.survey import Survey, survey
 from compose.inspection.servers.workloads import Unseen, Workloads
 from telemetry.apis.nomad_api import ApiFailure, ApiSettings
 from telemetry.judging.causes import counted
-from telemetry.judging.quorum import RUNNING
+from telemetry.judging.quorum import GONE, RUNNING
 from telemetry.judging.records import listed
 from telemetry.nomad.answers import Answer
 from telemetry.nomad.bodies import Node
-from telemetry.nomad.refusals import explained
+from telemetry.nomad.refusals import explained, is_refusal
 from telemetry.shared.clock import Clock
 
 SETTLE_SECONDS = 0.2
@@ -105,8 +106,11 @@ def unread(found: Survey) -> str:
     """Return the first error of an agent that runs, or else of any agent, with its remedy."""
     for each in sorted(found.replies, key=lambda each: each.answer not in RUNNING):
         if isinstance(each.error, ApiFailure):
-            other = "; to ask other agents, add -f outrider.yaml or --address URL" * (each.answer not in RUNNING)
-            return explained(each.api.address, each.error, each.api).rstrip("?.") + other
+            if each.answer in GONE:
+                return f"{each.api.address} {each.answer.value}; to ask other agents, add -f outrider.yaml or --address URL"
+            if each.answer is Answer.NO_LEADER and is_refusal(each.error):
+                return f"{each.api.address} has no leader and rejects the token, as a server does while it starts"
+            return explained(each.api.address, each.error, each.api).rstrip("?.")
         if each.error:
             return f"{each.api.address}: {each.error}"
     return ""
@@ -120,7 +124,9 @@ def _chosen(question: Question, found: Survey, nodes: Sequence[Node]) -> tuple[s
         is_id = len(word) >= _ID_LETTERS_MIN
         clients = (e.Name for e in nodes if word in {e.Name, e.Address} or (is_id and e.ID.startswith(word)))
         if not (agents := {*found.named(word), *clients}):
-            unknown.append(f"no server or client is called {word!r} {place}; the servers are {listed(found.found)}")
+            similar = get_close_matches(word, {*found.found, *(each.Name for each in nodes)})
+            remedy = f"did you mean {' or '.join(similar)}?" if similar else f"the servers are {listed(found.found)}"
+            unknown.append(f"no server or client is called {word!r} {place}; {remedy}")
         names |= agents
     zones = [(each.member.tag("dc"), name) for name, each in found.found.items()]
     zones += ((each.Datacenter, each.Name) for each in nodes)
@@ -157,13 +163,15 @@ def of_servers(found: Survey, stopped: Collection[str], contact_seconds: float) 
     }
     voters = len(quorum.voters | promotable)
     needed = voters // 2 + 1
-    left = f"{len(working)} of {counted(voters, 'voter')} would be left, and the quorum needs {needed}"
+    names = f" ({listed(working)})" * bool(working)
+    left = f"{len(working)} of {counted(voters, 'voter')} would be left{names}, and the quorum needs {needed}"
     details = ", ".join(f"{name} {trouble}" for name, trouble in troubles.items() if trouble)
     if len(working) >= needed:
-        return Verdict(Code.YES, f"{left} ({listed(working)})")
-    unsure = {name for name, each in others.items() if quorum.may_vote(each) and not each.own} - quorum.gone
+        return Verdict(Code.YES, left)
+    unsure = {name for name, each in others.items() if quorum.may_vote(each) and not each.own}
+    unsure -= quorum.having(*GONE, Answer.NO_LEADER)
     if len(working | unsure) >= needed:
         replies = (found.found[name].reply for name in sorted(unsure))
         remedy = unread(Survey(others=[each for each in replies if each]))
         return Verdict(Code.UNKNOWN, f"{details}; {remedy or 'give their addresses with -f or --address'}")
-    return Verdict(Code.NO, f"only {left}" + f": {details}" * bool(details))
+    return Verdict(Code.NO, left + f": {details}" * bool(details))

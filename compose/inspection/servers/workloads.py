@@ -60,6 +60,7 @@ class Workloads:
         self.api = api
         self._now = now
         self._in_consul: set[str] = set()
+        self._silent: set[str] = set()
         self._answers = cache(self._is_connected)
 
     def nodes(self) -> list[Node]:
@@ -86,8 +87,10 @@ class Workloads:
             lost = [job for job, is_kept in zip(services, survives, strict=True) if not is_kept]
             if not lost and not runs:
                 self._check_sight(threads)
-        harms = {"would have no serving allocation left": lost, "would be killed while running": runs}
-        return "; ".join(f"{_names(jobs)} {text}" for text, jobs in harms.items() if jobs)
+        harms = [f"{_names(lost)} would have no serving allocation left"] * bool(lost)
+        if lost and (silent := [each.Name for each in nodes if each.ID in self._silent]):
+            harms.append(f"these clients do not answer: {listed(silent)}")
+        return "; ".join([*harms, *[f"these batch runs would be killed: {_names(runs)}"] * bool(runs)])
 
     def _survives(self, job: Job, groups: Collection[str], staying: Collection[str]) -> bool:
         others = self._of_job((job.Namespace, job.ID), "/allocations", list[Allocation])
@@ -133,6 +136,7 @@ class Workloads:
         except ApiFailure as error:
             if is_refusal(error):
                 raise
+            self._silent.add(node_id)
             return False
         return True
 

@@ -26,7 +26,7 @@ from telemetry.apis.nomad_api import ApiFailure, ApiSettings
 from telemetry.apis.prometheus_api import Prometheus, PrometheusFailure
 from telemetry.nomad.bodies import Gossip, RaftConfiguration
 from telemetry.nomad.reader import Reader
-from telemetry.nomad.refusals import is_refusal, reason_of, token_remedy
+from telemetry.nomad.refusals import RESTARTED, is_refusal, reason_of, token_remedy
 from telemetry.scrape.lookup import escape_regex
 from telemetry.shared.clock import Clock
 
@@ -83,6 +83,7 @@ def _facts(reader: Reader, addresses: Sequence[str], leader: str, at: float) -> 
     notes = sorted({f"{each.what}: {each.error}" for each in reader.unread})
     if any(is_refusal(each.error) for each in reader.unread):
         notes.append(token_remedy(reader.api, "a token (in NOMAD_TOKEN) that has the policy from generated/policy.hcl"))
+        notes += [RESTARTED] * (not leader)
     waiting = None if pending is None or blocked is None else pending + blocked
     bodies = Bodies(gossip, raft, health, nodes, waiting, notes, peers)
     region = reader.api.region or (gossip or Gossip()).ServerRegion or "global"

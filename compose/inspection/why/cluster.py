@@ -21,6 +21,7 @@ from telemetry.nomad.bodies import Gossip, Node, node_counts
 from telemetry.nomad.diagnosis import Kind
 from telemetry.nomad.job_bodies import NANOSECONDS, JobStub
 from telemetry.nomad.reader import Reader
+from telemetry.nomad.refusals import RESTARTED, is_refusal
 from telemetry.nomad.source import ANY_NAMESPACE
 from telemetry.shared.terminal import command, printable
 
@@ -82,6 +83,8 @@ def explain_cluster(reader: Gatherer, sources: AlertSources, flags: Sequence[str
         keys = list(dict.fromkeys((*(each.job for each in ordered if each.job), *_suspects(stubs or []))))
         chosen = keys[:JOBS_MAX] if leader is not None else []
         jobs = dict(zip(chosen, threads.map(lambda key: _job(reader, key, place, notes), chosen), strict=True))
+    if leader == "" and any(is_refusal(each.error) for each in surveyed.result().replies if each.error):
+        notes.append(RESTARTED)
     seen = [*_of_servers(leader, surveyed.result().quorum(), place, flags), *_of_clients(nodes or [], place)]
     problems = _ranked(ordered, seen, jobs, (*place, *flags))
     if len(keys) > len(chosen):
@@ -161,6 +164,7 @@ def _of_servers(leader: str | None, quorum: Quorum, place: tuple[str, ...], flag
     down = [each for each in quorum.servers.values() if each.answer in GONE and (is_short or not each.is_removed)]
     if leader == "":
         text = f"The servers have no leader, so Nomad cannot schedule work or accept changes. {outage(quorum, {})}"
+        text += f" Servers with a new address: {_some(_moved(quorum))}." * bool(_moved(quorum))
         sources = (word for pair in pairwise(flags) if pair[0] in {"-f", "--address"} for word in pair)
         yield Problem(kind="no leader", text=text.strip(), next=outage_commands(quorum, (*place, *sources)))
     elif down:
@@ -168,8 +172,16 @@ def _of_servers(leader: str | None, quorum: Quorum, place: tuple[str, ...], flag
         yield Problem(kind="lost server", text=text, next=(command("nomad", "server", "members", *place),))
 
 
+def _moved(quorum: Quorum) -> list[str]:
+    """Return the running servers that Raft lists at another address."""
+    listed = {each.raft_id: each.address for each in quorum.peers}
+    return [name for name, e in quorum.servers.items() if e.own and listed.get(e.raft_id, e.address) != e.address]
+
+
 def outage_commands(quorum: Quorum, flags: Sequence[str] = ()) -> tuple[str, ...]:
     """Return what to run in a region without a leader."""
+    if _moved(quorum):
+        return (command("outrider", "recovery-plan", *flags),)
     if not (quorum.gone and quorum.missing):
         return ("outrider runbook NomadNoLeader",)
     down = sorted(name for name in quorum.gone if quorum.may_vote(quorum.servers[name]))

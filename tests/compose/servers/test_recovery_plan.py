@@ -52,7 +52,11 @@ def test_servers_on_new_addresses_need_no_lost_one():
         (({"has_leader": True}, DEAD, DEAD), LOST, "has a leader"),
         (({}, {}, DEAD), LOST, "s2 answers, so it is not lost"),
         (({}, {"suffrage": ""}, DEAD), LOST, "s2 answers, but has lost its data"),
-        (({}, DEAD, DEAD), LOST[:3], "s3 refuses connections: start Nomad there. With that, a majority is back"),
+        (
+            ({}, DEAD, DEAD),
+            LOST[:3],
+            "s3 refuses connections: start Nomad there. If 1 of them can start, peers.json is not needed",
+        ),
         (({}, DEAD, DEAD), LOST[:1], "add --lost s2 --lost s3"),
         (
             ({}, DEAD, {}),

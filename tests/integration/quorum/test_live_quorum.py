@@ -56,7 +56,7 @@ def test_a_client_may_be_stopped_if_no_job_needs_it(start):
         assert 1 == ask("--datacenter", "dc1")[0]
 
         run(lab, "backup", "3", "batch", "secret")
-        assert (1, "No: secret/backup would be killed while running.") == ask("client-3")
+        assert (1, "No: these batch runs would be killed: secret/backup.") == ask("client-3")
         narrow = POLICY.read_text().replace('namespace "*"', 'namespace "default"')
         for name, rules in {
             "narrow": narrow,
@@ -72,7 +72,9 @@ def test_a_client_may_be_stopped_if_no_job_needs_it(start):
 
         assert 0 == ask("client-2")[0]
         lab.cluster.pause("client-1")
-        assert (1, "No: default/web would have no serving allocation left.") == ask("client-2")
+        assert ask("client-2")[1].endswith(
+            "web would have no serving allocation left; these clients do not answer: client-1."
+        )
         lab.cluster.resume("client-1")
 
 
