@@ -192,7 +192,8 @@ class _Known:
         own = next((each.own for each in reversed(ours) if each.own and each.own.peers), None)
         listed = dict.fromkeys(answered[-1].peers if answered else (), "")
         self._peers = {each.address: each.raft_id for each in own.peers} if own else listed
-        self.members = list(members.values())
+        # A server that is starting has no name in gossip yet.
+        self.members = [each for each in members.values() if each.Name]
         taken = {each.raft_id if own else each.rpc_address for each in self.members}
         # A server that was wiped has a new ID at the address of its old one.
         replaced = {each.rpc_address for each in self.members if each.raft_id not in self._peers.values()}
