@@ -176,7 +176,7 @@ def _tolerated(quorum: Quorum, voters: int, pilot: Autopilot | None) -> int:
             server.answer is Answer.LEADER and server.is_behind
         )
 
-    # A server that Raft has removed no longer counts. Its replacement does, even if it is not listed.
+    # A server that Raft has removed does not count. Its replacement does, even if it is not listed.
     failed = [each for each in quorum.servers.values() if has_failed(each) and not each.is_removed]
     limits = [quorum.size - len(failed) - needed]
     if voters:
