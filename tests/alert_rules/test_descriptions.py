@@ -47,7 +47,7 @@ TEXTS = {
         *recorded("NomadDrainStuck", "Left: db.", "n1", 'client="c1"'),
         "Left: db. `nomad node status n1`",
     ),
-    "the silent servers": (*recorded("NomadQuorumLost", "Silent: s2."), "to them. Silent: s2. Running tasks"),
+    "the silent servers": (*recorded("NomadQuorumLost", "Silent: s2."), "--lost NAME`. Silent: s2. Running tasks"),
     "the fall-back": (
         "NomadQuorumLost",
         {"outrider:quorum_lost_fallback": ALWAYS},

@@ -8,6 +8,9 @@ from datetime import UTC, datetime, timedelta
 from alert_rules.queries.dialect import INCIDENT
 
 _DIRECT = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+_VALUE = re.compile(r"\{\{\s*\$(labels\.(\w+)|value)[^}]*\}\}")
+_OF_SERVE = re.compile(r"\{\{ with reReplaceAll [^}]*\}\}\{\{ \. \}\}\{\{ else \}\}(.*?)\{\{ end \}\}")
+"""A text that `serve` writes, and the rule's own text for when `serve` is away."""
 
 
 def get(port, path):
@@ -36,7 +39,7 @@ def alert_of(rules, links, name, start, *, ended=False, **labels):
     document["labels"].pop(INCIDENT, None)  # the first one has none
     labels = {**document["labels"], "alertname": name, **labels}
     texts = {
-        key: re.sub(r"\{\{\s*\$(labels\.(\w+)|value)[^}]*\}\}", lambda found: str(labels.get(found[2], 3)), text)
+        key: _VALUE.sub(lambda found: str(labels.get(found[2], 3)), _OF_SERVE.sub(r"\1", text))
         for key, text in document["annotations"].items()
     }
     now = datetime.now(UTC)

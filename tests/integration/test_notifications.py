@@ -241,7 +241,7 @@ def test_email(delivered):
     """The subject says what and where, both bodies what to do, and the mail server got name and password."""
     mail = of(delivered, "email", PAGE)
 
-    assert "CRITICAL: NomadQuorumLost in demo/global" == mail["Subject"]
+    assert "CRITICAL: Quorum lost (NomadQuorumLost in demo/global)" == mail["Subject"]
     assert "night@example.com" == mail["To"]
     for kind in ("plain", "html"):
         text = mail.get_body((kind,)).get_content()
@@ -251,7 +251,7 @@ def test_email(delivered):
         assert "/#/silences/new?filter=" in text
     assert ("outrider", "s3cret-password") in delivered.found.logins
     over = of(delivered, "email", PAGE, is_over=True)
-    assert "RESOLVED: NomadQuorumLost in demo/global" == over["Subject"]
+    assert "RESOLVED: Quorum lost (NomadQuorumLost in demo/global)" == over["Subject"]
     assert "It was: Nomad cluster demo has lost its quorum" in over.get_body(("html",)).get_content()
 
 
@@ -259,7 +259,7 @@ def test_email_of_many(delivered):
     """Ten servers are named, the others counted."""
     mail = of(delivered, "email", WARNING)
 
-    assert "WARNING: NomadServerDown (12) in demo/global" == mail["Subject"]
+    assert "WARNING: Server server-1 is down, and 11 more (NomadServerDown in demo/global)" == mail["Subject"]
     text = mail.get_body(("plain",)).get_content()
     [where] = [line for line in text.splitlines() if line.startswith("Where: ")]
     assert 10 == where.count("server-")
@@ -272,7 +272,10 @@ def test_slack(delivered):
 
     [attachment] = sent.body["attachments"]
     assert "#nomad" == sent.body["channel"]
-    assert ("CRITICAL: NomadQuorumLost in demo/global", "danger") == (attachment["title"], attachment["color"])
+    assert ("CRITICAL: Quorum lost (NomadQuorumLost in demo/global)", "danger") == (
+        attachment["title"],
+        attachment["color"],
+    )
     assert "https://grafana.example.com/d/outrider" == attachment["title_link"]
     assert "Nomad cluster demo has lost its quorum" in attachment["text"]
     assert f"<{RUNBOOKS}/{PAGE}.md|Runbook>" in attachment["text"]
@@ -290,7 +293,9 @@ def test_pagerduty(delivered):
     assert sent["dedup_key"] == over["dedup_key"]
     assert "s3cret-token" == sent["routing_key"]
     payload = sent["payload"]
-    assert payload["summary"].startswith("CRITICAL: NomadQuorumLost in demo/global: Nomad cluster demo has lost its")
+    assert payload["summary"].startswith(
+        "CRITICAL: Quorum lost (NomadQuorumLost in demo/global): Nomad cluster demo has lost its"
+    )
     assert ("critical", PAGE, "demo/global") == (payload["severity"], payload["class"], payload["group"])
     assert f"{RUNBOOKS}/{PAGE}.md" == payload["custom_details"]["runbook"]
     assert payload["custom_details"]["what_to_do"]
@@ -309,7 +314,10 @@ def test_opsgenie(delivered):
     over = of(delivered, "opsgenie", PAGE, is_over=True)
 
     assert "GenieKey s3cret-token" == sent.headers["Authorization"]
-    assert ("CRITICAL: NomadQuorumLost in demo/global", "P1") == (sent.body["message"], sent.body["priority"])
+    assert ("CRITICAL: Quorum lost (NomadQuorumLost in demo/global)", "P1") == (
+        sent.body["message"],
+        sent.body["priority"],
+    )
     assert ["nomad", "critical", "demo"] == sent.body["tags"]
     assert [{"name": "platform", "type": "team"}] == sent.body["responders"]
     assert f"{RUNBOOKS}/{PAGE}.md" == sent.body["details"]["runbook"]
@@ -322,10 +330,13 @@ def test_msteams(delivered):
     """A card of an Office 365 connector with title, text and links."""
     card = of(delivered, "msteams", PAGE).body
 
-    assert "CRITICAL: NomadQuorumLost in demo/global" == card["title"]
+    assert "CRITICAL: Quorum lost (NomadQuorumLost in demo/global)" == card["title"]
     assert "Nomad cluster demo has lost its quorum" in card["text"]
     assert f"[Runbook]({RUNBOOKS}/{PAGE}.md)" in card["text"]
-    assert "RESOLVED: NomadQuorumLost in demo/global" == of(delivered, "msteams", PAGE, is_over=True).body["title"]
+    assert (
+        "RESOLVED: Quorum lost (NomadQuorumLost in demo/global)"
+        == of(delivered, "msteams", PAGE, is_over=True).body["title"]
+    )
 
 
 def test_msteamsv2(delivered):
@@ -335,9 +346,9 @@ def test_msteamsv2(delivered):
     [attachment] = sent["attachments"]
     texts = [block["text"] for block in attachment["content"]["body"]]
     assert "application/vnd.microsoft.card.adaptive" == attachment["contentType"]
-    assert "CRITICAL: NomadQuorumLost in demo/global" == texts[0]
+    assert "CRITICAL: Quorum lost (NomadQuorumLost in demo/global)" == texts[0]
     assert f"[Runbook]({RUNBOOKS}/{PAGE}.md)" in texts[1]
-    assert "RESOLVED: NomadQuorumLost" in str(of(delivered, "msteamsv2", PAGE, is_over=True).body)
+    assert "RESOLVED: Quorum lost" in str(of(delivered, "msteamsv2", PAGE, is_over=True).body)
 
 
 def test_discord(delivered):
@@ -345,10 +356,10 @@ def test_discord(delivered):
     [embed] = of(delivered, "discord", PAGE).body["embeds"]
     [over] = of(delivered, "discord", PAGE, is_over=True).body["embeds"]
 
-    assert "CRITICAL: NomadQuorumLost in demo/global" == embed["title"]
+    assert "CRITICAL: Quorum lost (NomadQuorumLost in demo/global)" == embed["title"]
     assert "Nomad cluster demo has lost its quorum" in embed["description"]
     assert f"[Runbook]({RUNBOOKS}/{PAGE}.md)" in embed["description"]
-    assert "RESOLVED: NomadQuorumLost in demo/global" == over["title"]
+    assert "RESOLVED: Quorum lost (NomadQuorumLost in demo/global)" == over["title"]
     assert embed["color"] != over["color"]
 
 
@@ -359,11 +370,11 @@ def test_telegram(delivered):
     assert "/telegram/bots3cret-token/sendMessage" == sent.path
     assert "-42" == str(sent.body["chat_id"])
     assert "html" == sent.body["parse_mode"].lower()
-    assert sent.body["text"].startswith("<b>CRITICAL: NomadQuorumLost in demo/global</b>\n")
+    assert sent.body["text"].startswith("<b>CRITICAL: Quorum lost (NomadQuorumLost in demo/global)</b>\n")
     assert "Nomad cluster demo has lost its quorum" in sent.body["text"]
     assert f'<a href="{RUNBOOKS}/{PAGE}.md">Runbook</a>' in sent.body["text"]
     over = of(delivered, "telegram", PAGE, is_over=True).body["text"]
-    assert over.startswith("<b>RESOLVED: NomadQuorumLost in demo/global</b>\n")
+    assert over.startswith("<b>RESOLVED: Quorum lost (NomadQuorumLost in demo/global)</b>\n")
 
 
 def test_raw(delivered):
@@ -371,7 +382,7 @@ def test_raw(delivered):
     sent = of(delivered, "raw", PAGE)
 
     assert "/victorops/s3cret-token/nomad" == sent.path
-    assert "CRITICAL: NomadQuorumLost in demo/global" == sent.body["entity_display_name"]
+    assert "CRITICAL: Quorum lost (NomadQuorumLost in demo/global)" == sent.body["entity_display_name"]
     assert f"Runbook: {RUNBOOKS}/{PAGE}.md" in sent.body["state_message"]
     assert "RECOVERY" == of(delivered, "raw", PAGE, is_over=True).body["message_type"]
 
