@@ -539,6 +539,9 @@ class Group:
         # `Stable` proves nothing for a system job: Nomad sets it even if the job matches no client.
         was_deployed = bool(self.was_stable) and not self.is_system
         signs = (each.failed_at if each.has_forgotten else each.standing.created_at for each in members)
+        unknown_since = min((each.since for each in members if each.is_unknown), default=OPEN)
+        if unknown_since != OPEN and self.checks.lacked_since(self.members) + self.down_after_seconds <= now:
+            unknown_since = OPEN
         history = History(
             now=now,
             served=served,
@@ -546,6 +549,7 @@ class Group:
             was_healthy=was_healthy or (was_deployed and not any(each.was_healthy for each in members)),
             began_at=min(now, min(signs, default=self.unplaced_at)),
             down_after_seconds=self.down_after_seconds,
+            unknown_since=unknown_since,
             broken_at=self.checks.broken_at,
             wanted_since=max(wanted_since(answering, now), self.checks.proven_from, self._proof_from),
             recovered_since=-OPEN if self.checks.services else recovered_since(members),

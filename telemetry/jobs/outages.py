@@ -101,6 +101,8 @@ class History:
     began_at: float
     """The earliest timestamp of the allocations that Nomad still has."""
     down_after_seconds: float
+    unknown_since: float = OPEN
+    """Since when an allocation on a disconnected client may be serving."""
     broken_at: Collection[float] = ()
     """The times at which a check went from passing to failing on one allocation."""
     wanted_since: float = 0.0
@@ -162,7 +164,7 @@ def _events(last: Verdict, history: History) -> Iterator[tuple[Event, Verdict]]:
     elif (outage := _outage(last, history)) is None:
         yield Event.STEADY, replace(last, served_from=running_since)
     else:
-        unknown_since = min((each.since for each in history.members if each.is_unknown), default=OPEN)
+        unknown_since = history.unknown_since
         yield Event.STOPPED, outage
         if outage.due_at <= min(now, running_since, unknown_since):
             yield Event.DUE, outage

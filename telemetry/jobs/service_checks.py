@@ -9,7 +9,7 @@ from collections import Counter
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 
-from telemetry.jobs.members import HISTORY_MAX, Member
+from telemetry.jobs.members import HISTORY_MAX, RECOVERED_SECONDS, Member
 from telemetry.jobs.spans import OPEN, Span, union, without
 from telemetry.nomad.job_bodies import Service
 
@@ -198,16 +198,26 @@ class Checks:
         found = {}
         for service in self.passed:
             failing: list[Span] = []
-            passing: list[Span] = []
             for name, member in members.items():
-                known = [each for each in self._of(name) if each.passes]
-                spans = [span for each in known for span in each.failing.get(service, ())]
+                spans = self._failing(name, service)
                 failing += [Span(span.start, min(span.end, _end(member))) for span in spans]
-                if any(service in each.passes for each in known) or not known:
-                    passing += without(member.served, spans)
-            if dark := without(union(failing), union(passing)):
+            if dark := without(union(failing), self._passing(service, members)):
                 found[service] = dark
         return found
+
+    def lacked_since(self, members: Mapping[str, Member]) -> float:
+        """Return when a service went down that no allocation on a disconnected client offers; `OPEN` if none did.
+
+        Such an allocation last passed other services, as a primary does. One that failed them all may only be cut off.
+        """
+        unknown = (name for name, each in members.items() if each.is_unknown)
+        last = [dict(item for each in self._of(name) for item in each.passes.items()) for name in unknown]
+        ends = [OPEN]
+        for service in self.passed:
+            if all(each.get(service) is False and any(each.values()) for each in last):
+                steady = (end for start, end in self._passing(service, members) if end - start >= RECOVERED_SECONDS)
+                ends.append(max(steady, default=OPEN))
+        return min(end for end in ends if not any(each.was_stopped_at(end) for each in members.values()))
 
     def failing(self, members: Mapping[str, Member]) -> dict[str, int]:
         """Return the services that pass on no serving allocation, each with its number of failing allocations."""
@@ -279,6 +289,17 @@ class Checks:
         for provider in ("nomad", "consul"):
             if (results := self._results.get((allocation, provider))) is not None:
                 yield results
+
+    def _failing(self, allocation: str, service: str) -> list[Span]:
+        return [span for each in self._of(allocation) if each.passes for span in each.failing.get(service, ())]
+
+    def _passing(self, service: str, members: Mapping[str, Member]) -> list[Span]:
+        passing: list[Span] = []
+        for name, member in members.items():
+            known = [each for each in self._of(name) if each.passes]
+            if any(service in each.passes for each in known) or not known:
+                passing += without(member.served, self._failing(name, service))
+        return union(passing)
 
     def _has_passed(self, service: str, now: float) -> None:
         if service not in self.passed:

@@ -96,6 +96,37 @@ def test_each_service_of_a_primary_and_a_replica_is_judged_by_itself(provider):
     assert [0.0, 2.0] == [read(205.0, "nobody"), read(236.0, "nobody")]
 
 
+@pytest.mark.parametrize(
+    ("last", "replica", "pages"),
+    [
+        ({"primary": True, "replica": False}, {"status": "failed", "failed": [130.0]}, [False, True]),
+        ({"primary": True, "replica": False}, {"status": "running"}, [False, False]),
+        ({"primary": True, "replica": False}, {"status": "complete", "desired": "stop"}, [False, False]),
+        ({"primary": True, "replica": True}, {"status": "failed", "failed": [130.0]}, [False, False]),
+        ({"primary": False, "replica": False}, {"status": "failed", "failed": [130.0]}, [False, False]),
+    ],
+    ids=["replica crashes", "replica runs", "replica is replaced", "it offers both", "the cut fails its checks"],
+)
+def test_a_disconnected_allocation_excuses_only_the_services_that_it_offered(last, replica, pages):
+    life = Life()
+    life.workload.configure((), has_consul=True)
+    services = [bodies.Service(name, "consul", [bodies.Check("ignore")]) for name in ("primary", "replica")]
+    life.job(TaskGroups=[bodies.TaskGroup("g", 2, Services=services)])
+    life.allocation(1.0, "running")
+    life.allocation(1.0, "running", name="a2", slot=1)
+
+    def is_paged(at, first=last):
+        life.workload.checked_in_consul({"a1": first, "a2": {"primary": False, "replica": True}}, START + at)
+        return bool(life.said(at).get("down"))
+
+    assert [False, False] == [is_paged(5.0, {"primary": True, "replica": False}), is_paged(95.0)]
+    life.allocation(100.0, "unknown")
+    assert not is_paged(129.0)
+    life.allocation(130.0, name="a2", slot=1, **replica)
+
+    assert pages == [is_paged(158.0), is_paged(162.0)]
+
+
 def test_a_catalog_that_cannot_be_read_is_reported_until_it_can(make):
     server = FakeNomad("s1", leads=True)
     world = make(server, timeout_seconds=30.0)
