@@ -92,12 +92,12 @@ class OperatorEndpoint:
         return self._fresh(m.StatusLeaderResponse(leader=leader.rpc_address if leader else ""))
 
     async def peers(self, request: m.Request) -> m.StatusPeersResponse:
-        """Return the gRPC addresses of all servers in the configuration."""
+        """Return the servers of the configuration by gRPC address, or by Raft address if it holds no other."""
         del request
         status = self._context.status()
         own = [] if status.standing is Standing.NONE else [self._own.rpc_address]
-        peers = [*own, *(entry.peer.rpc_address for entry in others(status, self._own))]
-        return self._fresh(m.StatusPeersResponse(peers=peers))
+        peers = [*own, *(each.peer.rpc_address or each.peer.raft_address for each in others(status, self._own))]
+        return self._fresh(m.StatusPeersResponse(peers=peers, raft_address=self._own.raft_address))
 
     async def members(self, request: m.Request) -> m.MembersResponse:
         """Return the servers as this one knows them."""

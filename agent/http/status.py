@@ -6,6 +6,7 @@ from agent.http.api import AgentApi
 from agent.http.query import ask, read_query
 from agent.http.reply import Reply, get, json_reply
 from agent.rpc.methods import STATUS_LEADER, STATUS_PEERS
+from telemetry.nomad.answers import RAFT_HEADER
 
 
 async def leader(api: AgentApi, request: web.Request) -> Reply:
@@ -17,7 +18,7 @@ async def leader(api: AgentApi, request: web.Request) -> Reply:
 async def peers(api: AgentApi, request: web.Request) -> Reply:
     """Answer with the addresses of the servers in the Raft configuration."""
     response = await ask(api, STATUS_PEERS, read_query(api, request))
-    return json_reply(response.peers)
+    return json_reply(response.peers, headers={RAFT_HEADER: response.raft_address})
 
 
 ROUTES = (get("/v1/status/leader", leader), get("/v1/status/peers", peers))

@@ -134,6 +134,7 @@ def server_stats(
 ) -> dict[str, dict[str, str]]:
     """Return the statistics of the server *own*, all strings as Nomad's; what Outrider has not is left out."""
     contact = status.last_contact_seconds
+    peers = (own, *(each.peer for each in status.peers))
     return {
         "nomad": {
             "server": "true",
@@ -153,6 +154,7 @@ def server_stats(
             "num_peers": str(sum(entry.voter for entry in status.peers)),
             "last_contact": "never" if contact is None else f"{contact * 1000:.3f}ms" if contact else "0",
             "latest_configuration": _configuration(status, own),
+            "raft_addresses": " ".join(f"{each.server_id}={each.raft_address}" for each in peers),
         },
         "serf": dict(serf),
     }

@@ -377,6 +377,7 @@ class StatusPeersResponse(Response, frozen=True, kw_only=True):
     """The gRPC addresses of the servers in the Raft configuration."""
 
     peers: list[str] = []
+    raft_address: str = ""  # of the server that answers
 
 
 class RaftServer(Model, frozen=True):

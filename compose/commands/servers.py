@@ -146,7 +146,7 @@ def _listens(address: str) -> bool:
     metavar="HOST:PORT=ID",
     multiple=True,
     callback=_ids,
-    help="The RPC address and the Raft ID of a server that rejects your token. Can be repeated.",
+    help="The Raft address and ID of a server that rejects your token. Can be repeated.",
 )
 @_address
 @_region

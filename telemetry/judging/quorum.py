@@ -159,7 +159,7 @@ def _placed(server: Server, peers: Sequence[RaftPeer], pilot: Autopilot | None) 
         members = {name for name, _, _ in pilot.members} if pilot else set()
         return replace(server, is_removed=bool(members and server.member) and server.member not in members)
     peer = next((each for each in peers if each.raft_id == server.raft_id), None)
-    if peer is not None and server.answer in GONE and peer.address != server.address:
+    if peer is not None and server.answer in GONE and peer.address not in {"", server.address}:
         return replace(server, answer=Answer.MOVED, address=peer.address)
     return replace(server, is_removed=peer is None)
 

@@ -7,6 +7,8 @@ from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiUnreachable, Nomad
 from telemetry.nomad.bodies import BodyError, leader_address
 from telemetry.nomad.source import Source
 
+RAFT_HEADER = "X-Outrider-Raft-Address"
+"""On /v1/status/peers, Outrider's agent names the server's Raft address. `peers.json` needs it, and it needs no token."""
 _DENIALS = {HTTPStatus.BAD_REQUEST, HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN}
 """Nomad answers 400 to plain HTTP on a TLS port."""
 

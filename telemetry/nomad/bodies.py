@@ -40,7 +40,7 @@ GONE = frozenset({"down", "disconnected"})
 _COUNTED = Annotated[int, msgspec.Meta(ge=0)]
 _DURATION = re.compile(r"(?:\d+(?:\.\d+)?(?:h|ms|m|s|us|µs|μs|ns))+\Z")
 _DURATION_PART = re.compile(r"(\d+(?:\.\d+)?)(h|ms|m|s|us|µs|μs|ns)")
-_RAFT_PEER = re.compile(r"\{Suffrage:(\w+) ID:(\S{1,255}) Address:([^\s}]{1,300})\}")
+_RAFT_PEER = re.compile(r"\{Suffrage:(\w+) ID:(\S{1,255}) Address:([^\s}]{0,300})\}")
 _UNIT_SECONDS = {"h": 3600.0, "m": 60.0, "s": 1.0, "ms": 1e-3, "us": 1e-6, "µs": 1e-6, "μs": 1e-6, "ns": 1e-9}
 
 T = TypeVar("T")
@@ -60,6 +60,8 @@ class RaftPeer(NamedTuple):
     raft_id: str
     address: str
     is_voter: bool = True
+    raft_address: str = ""
+    """Only Outrider's agent has a Raft port. It knows no RPC address of a server that it has not heard from."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -176,6 +178,7 @@ def own_view(body: Any) -> OwnView:
         raise NotAServer("this agent is not a server; name the address of a server's HTTP API")
     found = typed(body, _Self)
     raft, serf = found.stats.raft, found.stats.serf
+    stored = dict(each.partition("=")[::2] for each in raft.raft_addresses.split())
     return OwnView(
         member=found.member.Name,
         leads=found.stats.nomad.leader,
@@ -194,7 +197,7 @@ def own_view(body: Any) -> OwnView:
         raft_id=found.member.raft_id,
         address=found.member.rpc_address,
         peers=tuple(
-            RaftPeer(raft_id, address, suffrage == "Voter")
+            RaftPeer(raft_id, address, suffrage == "Voter", stored.get(raft_id, ""))
             for suffrage, raft_id, address in _RAFT_PEER.findall(raft.latest_configuration)[:TROUBLES_MAX]
         ),
     )
@@ -372,6 +375,7 @@ class _RaftStats(msgspec.Struct, frozen=True):
     last_snapshot_index: _COUNTED
     last_contact: str
     latest_configuration: str
+    raft_addresses: str = ""
 
 
 class _SerfStats(msgspec.Struct, frozen=True):

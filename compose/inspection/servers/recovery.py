@@ -137,8 +137,11 @@ def plan(found: Survey, words: Collection[str], ids: Mapping[str, str], listens:
         unused = ids.keys() - {each.address for each in survivors}
         raise Refused(f"Raft lists no server at {listed(unused)}, and " * bool(unused) + _without_ids(found, survivors))
     taken = {each.address for each in survivors}
+    is_nomad = not any(each.raft_address for each in found.replies)
     added = [
-        Survivor(address, raft_id, address, is_given=True) for address, raft_id in ids.items() if address not in taken
+        Survivor(address, raft_id, address, is_nomad=is_nomad, is_given=True)
+        for address, raft_id in ids.items()
+        if address not in taken
     ]
     survivors += added
     if closed := [each.address for each in added if not listens(each.address)]:
@@ -153,11 +156,16 @@ def plan(found: Survey, words: Collection[str], ids: Mapping[str, str], listens:
     # Without IDs, a server that has moved cannot be told from a lost one.
     if any(each.raft_id for each in absent) or len(absent) > len(added):
         raise Refused(_about_absent(absent, quorum, len(members)))
-    addresses = {each.raft_id: each.address for each in quorum.peers if each.is_voter}
-    in_place = [each for each in members if each.answer in RUNNING and quorum.may_vote(each)]
-    in_place = [each for each in in_place if addresses.get(each.raft_id, each.address) == each.address]
+    stored = {peer for each in members if each.own for peer in each.own.peers}
+    voting = {each.name for each in members if each.answer in RUNNING and quorum.may_vote(each)}
+    in_place = [
+        each
+        for each in survivors
+        if each.name in voting
+        if all(each.address == (peer.raft_address or peer.address) for peer in stored if peer.raft_id == each.raft_id)
+    ]
     if len(in_place) >= quorum.needed:
-        ports = listed(_survivor(found.found[each.name], ids).address for each in in_place)
+        ports = listed(each.address for each in in_place)
         raise Refused(
             f"{listed(each.name for each in in_place)} are a majority, and can elect a leader without {FILE}. Open the"
             f" TCP ports {ports} between them. If those are open, check their disks and certificates: `outrider runbook"
@@ -186,21 +194,25 @@ def _survivor(found: Found, ids: Mapping[str, str]) -> Survivor:
     server, member, config = found.server, found.member, found.reply.config if found.reply else {}
     below = config.get("DataDir") and PurePosixPath(config["DataDir"], "server")
     folder = PurePosixPath((config.get("Server") or {}).get("DataDir") or below or _UNKNOWN_FOLDER)
-    address = member.tag(_RAFT_TAG) or server.address
+    own_port = member.tag(_RAFT_TAG) or (found.reply.raft_address if found.reply else "")
+    address = own_port or server.address
     raft_id, version = server.raft_id or ids.get(address, ""), member.tag("build")
-    return Survivor(server.name, raft_id, address, str(folder), version, not member.tag(_RAFT_TAG), not server.raft_id)
+    return Survivor(server.name, raft_id, address, str(folder), version, not own_port, not server.raft_id)
 
 
 def _without_ids(found: Survey, survivors: Sequence[Survivor]) -> str:
     running = [each for each in found.replies if each.answer in RUNNING]
-    if not any(each.error and is_refusal(each.error) for each in running):
+    errors = [each.error for each in running if each.error and not each.config]
+    if not errors:
         return "no server that runs has the region's data. Start the servers that have it, or restore a snapshot."
     urls = [urlsplit(each.api.address) for each in running]
-    addresses = [each.address for each in survivors if not each.raft_id]
+    named = {each.raft_address for each in running if each.raft_address and not each.own}
+    addresses = sorted(named | {each.address for each in survivors if not each.raft_id})
     addresses = addresses or [join_host_port(each.hostname or "", (each.port or 4646) + 1) for each in urls]
+    problem = "do not accept the token" if any(map(is_refusal, errors)) else f"do not show their state ({errors[0]})"
     return (
-        "the servers do not accept the token, so their Raft IDs are unknown. A server that restarted without a leader may"
-        " reject every token. Read each survivor's ID from DATA_DIR/server/node-id, and give it with that server's RPC address: "
+        f"the servers {problem}, so their Raft IDs are unknown. A server that restarted without a leader may"
+        " reject every token. Read each survivor's ID from DATA_DIR/server/node-id, and give it with that server's Raft address: "
         + " ".join(f"--survivor {each}=ID" for each in addresses)
     )
 

@@ -15,7 +15,7 @@ from msgspec import to_builtins
 
 from telemetry.apis.nomad_api import ApiFailure, ApiSettings, ApiUnreachable, NomadApi
 from telemetry.judging.quorum import GONE, RUNNING, Quorum, Server, quorum_of
-from telemetry.nomad.answers import Answer, answer_of, ask_for_leader
+from telemetry.nomad.answers import RAFT_HEADER, Answer, answer_of, ask_for_leader
 from telemetry.nomad.bodies import BodyError, Gossip, Health, Member, NotAServer, OwnView, autopilot, own_view, typed
 from telemetry.nomad.guessing import http_addresses
 from telemetry.nomad.reader import read
@@ -37,6 +37,8 @@ class Reply:
     own: OwnView | None = None
     config: Mapping[str, Any] = field(default_factory=dict)
     gossip: Gossip = field(default_factory=Gossip)
+    raft_address: str = ""
+    """Empty on Nomad, whose Raft uses the RPC port."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -132,10 +134,15 @@ def _ask(api: ApiSettings) -> Reply:
             return found | {"own": own_view(body)}
         return found
 
+    def peers() -> dict[str, Any]:
+        answer = session.get("/v1/status/peers", stale=True)
+        address = answer.headers.get(RAFT_HEADER, "")
+        return {"peers": typed(answer.value or [], list[str]), "raft_address": address * is_host_port(address)}
+
     reads: tuple[Callable[[], dict[str, Any]], ...] = (
+        peers,
         state,
         lambda: {"gossip": read(session, "/v1/agent/members", Gossip)},
-        lambda: {"peers": read(session, "/v1/status/peers", list[str])},
     )
     with NomadApi(api) as session:
         try:
@@ -191,9 +198,9 @@ class _Known:
                 members |= {one.Name: one for one in each.gossip.servers() if one.Name == each.own.member}
         own = next((each.own for each in reversed(ours) if each.own and each.own.peers), None)
         listed = dict.fromkeys(answered[-1].peers if answered else (), "")
-        self._peers = {each.address: each.raft_id for each in own.peers} if own else listed
+        self._peers = {each.address or each.raft_address: each.raft_id for each in own.peers} if own else listed
         # A server that is starting has no name in gossip yet.
-        self.members = [each for each in members.values() if each.Name]
+        self.members = [each for each in members.values() if each.agent]
         taken = {each.raft_id if own else each.rpc_address for each in self.members}
         # A server that was wiped has a new ID at the address of its old one.
         replaced = {each.rpc_address for each in self.members if each.raft_id not in self._peers.values()}

@@ -108,6 +108,10 @@ class Lab:
         ids = {(self.data(name) / "server/node-id").read_text().strip() for name in self.servers}
         return health["Healthy"] and ids == {each["ID"] for each in raft["Servers"] if each["Voter"]}
 
+    def server_at(self, address):
+        port = int(address.rpartition(":")[2])
+        return next(each for each in self.servers if port in self.agents[each].ports.values())
+
     def data(self, name):
         return self.settings.directory / "data" / name
 

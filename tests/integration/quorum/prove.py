@@ -60,8 +60,9 @@ def trials(arguments):
         size = (3, 5)[seed // 4 % 2]
         yield f"seed {seed}, {size} servers", partial(try_state, seed=seed), {"servers": size, "tls": seed % 3 == 0}
     for each in arguments.recoveries:
-        options = {"servers": int(each[-1]), "tls": True}
-        yield f"recovery {each}", partial(recover, moves=each.startswith("moved")), options
+        trial = partial(recover, moves=each.startswith("moved"), restarts=each.startswith("restarted"))
+        yield f"recovery {each}", trial, {"servers": int(each[-1]), "tls": True}
+        yield f"recovery {each} without ACLs", trial, {"servers": int(each[-1]), "acl_token": ""}
     for each in arguments.restarts:
         options = {"servers": int(each[-1]), "clients": 2, "has_watchers": True, "exporter_port": 4600, "acl_token": ""}
         yield f"rolling restart {each}", roll, options | {"leave_on_interrupt": each.startswith("leaving")}
@@ -73,7 +74,7 @@ def main():
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--states", type=int, default=100)
     parser.add_argument("--lanes", type=int, default=3)
-    for name, kinds in {"recoveries": ("lost", "moved"), "restarts": ("plain", "leaving")}.items():
+    for name, kinds in {"recoveries": ("lost", "moved", "restarted"), "restarts": ("plain", "leaving")}.items():
         choices = [f"{kind}-{size}" for kind in kinds for size in (3, 5)]
         parser.add_argument(f"--{name}", nargs="*", choices=choices, default=choices)
     arguments, counts, slowest = parser.parse_args(), Counter(), 0.0
@@ -89,6 +90,7 @@ def main():
                 counts["stops that lost the quorum"] += not result.keeps_quorum
                 slowest = max(slowest, result.seconds)
                 text += f" [{result.seconds:.1f} s; quorum {'kept' if result.keeps_quorum else 'lost'}]"
+            text = text.splitlines()[2] if name.startswith("recovery") and text else text
             print(f"{name}: {text}", *(f"\n  WRONG: {each}" for each in wrong), flush=True)
     figures = ", ".join(f"{count} {name}" for name, count in counts.items())
     print(f"{'failed' if counts['wrong'] else 'ok'}: {figures}; slowest answer {slowest:.1f} s")

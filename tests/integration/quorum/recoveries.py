@@ -25,7 +25,7 @@ def fill(lab):
 def follow(lab, text, folder):
     """Run each command of the plan. The lab stands in for systemd."""
     for host, command in _STEP.findall(text):
-        name = next(each for each in lab.servers if host in {each, f"127.0.0.1:{lab.agents[each].rpc}"})
+        name = host if host in lab.servers else lab.server_at(host)
         if command == "systemctl stop nomad":
             lab.cluster.end([name])
         elif command == "systemctl start nomad":
@@ -37,8 +37,8 @@ def follow(lab, text, folder):
                 assert "nks.json" in done.stdout, f"{name} has no key file"
 
 
-def recover(lab, *, moves):
-    """Lose the leader and enough others, or move every server. Return the plan."""
+def recover(lab, *, moves, restarts=False):
+    """Lose the leader and enough others, or move every server. Return the plan. The survivors may restart first."""
     until(lab.is_whole, 90, "healthy cluster")
     fill(lab)
     folder = lab.settings.directory / "operator"
@@ -57,12 +57,19 @@ def recover(lab, *, moves):
         lab.move(lab.servers, 5)
         for name in lab.servers:
             lab.heal(name)
+    for name in lab.present * restarts:
+        lab.restart(name)
     for name in lab.present:
         until(
             lambda name=name: lab.api(name).get("/v1/status/leader", stale=True).value == "", 30, "loss of the leader"
         )
     words = [word for name in lost for word in ("--lost", name)]
-    if lost:
+    if restarts:
+        # A restarted server has forgotten the names of the others, and the refusal lists their addresses.
+        listed = re.findall(r"127[\d.]+:\d+", lab.outrider("recovery-plan", "--lost", "unknown", cwd=folder).stderr)
+        words = [word for each in set(listed) if lab.server_at(each) in lost for word in ("--lost", each)]
+        words += [word for name in lab.present for word in ("--address", lab.connection(name).address)]
+    elif lost:
         refuses(f"{lost[0]} refuses connections", *words[2:])
         refuses("is not lost", *words, "--lost", lab.present[0])
     else:
@@ -70,8 +77,9 @@ def recover(lab, *, moves):
     assert [] == list(folder.iterdir())
     done = lab.outrider("recovery-plan", *words, cwd=folder)
     if asked := re.findall(r"--survivor (\S+):(\d+)=ID", done.stderr):
-        ids = {each.rpc: (lab.data(name) / "server/node-id").read_text() for name, each in lab.agents.items()}
-        words += [f"--survivor={host}:{port}={ids[int(port)]}" for host, port in asked]
+        for host, port in asked:
+            raft_id = (lab.data(lab.server_at(f"{host}:{port}")) / "server/node-id").read_text()
+            words.append(f"--survivor={host}:{port}={raft_id}")
         done = lab.outrider("recovery-plan", *words, cwd=folder)
     assert (0, "") == (done.returncode, done.stderr), done.stderr
     assert len(lab.present) == len(json.loads((folder / "peers.json").read_text()))
