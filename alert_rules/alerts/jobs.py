@@ -10,7 +10,7 @@ from dataclasses import replace
 
 from alert_rules.model.budget import Onset
 from alert_rules.model.groups import Group
-from alert_rules.model.records import CAUSE, Fallback, cause_or, with_argument
+from alert_rules.model.records import CAUSE, Fallback, cause_or, unless_cause, with_argument, with_good_version
 from alert_rules.model.spec import Number, Special, decided
 from alert_rules.texts.views import JOBS, Also
 from telemetry.catalogue.metric import Unit
@@ -18,6 +18,7 @@ from telemetry.jobs.owner import DOWN_AFTER_SECONDS
 from telemetry.jobs.warnings import GENERAL
 from telemetry.judging import alerts
 from telemetry.judging.alerts import MEMORY_SECONDS
+from telemetry.nomad.diagnosis import NO_IMAGE
 
 EVENT_SECONDS = 1.0
 """Delay from a change on a client to the exporter. Clients report to the servers within 0.2 s."""
@@ -40,7 +41,13 @@ WHY_COMMAND = f"`outrider why {_JOB}`"
 """The first command in every alert about a job. A notification shows it and all that follows under "What to do"."""
 WHY = f"{WHY_COMMAND} shows the likely cause."
 _TASK_OPTION = with_argument(" -task {{ . }}")
-LOOK = f"{WHY} `nomad alloc logs -stderr{_TASK_OPTION} {_JOB_BY_FLAG}` shows the logs."
+_LOGS = unless_cause(
+    f"{NO_IMAGE}|driver failure|waits for the (old|download)",
+    f" `nomad alloc logs -stderr{_TASK_OPTION} {_JOB_BY_FLAG}` shows the logs.",
+)
+LOOK = WHY + _LOGS
+_REVERT = with_good_version(f" `nomad job revert {_JOB} {{{{ . }}}}` reverts the job.")
+_MEND = WHY + _REVERT + _LOGS
 
 
 def group_summary(title: str) -> str:
@@ -75,7 +82,7 @@ DOWN = decided(
         ),
     ),
     summary=group_summary("is down"),
-    description=f"The group stopped serving. {CAUSE} {LOOK}",
+    description=f"The group stopped serving. {CAUSE} {_MEND}",
     panels=("Running allocations", "Groups that do not serve", "Task groups", "Last failures"),
     see_also=(
         Also(
@@ -102,7 +109,7 @@ CRASH_LOOPING = decided(
         ),
     ),
     summary=group_summary("keeps failing"),
-    description=f"{CAUSE} Restarts and reschedules both count as failures. {LOOK}",
+    description=f"{CAUSE} Restarts and reschedules both count as failures. {_MEND}",
     panels=("Last failures", "Task restarts", "Task restarts and failures"),
     see_also=(Also(JOBS, ("Failing tasks", "Task restarts by job"), "whether other jobs fail, too"),),
     fault="crash-looping-task",
@@ -131,7 +138,7 @@ DEPLOYMENT_FAILED = decided(
     hold_why="The deployment has already failed.",
     summary=job_summary("The last deployment of {job} failed"),
     description=f"""
-    {CAUSE} Without `auto_revert`, old and new allocations run side by side until the next deployment. {LOOK}
+    {CAUSE} Without `auto_revert`, old and new allocations run side by side until the next deployment. {_MEND}
     """,
     panels=("Last deployment", "Last failures", "Task groups"),
     see_also=(Also(JOBS, ("Failed deployments",), "whether others failed, too"),),

@@ -14,6 +14,7 @@ from alert_rules.queries.matchers import quoted
 from alert_rules.queries.series import BY_METRICS, DISPROVED, FALLBACK, judges_of, labels_of, subject_of
 from telemetry.catalogue.workload import OWNER
 from telemetry.judging.definition import Alert
+from telemetry.judging.records import REVERT
 from telemetry.scrape.duration import format_duration
 
 WHY = "A record of `outrider serve` is open unless a newer judgement lacks it."
@@ -47,6 +48,16 @@ def title_or(otherwise: str) -> str:
 def with_argument(text: str) -> str:
     """Return a template that prints *text* with the record's argument as `{{ . }}`, or nothing without an argument."""
     return WITH_ARGUMENT + text + "{{ end }}"
+
+
+def with_good_version(text: str) -> str:
+    """Return a template that prints *text* with the version to revert to as `{{ . }}`, if the cause names one."""
+    return f'{{{{ with reReplaceAll "(?s)^.* {REVERT}([0-9]+)[.](\\t.*)?$|^.*$" "$1" {_NAME} }}}}{text}{{{{ end }}}}'
+
+
+def unless_cause(pattern: str, text: str) -> str:
+    """Return a template that prints *text* unless the record's cause matches *pattern*."""
+    return f'{{{{ if not (match "{pattern}" {_NAME}) }}}}{text}{{{{ end }}}}'
 
 
 def judged(alert: Alert, within: str) -> str:

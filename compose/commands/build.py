@@ -22,6 +22,7 @@ from compose.install.builder.apply import NotApplied
 from compose.install.builder.fitness import discovery_warnings, form_notes, form_warnings, refusal
 from compose.install.builder.merge_prometheus import merged_prometheus
 from compose.install.builder.merged import ALERTMANAGER, FOLDER, PROMETHEUS, Merged, faithful
+from compose.install.builder.their_texts import preview
 from compose.lab.local.links import LOOPBACK
 from compose.serve.files import build_warnings
 from compose.settings.file import Settings, load_settings
@@ -138,6 +139,7 @@ def build_command(
     if not is_valid:
         sys.exit(1)
     if applies:
+        say(*(preview(settings, merges[0], out) if existing else ()))
         _foresee(settings, merges)
         if dry_run:
             say("next: run this command again without --dry-run")

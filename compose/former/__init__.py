@@ -73,5 +73,8 @@ FORMER_NAMES = {
     "top.facts:seconds_of": "..telemetry.nomad.bodies:go_seconds",
     "topology": "settings.topology",
     "why": "inspection.why",
+    "why.changes": "..telemetry.explaining.changes",
+    "why.evidence": "..telemetry.explaining.evidence",
+    "why.groups": "..telemetry.explaining.groups",
     "yaml_reader": "settings.yaml_reader",
 }

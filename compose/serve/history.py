@@ -9,12 +9,10 @@ from urllib.parse import quote
 import msgspec
 
 from compose.inspection.why.history import HistorySource, noted
-from compose.serve.plan import chosen_by
+from compose.serve.plan import Key, chosen_by
 from compose.serve.service import Service
 from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, NomadApi
 from telemetry.apis.tokens import can_be_sent
-from telemetry.exporting.state.settings import ExporterSettings
-from telemetry.history.keeper import Keeper
 from telemetry.history.records import History
 from telemetry.history.store import StoreError
 from telemetry.nomad.reader import Reader, stderr_of
@@ -87,7 +85,8 @@ def _history(service: Service, query: Mapping[str, str], token: str) -> History:
         raise _Refused(
             HTTPStatus.BAD_REQUEST, "request /history?namespace=NAME&job=ID, with a token in the X-Nomad-Token header"
         )
-    keeper, own = _region(service, query)
+    key = _region(service, query)
+    watched, own = service.regions[key], service.plan.regions[key].exporter
     # Always use the caller's token, even if it is empty, and never the token of `serve`.
     theirs = replace(own, api=replace(own.api, token=token)).reader()
     # This request tests whether the token may read the namespace. It also works for a purged job, for which Nomad
@@ -100,14 +99,15 @@ def _history(service: Service, query: Mapping[str, str], token: str) -> History:
             "This cluster requires a client certificate or a proxy login, but `outrider serve` can verify only ACL"
             " tokens. Use an ACL token, or set serve.history.anonymous in outrider.yaml",
         )
-    history = keeper.read(namespace, job)
+    history = watched.history.read(namespace, job)
     if history.logs and (note := _why_no_logs(theirs, namespace)):
         history.logs.clear()
         history.notes.append(note)
-    return history
+    workload = watched.exporter.board.workload
+    return msgspec.structs.replace(history, culprit=workload.culprit((namespace, job)) if workload else "")
 
 
-def _region(service: Service, query: Mapping[str, str]) -> tuple[Keeper, ExporterSettings]:
+def _region(service: Service, query: Mapping[str, str]) -> Key:
     """Return the one region that *query* names. Guessing would send the token to another cluster."""
     plan, regions = service.plan, service.regions
     found = [key for key in chosen_by(query, plan.regions) if key in regions]
@@ -117,7 +117,7 @@ def _region(service: Service, query: Mapping[str, str]) -> tuple[Keeper, Exporte
             HTTPStatus.BAD_REQUEST,
             f"`outrider serve` watches these regions: {names}; choose one region with --cluster and --region",
         )
-    return regions[found[0]].history, plan.regions[found[0]].exporter
+    return found[0]
 
 
 def token_type(api: NomadApi) -> str:

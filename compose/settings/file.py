@@ -36,6 +36,8 @@ class Settings:
     serve: ServeSettings | None = None
     deploy: DeploySettings = field(default_factory=DeploySettings)
     login: Login = field(default_factory=Login)
+    outrider_texts: bool = False
+    """Whether a merge gives our texts to the operator's own receivers."""
     named_watchers: frozenset[str] = field(default=frozenset(), compare=False)
     """Which of `prometheus` and `alertmanager` the file sets. An unset key gets its default address."""
     source: str = field(default="", compare=False, repr=False)
@@ -108,7 +110,7 @@ def parse_settings(text: str, file: str = "outrider.yaml") -> Settings:
         has_serve=all(region.has_exporter for region in regions),
         backend=with_form(backend, times, regions),
     )
-    manifest = manifest_of(top)
+    manifest, outrider_texts = manifest_of(top), top.boolean("outrider_texts", default=False)
     read_job_defaults(top)  # Only validate the job defaults here. The exporter loads them separately.
     top.finish()
     _check_rules(top, rules)
@@ -119,6 +121,7 @@ def parse_settings(text: str, file: str = "outrider.yaml") -> Settings:
         serve=serve,
         deploy=deploy,
         login=deploy.login if login == Login() else login,
+        outrider_texts=outrider_texts,
         source=text,
         named_watchers=frozenset(name for name in _WATCHERS if top.has(name)),
     )

@@ -18,6 +18,7 @@ from telemetry.exporting.polling.probes import ClientsProbe, ElectionProbe, Reco
 from telemetry.exporting.polling.readers import AutopilotReader, ListsReader, Reading, ServerReader
 from telemetry.exporting.polling.state_file import StateWriter
 from telemetry.exporting.polling.synthetic_job import TOPICS, SyntheticJobRunner
+from telemetry.exporting.polling.version_reader import VersionReader
 from telemetry.exporting.state.board import Board
 from telemetry.exporting.state.journal import Journal
 from telemetry.exporting.state.settings import ExporterSettings
@@ -89,6 +90,7 @@ class Poller:
             ("conditions", ConditionsReader(settings, reading)),
             ("causes of losses", LossReader(settings, reading)),
             ("causes of failures", FailureReader(settings, reading)),
+            ("bad versions", VersionReader(settings, reading)),
             ("judge of the cluster", ClusterJudge(reading)),
             ("judge of the jobs", JobsJudge(reading)),
             *(("peer", PeerReader(url, reading)) for url in settings.peers),

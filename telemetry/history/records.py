@@ -29,6 +29,8 @@ class History(msgspec.Struct, frozen=True, kw_only=True):
     evaluations: list[Evaluation]
     logs: list[Log]
     notes: list[str]
+    culprit: str = ""
+    """The present cause of the job's failure, if it lies outside the job and its events do not show it."""
 
 
 def family_of(job: str) -> str:

@@ -1,18 +1,32 @@
 """What a judge of jobs looks at, and the type of its rules. Pure."""
 
-from collections.abc import Callable
-from dataclasses import dataclass
-from typing import Generic, TypeVar
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
+from typing import Generic, NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
-from telemetry.jobs.groups import Group
+from telemetry.jobs.groups import Group, GroupKey
 from telemetry.jobs.jobs import JobKey, Known
 from telemetry.jobs.origins import origin_of
 from telemetry.judging.alerts import Thresholds
-from telemetry.judging.causes import Cause, Signs, sentence
+from telemetry.judging.causes import BadVersion, Cause, CauseKind, Signs, sentence
 from telemetry.judging.definition import Alert
-from telemetry.judging.records import NO_BASIS, Basis, Ending, Finding, Record, Subject
+from telemetry.judging.records import (
+    CAUSE_LETTERS_MAX,
+    CULPRIT,
+    NO_BASIS,
+    REVERT,
+    Basis,
+    Ending,
+    Finding,
+    Record,
+    Subject,
+)
+from telemetry.nomad.diagnosis import NO_IMAGE
+
+_ROOM = CAUSE_LETTERS_MAX - 120
+"""Leaves room for the sentences on flapping and on the revert."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,6 +40,16 @@ class Moment:
     """Whether an alert about lost clients is open."""
     schedules: bool = True
     """False while an alert explains why Nomad places nothing."""
+    upstream: Mapping[GroupKey, Cause] = field(default_factory=dict)
+    """The result of `upstream_causes`."""
+
+
+class Culprit(NamedTuple):
+    """What broke a group, in sentences. *origin* is set if other jobs can share it, and *version* if that is to blame."""
+
+    text: str = ""
+    origin: Cause | None = None
+    version: BadVersion | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,24 +76,25 @@ class JobCase:
         version = progress.reverted_to if (progress := self.job.unsettled) else ""
         return version and f"Nomad automatically reverted the job to version {version}."
 
-    def origin(self) -> Cause | None:
-        """Return a cause of its last failure that other jobs can share."""
-        origins = (origin_of(self.key, group, self.moment.signs) for group in self.job.groups.values())
-        return next(filter(None, origins), None)
+    def culprit(self) -> Culprit:
+        """Return what broke one of its groups. A cause that other jobs can share comes first."""
+        return max((each.culprit() for each in groups_of(self)), key=_rank, default=Culprit())
 
     def found(
         self, *sentences: str, argument: str = "", basis: Basis = NO_BASIS, shares: bool = True, may_open: bool = True
     ) -> Finding:
         """Return a finding. *shares* is False for a fault that cannot have a cause outside the job."""
-        origin = self.origin() if shares else None
+        text, origin, version = self.culprit() if shares else Culprit()
+        cause = " ".join(filter(None, (text and CULPRIT + text, *sentences)))
         return Finding(
             self.subject,
-            " ".join(filter(None, (sentence(origin), *sentences))),
+            f"{cause[:_ROOM]} {REVERT}{version.good}." if version and not self.reverted else cause,
             argument,
             self.job.owner.labels,
             origin,
             may_open=may_open,
             basis=replace(basis, index=basis.index or self.index, may_vanish=self.job.may_vanish),
+            is_new_version=version is not None,
         )
 
 
@@ -106,9 +131,24 @@ class GroupCase(JobCase):
         """A sentence about a failed placement, if there was one."""
         return f"Nomad cannot place group {self.name}: {blocked[1]:.300}." if (blocked := self.group.blocked) else ""
 
-    def origin(self) -> Cause | None:
-        """Return a cause of its last failure that other jobs can share."""
-        return origin_of(self.key, self.group, self.moment.signs)
+    def culprit(self) -> Culprit:
+        """Return what broke the group. Notifications, the web pages and `why` all show this."""
+        signs = self.moment.signs
+        origin = self.moment.upstream.get((*self.key, self.name)) or origin_of(self.key, self.group, signs)
+        if origin and (origin.through or origin.kind is not CauseKind.JOB):
+            return Culprit(sentence(origin), origin)
+        version = signs.bad_versions.get(self.key, {}).get(self.name)
+        version = version if version and version.modified == self.job.modified else None
+        streak, texts = self.group.worst_streak(), []
+        if streak and streak.last.reason.endswith(NO_IMAGE) and self.group.serving < self.group.asked:
+            texts.append(f"I{streak.last.reason[1:]}.")
+        if version:
+            texts.append(f"Version {version.number} has never worked.")
+        return Culprit(" ".join(texts), origin, version)
+
+
+def _rank(culprit: Culprit) -> tuple[bool, bool]:
+    return culprit.origin is not None, bool(culprit.text)
 
 
 def groups_of(case: JobCase) -> list[GroupCase]:

@@ -75,7 +75,6 @@ def cause_of(group: Group) -> str:
     """Return in a sentence or two what broke, and what keeps the group from serving now."""
     sentences = [_last_end(group)]
     failing = sorted(group.checks.failing(group.members).keys() & group.checks.passed)
-    waiting = sorted(each.waiting for each in group.members.values() if each.is_wanted and each.waiting)
     if group.is_stopped_by_revert:
         sentences.append("The job is stopped, because Nomad reverted it to a stopped version.")
     elif failing and group.checks.are_absent(group.members):
@@ -86,13 +85,29 @@ def cause_of(group: Group) -> str:
         sentences.append(f"Nomad cannot place the group: {blocked[1]}.")
     elif group.unknown:
         sentences.append("Its client is disconnected.")
-    elif waiting and not group.serving:
-        sentences.append(waiting[0])
+    elif not group.serving and (wait := wait_of(group)):
+        sentences.append(wait)
     elif group.serving and group.verdict.state is not GroupState.STARTING:
         sentences.append("The group has been running again for less than 30 s.")
     if not group.unknown:
         sentences += sorted({each.barrier.value for each in group.members.values() if each.barrier and each.runs})
     return " ".join(filter(None, sentences))[:LETTERS_MAX] or "No allocation runs."
+
+
+def wait_of(group: Group) -> str:
+    """Return what an allocation that does not start waits for, and on which client; "" if none waits."""
+    members = group.members.values()
+    stopping = {
+        each.standing.slot: each for each in members if each.desired != "run" and each.client_status == "running"
+    }
+    waits = []
+    for each in (each for each in members if each.is_wanted and each.standing.status == "pending"):
+        old = None if each.standing.has_started else stopping.get(each.standing.slot)
+        text = "The new allocation waits for the old one to stop." if old else each.waiting
+        if text or not (each.standing.has_started or each.failures):
+            text, client = text or "The allocation has not been set up.", (old or each).client
+            waits.append(f"{text[:-1]} on client {client:.80}." if client else text)
+    return min(waits, default="")
 
 
 def _last_end(group: Group) -> str:

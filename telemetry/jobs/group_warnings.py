@@ -1,7 +1,7 @@
 """When each warning about a task group or a deployment is bad, and when it is good again. Pure."""
 
 from telemetry.jobs.cases import GroupCase, JobCase, Rule, groups_of
-from telemetry.jobs.group_series import templates_of
+from telemetry.jobs.group_series import templates_of, wait_of
 from telemetry.jobs.groups import CATALOG, OOM_SECONDS, UNREGISTERED
 from telemetry.jobs.streaks import WELL_SECONDS
 from telemetry.judging import alerts
@@ -101,7 +101,7 @@ def _not_starting(case: GroupCase, _: Record | None) -> Finding | None:
         return None
     text = f"An allocation was placed {over(seconds)} ago, but one of its main tasks has not started."
     secrets = "One of the job's tasks cannot get its secrets from Vault." * case.job.lacks_secrets
-    return case.found(text, secrets, argument=case.failed_task)
+    return case.found(text, wait_of(case.group), secrets, argument=case.failed_task)
 
 
 def _has_started(case: GroupCase, _: Record) -> bool:

@@ -71,6 +71,8 @@ class Member:
     standing: Standing
     created_index: int = 0
     node: str = ""
+    client: str = ""
+    """The name of its client."""
     desired: str = "run"
     client_status: str = ""
     since: float = 0.0
@@ -189,6 +191,7 @@ class Member:
             self.client_status, self.desired = intern(status), intern(allocation.DesiredStatus)
             self.stopped_at = OPEN if self.desired == "run" else min(self.stopped_at, self.since)
         self.node, self.created_index = intern(allocation.NodeID), allocation.CreateIndex or allocation.ModifyIndex
+        self.client = intern(allocation.NodeName)
         self.is_rescheduled = allocation.RescheduleTracker is not None
         self.is_migrated = allocation.DesiredTransition is not None and bool(allocation.DesiredTransition.Migrate)
         self.is_canary = allocation.DeploymentStatus is not None and allocation.DeploymentStatus.Canary

@@ -45,9 +45,9 @@ def judge_pages(
     outages = [one for each in troubled if each.job.runs is None for one in groups_of(each) if _is_out(one.group)]
     early = []
     for case in (each for each in outages if each.subject not in paged):
-        group, origin = case.group, case.origin()
+        group, (_, origin, version) = case.group, case.culprit()
         if origin or group.streaks or not group.serving or group.checks.failing(group.members):
-            early.append(Trouble(_start(group), case.key, origin))
+            early.append(Trouble(_start(group), case.key, origin, version is not None))
         if group.verdict.state.is_paged:
             basis = Basis(tuple(sorted(group.broken_services)[:NAMES_MAX]))
             found = case.found(

@@ -7,6 +7,7 @@ import logging
 import math
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from functools import cache, partial
 from operator import itemgetter
 
@@ -14,6 +15,7 @@ from telemetry.catalogue import workload as series
 from telemetry.jobs import skipped
 from telemetry.jobs.blindness import View
 from telemetry.jobs.cases import JobCase, Moment
+from telemetry.jobs.dependencies import upstream_causes
 from telemetry.jobs.deployments import ROLLED_BACK_SECONDS, Progress
 from telemetry.jobs.endings import Register
 from telemetry.jobs.groups import UNREGISTERED, GroupKey, StoredGroup
@@ -27,10 +29,11 @@ from telemetry.jobs.runs import StoredRuns
 from telemetry.jobs.service_checks import UNREADABLE, Passes
 from telemetry.jobs.sight import Blindness, Sight
 from telemetry.jobs.skipped import GROUPS_MAX, Skip
+from telemetry.jobs.suspects import Suspect, suspect_of
 from telemetry.jobs.vanished import VanishedGroup, vanished_findings, vanished_schedules
 from telemetry.jobs.warnings import judge_warnings
 from telemetry.judging import alerts, figures
-from telemetry.judging.causes import Signs
+from telemetry.judging.causes import UNSEEN_BY_THE_JOB, Signs
 from telemetry.judging.incidents import WAVE_SECONDS
 from telemetry.judging.ledger import Ledger
 from telemetry.metrics import exposition
@@ -70,6 +73,7 @@ class Workload(JobTable):
         self._troubles: dict[JobKey, list[Sampled]] = {}
         self._pages: list[Sampled] = []
         """The series of the last judgement."""
+        self._last: Moment | None = None
         self._in_consul: Mapping[str, Mapping[str, bool]] = {}
 
     # Check results.
@@ -149,6 +153,19 @@ class Workload(JobTable):
             )
             return sorted(found, key=lambda each: -each[0])
 
+    def suspects(self, now: float) -> dict[JobKey, Suspect]:
+        """Return the jobs whose new version may have broken them."""
+        with self._lock:
+            return {key: each for key in self._restless if (each := suspect_of(self._jobs[key], now))}
+
+    def culprit(self, key: JobKey) -> str:
+        """Return the cause of a job's failure as sentences, if the job's own events cannot show it."""
+        with self._lock:
+            if self._last is None or key not in self._restless:
+                return ""
+            text, origin, _ = JobCase(key, self._jobs[key], self._last).culprit()
+        return text if origin and (origin.through or origin.kind in UNSEEN_BY_THE_JOB) else ""
+
     def jobs_on(self, nodes: Collection[str], lost_at: float) -> set[JobKey]:
         """Return the service jobs that had an allocation on one of *nodes* until it was lost."""
         found = set()
@@ -204,6 +221,8 @@ class Workload(JobTable):
             for key, known in seen.items():
                 self._look(key, known, moment)
             self._troubles = {key: samples for key, samples in self._troubles.items() if key in self._restless}
+            upstream = upstream_causes(self._jobs, seen.keys() & self._restless, moment.signs, now)
+            moment = self._last = replace(moment, upstream=upstream)
             troubled = [
                 JobCase(key, job, moment) for key, job in seen.items() if key in self._restless and job.owner.alerts
             ]

@@ -13,6 +13,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from telemetry.judging.alerts import GONE_SECONDS, JOB, MEMORY_SECONDS, Thresholds
+from telemetry.judging.causes import CauseKind
 from telemetry.judging.definition import Alert
 from telemetry.judging.records import (
     CAUSE_LETTERS_MAX,
@@ -241,12 +242,13 @@ class Book:
             log.info("opened alert=%s subject=%r cause=%r", alert.name, "/".join(each.subject), cause)
 
     def _is_relapse(self, finding: Finding, steady: float) -> bool:
-        """Return whether *finding* began soon after a recovery. Outages with a shared cause are not the job's fault."""
+        """Return whether *finding* began soon after a recovery. Outages that the cluster causes do not count."""
         last = self.ended.get(finding.subject)
-        if not steady or last is None or last.ending is not Ending.RECOVERED or finding.origin is not None:
+        if not steady or last is None or last.ending is not Ending.RECOVERED:
             return False
-        had_own_cause = last.shared is None or last.shared.key == self.alert.name
-        return had_own_cause and self.pending[finding.subject].since - last.ended_at < steady
+        keys = (each.key for each in (finding.origin, last.shared) if each)
+        is_of_jobs = all(key == self.alert.name or key.startswith(f"{CauseKind.JOB.name} ") for key in keys)
+        return is_of_jobs and self.pending[finding.subject].since - last.ended_at < steady
 
     def is_taken_over(self, subject: Subject) -> bool:
         """Return whether the fall-back may have reported this finding already, without incident labels."""

@@ -7,12 +7,14 @@ from datetime import UTC, datetime
 from enum import Enum
 from typing import NamedTuple
 
-from telemetry.nomad.diagnosis import Fault, Kind, is_about_vault
+from telemetry.nomad.diagnosis import NO_IMAGE, Fault, Kind, is_about_vault
 
 JobKey = tuple[str, str]
 """Namespace and ID."""
 
 _NAME_LETTERS_MAX = 80
+_CLIENT_LETTERS_MAX = 45
+_CLIENTS_NAMED = 2
 _NO_DOCKER = re.compile(r"connect to the docker (daemon|API)|dial unix \S*docker\.sock", re.IGNORECASE)
 _IMAGE = re.compile(r"(?:Failed to pull `|failed to create image: )(?:\w+://)?(?:(localhost|[\w-]+[.:][\w.:-]+)/)?")
 """Only the registry is taken from the driver's message, which can hold secrets."""
@@ -31,6 +33,12 @@ class CauseKind(Enum):
     PREEMPTION = "Allocations were preempted"
     VARIABLE = "Variable {} was changed"
     DATA = "Nomad has lost its data"
+    JOB = "Job {} is down"
+    DRAIN = "Client {} was drained"
+
+
+UNSEEN_BY_THE_JOB = frozenset({CauseKind.ZONE, CauseKind.CUT, CauseKind.DISK, CauseKind.DRIVER, CauseKind.VARIABLE})
+"""The causes that `why` cannot find in a job's events, and takes from `serve`."""
 
 
 class Cause(NamedTuple):
@@ -40,6 +48,8 @@ class Cause(NamedTuple):
     name: str = ""
     since: float = 0.0
     hosts: str = ""
+    through: str = ""
+    """The job on which the affected job depends, if the cause reaches it that way."""
 
     @property
     def key(self) -> str:
@@ -47,11 +57,15 @@ class Cause(NamedTuple):
 
         CUT and CLIENTS share a key, because they look the same until the lost clients have been probed.
         """
-        return f"{(CauseKind.CLIENTS if self.kind is CauseKind.CUT else self.kind).name} {self.name}"
+        is_of_clients = self.kind in {CauseKind.CLIENTS, CauseKind.CUT}
+        return f"{CauseKind.CLIENTS.name} " if is_of_clients else f"{self.kind.name} {self.name}"
 
     @property
     def text(self) -> str:
         """The cause as a sentence, without the full stop."""
+        if self.name and self.kind in {CauseKind.CLIENTS, CauseKind.CUT}:
+            subject = f"Clients {self.name} are" if " and " in self.name else f"Client {self.name} is"
+            return str(self.kind.value).replace("Clients are", subject)
         return self.kind.value.format(self.name[:_NAME_LETTERS_MAX])
 
     @property
@@ -61,6 +75,14 @@ class Cause(NamedTuple):
         If so, one affected job is enough for a shared incident.
         """
         return self.kind in {CauseKind.ZONE, CauseKind.CLIENTS, CauseKind.CUT, CauseKind.DRIVER}
+
+
+class BadVersion(NamedTuple):
+    """A job version that has never worked, and the one to revert to. *modified* is the job's Raft index."""
+
+    number: int
+    good: int
+    modified: int
 
 
 class Visit(NamedTuple):
@@ -90,6 +112,8 @@ class Signs:
     full_disks: Collection[str] = ()
     variables: Mapping[JobKey, Cause] = field(default_factory=dict)
     """For each job, the Nomad variable that changed just before the job failed and that its templates read."""
+    bad_versions: Mapping[JobKey, Mapping[str, BadVersion]] = field(default_factory=dict)
+    """By job and group."""
     expected: Collection[str] | None = None
     """The eligible clients, except lost ones that have been replaced. None until the node list has been read."""
     missing: Collection[str] = ()
@@ -112,7 +136,7 @@ def cause_in(fault: Fault) -> Cause | None:
         return Cause(CauseKind.DISK, fault.allocation.NodeName, fault.at)
     if fault.kind in {Kind.PULL, Kind.START} and _NO_DOCKER.search(fault.text):
         return Cause(CauseKind.DRIVER, "docker", fault.at)
-    if fault.kind is Kind.PULL and (image := _IMAGE.search(fault.text)):
+    if fault.kind is Kind.PULL and not fault.reason.endswith(NO_IMAGE) and (image := _IMAGE.search(fault.text)):
         return Cause(CauseKind.REGISTRY, image[1] or "the default registry", fault.at)
     if fault.kind is Kind.MISSING and (is_about_vault(fault.text) or "the Vault secret" in fault.text):
         return Cause(CauseKind.VAULT, since=fault.at)
@@ -120,11 +144,20 @@ def cause_in(fault: Fault) -> Cause | None:
 
 
 def sentence(cause: Cause | None) -> str:
-    """Return the cause as a sentence for a job's alert, or "" if the job's events already state it."""
-    if cause is None or cause.kind in {CauseKind.CLIENTS, CauseKind.PREEMPTION, CauseKind.VAULT}:
+    """Return the cause in one or two sentences for a job's alert, or "" without a cause."""
+    if cause is None:
         return ""
     when = f" at {datetime.fromtimestamp(cause.since, UTC):%H:%M:%S} UTC" if cause.kind is CauseKind.VARIABLE else ""
-    return f"{cause.text}{when}."
+    link = f" This job depends on {cause.through:.200}." if cause.through else ""
+    return f"{cause.text}{when}.{link}"
+
+
+def named_clients(names: Collection[str]) -> str:
+    """Return "a", "a and b", or "a, b and 5 more". The title of an incident must stay short."""
+    *others, last = sorted(each[:_CLIENT_LETTERS_MAX] for each in names) or [""]
+    if len(others) > _CLIENTS_NAMED:
+        others, last = others[:_CLIENTS_NAMED], f"{len(names) - _CLIENTS_NAMED} more"
+    return f"{', '.join(others)} and {last}" if others else last
 
 
 def counted(number: int, noun: str) -> str:

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from telemetry.judging import alerts
 from telemetry.judging.book import GAP_SECONDS
-from telemetry.judging.causes import Cause, CauseKind, Signs, Visit, counted
+from telemetry.judging.causes import Cause, CauseKind, Signs, Visit, counted, named_clients
 from telemetry.judging.incidents import CAUSE_SECONDS
 from telemetry.judging.ledger import Ledger
 from telemetry.judging.records import Basis, Clear, Ending, Finding, Gone, Judgement, Record, Subject, listed
@@ -187,10 +187,11 @@ class Clients:
         lost = {node: each for node, each in self.signs.lost.items() if now - each.since <= OUTAGE_SECONDS}
         fresh = {each.node_id: at for each in self.missing if now - (at := self._lost_at(each)) <= CAUSE_SECONDS}
         answers = {each.answers for each in self._visits(fresh)} - {None}
-        kind, hosts = CauseKind.CUT if answers == {True} else CauseKind.CLIENTS, counted(len(fresh), "client")
+        kind = CauseKind.CUT if answers == {True} else CauseKind.CLIENTS
+        names = named_clients([each.name for each in self.missing if each.node_id in fresh])
         for node, at in fresh.items():
             if node not in lost or lost[node].kind is not CauseKind.ZONE or at - lost[node].since > CAUSE_SECONDS:
-                lost[node] = Cause(kind, since=at, hosts=hosts)
+                lost[node] = Cause(kind, names, at)
         for zone in zones:
             if zone.origin and zone.may_open:
                 lost |= dict.fromkeys(self._gone_in(zone.origin.name, now), zone.origin)

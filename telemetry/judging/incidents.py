@@ -22,6 +22,8 @@ CAUSE_SECONDS = 60.0
 """A cause that recurs after more than this time starts a new incident."""
 JOIN_SECONDS = 600.0
 """How long alerts can join an incident. After an election, Nomad needs five minutes to mark a zone's allocations lost."""
+UPDATE_SECONDS = 300.0
+"""When Alertmanager sends the second message of an incident."""
 JOBS_BYTES_MAX = 1_400
 """Maximum size of the list of affected jobs. It shares a label with the cause, and Mimir allows 2,048 bytes."""
 
@@ -32,6 +34,7 @@ class Trouble(NamedTuple):
     start: float
     job: Subject
     origin: Cause | None = None
+    is_new_version: bool = False
 
 
 def _names(jobs: set[Subject]) -> str:
@@ -55,7 +58,9 @@ class Grouping:
             {each for each in recent if now - each.opened_at <= JOIN_SECONDS}, key=lambda each: each.opened_at
         )
         self._troubles: dict[str, list[tuple[float, Subject]]] = {}
+        self._new_versions: set[Subject] = set()
         for each in troubles:
+            self._new_versions.update([each.job] * each.is_new_version)
             key, since = self._place(each.origin, each.start)
             self._troubles.setdefault(key, []).append((since, each.job))
         for same_cause in self._troubles.values():
@@ -79,20 +84,41 @@ class Grouping:
         jobs = {job for _, job in others[first:last]} if is_of_job else {*finding.jobs}
         if len(jobs) < (WAVE_JOBS if origin is None else 1 if origin.has_own_alert else 2):
             return None
-        number = f"{zlib.crc32(f'{key} {since:.0f} {is_page}'.encode()):08x}"
-        title = self._title(origin, len(jobs))
+        title = self._title(origin, jobs)
+        number = (
+            self._unfinished(title, jobs, is_page=is_page)
+            or f"{zlib.crc32(f'{key} {since:.0f} {is_page}'.encode()):08x}"
+        )
         self._recent.append(Shared(number, title, key, since, self._now, is_page, _names(jobs)))
         return self._recent[-1]
+
+    def _unfinished(self, title: str, jobs: set[Subject], *, is_page: bool) -> str:
+        """Return the incident whose "resolved" may still be waiting although its jobs are down again, or "".
+
+        Continuing it withdraws that message. If the message has been sent, the incident pages again.
+        """
+        found = (
+            each.incident
+            for each in self._recent
+            if (each.title, each.is_page) == (title, is_page) and self._now - each.opened_at < UPDATE_SECONDS
+            if self._alert is JOB_DOWN and all(map(each.names, jobs))
+        )
+        return next(found, "")
 
     def _place(self, origin: Cause | None, start: float) -> tuple[str, float]:
         return (origin.key, origin.since or start) if origin else (self._alert.name, start)
 
-    def _title(self, origin: Cause | None, jobs: int) -> str:
+    def _title(self, origin: Cause | None, jobs: set[Subject]) -> str:
         """Return the incident's title. It never changes, so it says "at least" if more jobs can join."""
-        if origin is None and self._alert is JOB_DOWN:
-            return f"{jobs} jobs failed together, cause unknown"
         if origin is None:
-            return f"{self._alert.name} for at least {jobs} jobs, cause unknown"
-        extent = ", ".join(filter(None, (origin.hosts, counted(jobs, "job"))))
-        is_whole = origin.kind is CauseKind.ZONE or (self._alert is JOB_DOWN and not origin.hosts)
+            cause = "each with a new version" if jobs <= self._new_versions else "cause unknown"
+            if self._alert is JOB_DOWN:
+                return f"{len(jobs)} jobs failed together, {cause}"
+            return f"{self._alert.name} for at least {len(jobs)} jobs, {cause}"
+        if origin.kind is CauseKind.JOB:
+            others = sum("/".join(each) != origin.name for each in jobs)
+            return f"{origin.text}, and {counted(others, 'job')} that depend{'s' * (others == 1)} on it"
+        extent = ", ".join(filter(None, (origin.hosts, counted(len(jobs), "job"))))
+        is_of_clients = origin.kind in {CauseKind.CLIENTS, CauseKind.CUT}
+        is_whole = origin.kind is CauseKind.ZONE or (self._alert is JOB_DOWN and not is_of_clients)
         return f"{origin.text}: {'' if is_whole else 'at least '}{extent}"

@@ -93,7 +93,10 @@ class Ledger:
         )
         troubles = [
             *early,
-            *(Trouble(book.pending[each.subject].since, each.subject[_JOB], each.origin) for each in waiting),
+            *(
+                Trouble(book.pending[each.subject].since, each.subject[_JOB], each.origin, each.is_new_version)
+                for each in waiting
+            ),
         ]
         own = [each for each in (*book.open.values(), *book.ended.values()) if each.job and not each.shared]
         # A job that was notified separately stays out of shared incidents, even if it fails again without a known

@@ -22,7 +22,10 @@ CAUSE_LETTERS_MAX = 500
 AND_MORE = " and more"
 FLAPPING = "The job is flapping."
 EXPIRED = "Expired without a recovery."
-"""These sentences begin a cause. The notification templates look for them."""
+CULPRIT = "Cause: "
+"""These texts begin a cause. The notification templates look for them."""
+REVERT = "To go back, revert to version "
+"""This sentence ends a cause. The rules turn it into a command."""
 
 Subject = tuple[str, ...]
 """The values of an alert's `subject` labels."""
@@ -82,6 +85,8 @@ class Finding:
     jobs: Collection[Subject] = ()
     """The jobs that had allocations on the affected clients."""
     basis: Basis = NO_BASIS
+    is_new_version: bool = False
+    """Whether a new version of the job is to blame."""
 
 
 class Clear(NamedTuple):

@@ -25,7 +25,12 @@ _RESTARTS = frozenset({"Restarting", "Not Restarting"})
 _REQUESTED = frozenset({None, "", "User requested task to restart"})
 """The `RestartReason` of a requested restart. Nomad gives none; the text is from clients of Outrider 0.2.0."""
 _PULL = re.compile(r"\bpull|failed to create image|manifest (for .* )?(unknown|not found)", re.IGNORECASE)
+_NO_IMAGE = re.compile(
+    r"Failed to pull `([\w.:/-]{1,200}(?:@sha256:\w{64})?)`.*(?:manifest unknown|name unknown|not found)", re.DOTALL
+)
+"""Only a plain name is taken from the driver's message, which can hold secrets."""
 _MISSING = re.compile(r"Missing: ([\w.]+)\((.*?)\)(.*)", re.DOTALL)
+_DOWNLOADS = re.compile(r"Downloading image|Docker image pull progress|Client is downloading artifacts")
 _SOURCES = {"nomad.var": "the Nomad variable", "vault": "the Vault secret", "kv": "the Consul key"}
 _OUT_OF_MEMORY = "out of memory"
 _FROM_VAULT = re.compile(r"Vault: failed|(?:Missing|Template failed): .*\bvault\.(?:read|list|write|pki)\(")
@@ -35,6 +40,8 @@ NO_SECRET = "no secret from Vault"  # noqa: S105
 SETUP = "setup failure"
 """The failure reason for a failed set-up of the allocation. Nomad reports it for each task."""
 BY_TEMPLATE = "restarted by a template"
+NO_IMAGE = "does not exist"
+"""Ends the failure reason that names a missing image."""
 WAITS_FOR_SECRET = "waits for a secret from Vault"  # noqa: S105
 
 
@@ -58,6 +65,8 @@ class Kind(Enum):
     EXIT = "task failure"
     START = "failed start"
     PRESTART = "unfinished prestart task"
+    WAITING = "waiting"
+    OUTSIDE = "outside the job"
     STOPPED = "stopped"
     UNKNOWN = "unknown"
 
@@ -70,7 +79,7 @@ class Fault:
     text: str
     """The full explanation, only for callers with a token. It may quote Nomad's messages, which can hold secrets."""
     reason: str = ""
-    """One of a few fixed phrases. Safe for pages and labels, which can be read without a token."""
+    """One of a few phrases. Safe for pages and labels, which can be read without a token."""
     at: float = 0.0
     allocation: Allocation | None = None
     task: str = ""
@@ -148,6 +157,9 @@ def waiting(allocation: Allocation, roles: Mapping[str, Role]) -> Fault | None:
         return None
     elif task := min(first, default=""):
         kind, text = Kind.PRESTART, f"Task {unstarted[0]} waits for the prestart task {task}."
+    elif task := next((name for name in unstarted if _DOWNLOADS.match(last.get(name, ""))), ""):
+        what = "an artifact" if "artifact" in last[task] else "its image"
+        kind, text = Kind.WAITING, f"Task {task} waits for the download of {what}."
     else:
         kind, task, text = Kind.UNKNOWN, unstarted[0], f"Task {unstarted[0]} has not started."
     at = seconds_of(states[task].StartedAt) if states[task].State == "running" else 0.0
@@ -218,6 +230,8 @@ def _read(event: TaskEvent, before: Sequence[TaskEvent], after: Sequence[TaskEve
             return Kind.MISSING, "missing template data", _missing(message)
         case "Failed Artifact Download":
             return Kind.ARTIFACT, event.Type.lower(), f"cannot download its artifact: {message}"
+        case "Driver Failure" if image := _NO_IMAGE.search(message):
+            return Kind.PULL, f"image {image[1]} {NO_IMAGE}", f"cannot pull its image: {message}"
         case "Driver Failure" if _PULL.search(message):
             return Kind.PULL, event.Type.lower(), f"cannot pull its image: {message}"
         case "Driver Failure" | "Setup Failure" | "Failed Validation" | "Task hook failed":

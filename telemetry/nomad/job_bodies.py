@@ -13,6 +13,7 @@ from typing import Any, TypeVar
 import msgspec
 
 from telemetry.nomad.bodies import BodyError
+from telemetry.nomad.upstreams import services_read
 
 NANOSECONDS = 1e9
 
@@ -164,6 +165,24 @@ class Check(msgspec.Struct, frozen=True):
     OnUpdate: str = ""
 
 
+class _Upstream(msgspec.Struct, frozen=True):
+    DestinationName: str = ""
+    DestinationPeer: str = ""
+    Datacenter: str = ""
+
+
+class _Proxy(msgspec.Struct, frozen=True):
+    Upstreams: list[_Upstream] | None = None
+
+
+class _Sidecar(msgspec.Struct, frozen=True):
+    Proxy: _Proxy | None = None
+
+
+class _Connect(msgspec.Struct, frozen=True):
+    SidecarService: _Sidecar | None = None
+
+
 class Service(msgspec.Struct, frozen=True):
     """A service of a group or task."""
 
@@ -172,6 +191,7 @@ class Service(msgspec.Struct, frozen=True):
     Checks: list[Check] | None = None
     Tags: list[str] | None = None
     CanaryTags: list[str] | None = None
+    Connect: _Connect | None = None
 
     def __post_init__(self) -> None:
         if self.Tags is not None and not self.CanaryTags:  # Tags can take more memory than the rest of a job.
@@ -202,6 +222,15 @@ class Template(msgspec.Struct, frozen=True):
 
     DestPath: str = ""
     ChangeMode: str = "restart"
+    EmbeddedTmpl: str = ""
+    """Dropped at once, because it is large and can hold secrets."""
+    services: tuple[tuple[str, str], ...] = ()
+    """Not from Nomad: the provider and the name of each service that the template reads."""
+
+    def __post_init__(self) -> None:
+        if self.EmbeddedTmpl:
+            msgspec.structs.force_setattr(self, "services", tuple(dict.fromkeys(services_read(self.EmbeddedTmpl))))
+            msgspec.structs.force_setattr(self, "EmbeddedTmpl", "")
 
 
 class Task(msgspec.Struct, frozen=True):
@@ -241,6 +270,18 @@ class TaskGroup(msgspec.Struct, frozen=True):
         """The services that are registered while the main tasks run."""
         of_tasks = (each for task in self.Tasks or () if task.Lifecycle is None for each in task.Services or ())
         return (*(self.Services or ()), *of_tasks)
+
+    @property
+    def upstreams(self) -> set[tuple[str, str]]:
+        """The provider and the name of each local service that a template reads, or that a Connect proxy forwards to."""
+        found = {each for task in self.Tasks or () for template in task.Templates or () for each in template.services}
+        for service in self.Services or ():
+            proxy = service.Connect and service.Connect.SidecarService and service.Connect.SidecarService.Proxy
+            local = (
+                each for each in (proxy and proxy.Upstreams) or () if not (each.Datacenter or each.DestinationPeer)
+            )
+            found.update(("consul", each.DestinationName) for each in local)
+        return found
 
     @property
     def roles(self) -> dict[str, Role]:

@@ -6,9 +6,9 @@ import pytest
 from msgspec.structs import replace
 
 from compose.inspection.why.answer import screen
-from compose.inspection.why.changes import changes_of
-from compose.inspection.why.evidence import Evidence
 from compose.inspection.why.job import explain
+from telemetry.explaining.changes import changes_of
+from telemetry.explaining.evidence import Evidence
 from telemetry.jobs.group_series import cause_of
 from telemetry.jobs.groups import Group
 from telemetry.nomad.bodies import Node
@@ -41,7 +41,8 @@ def why(versions, *allocations, diffs=None, **more):
         ([event("Template", 20, "Missing: kv.block(a), kv.block(b)")], "missing variable or secret", "kv.block(b)"),
         ([event("Killing", 20, "Vault: failed to derive token", FailsTask=True)], "missing variable or secret", "derive"),
         ([event("Killing", 20, "Template failed: secrets/a: bad", FailsTask=True)], "template error", "bad"),
-        ([event("Driver", 20, "Downloading image")], "unknown", "has not started"),
+        ([event("Driver", 20, "Downloading image")], "waiting", "waits for the download of its image on client"),
+        ([event("Task Setup", 20, "Building Task Directory")], "waiting", "has not started on client"),
     ],
 )  # fmt: skip
 def test_the_events_of_a_task_name_the_cause(events, kind, words):

@@ -3824,11 +3824,16 @@ groups:
       description: '{{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{
         if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} Restarts and reschedules
         both count as failures. `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
-        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause. `nomad alloc logs -stderr{{ with
-        reReplaceAll "(?s) / .*" "" (index $labels "__name__") }} -task {{ template "word" . }}{{ end }} -namespace {{ template
-        "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
-        }}` shows the logs.{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{
-        printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause.{{ with reReplaceAll "(?s)^.* To
+        go back, revert to version ([0-9]+)[.](\t.*)?$|^.*$" "$1" (index $labels "__name__") }} `nomad job revert -namespace
+        {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
+        }} {{ if match "^-" . }}-- {{ end }}{{ template "word" . }}` reverts the job.{{ end }}{{ if not (match "does not exist|driver
+        failure|waits for the (old|download)" (index $labels "__name__")) }} `nomad alloc logs -stderr{{ with reReplaceAll
+        "(?s) / .*" "" (index $labels "__name__") }} -task {{ template "word" . }}{{ end }} -namespace {{ template "word"
+        $labels.namespace }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
+        }}` shows the logs.{{ end }}{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]"
+        . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{
+        end }}'
       affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadJobCrashLooping&cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery
@@ -3883,9 +3888,10 @@ groups:
         if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ else }}In the last hour,
         the kernel killed a task that reached its memory limit.{{ end }} `outrider why -namespace {{ template "word" $labels.namespace
         }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely
-        cause. `nomad alloc logs -stderr{{ with reReplaceAll "(?s) / .*" "" (index $labels "__name__") }} -task {{ template
-        "word" . }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job
-        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs. Raise `memory` in the task''s `resources`,
+        cause.{{ if not (match "does not exist|driver failure|waits for the (old|download)" (index $labels "__name__")) }}
+        `nomad alloc logs -stderr{{ with reReplaceAll "(?s) / .*" "" (index $labels "__name__") }} -task {{ template "word"
+        . }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job }}-- {{
+        end }}{{ template "word" $labels.exported_job }}` shows the logs.{{ end }} Raise `memory` in the task''s `resources`,
         or fix the leak.{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{
         printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
@@ -3937,9 +3943,13 @@ groups:
         if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} Without `auto_revert`,
         old and new allocations run side by side until the next deployment. `outrider why -namespace {{ template "word" $labels.namespace
         }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely
-        cause. `nomad alloc logs -stderr{{ with reReplaceAll "(?s) / .*" "" (index $labels "__name__") }} -task {{ template
-        "word" . }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job
-        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs.{{ define "word" }}{{ if not (match "[^\\w./-]"
+        cause.{{ with reReplaceAll "(?s)^.* To go back, revert to version ([0-9]+)[.](\t.*)?$|^.*$" "$1" (index $labels "__name__")
+        }} `nomad job revert -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}--
+        {{ end }}{{ template "word" $labels.exported_job }} {{ if match "^-" . }}-- {{ end }}{{ template "word" . }}` reverts
+        the job.{{ end }}{{ if not (match "does not exist|driver failure|waits for the (old|download)" (index $labels "__name__"))
+        }} `nomad alloc logs -stderr{{ with reReplaceAll "(?s) / .*" "" (index $labels "__name__") }} -task {{ template "word"
+        . }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job }}-- {{
+        end }}{{ template "word" $labels.exported_job }}` shows the logs.{{ end }}{{ define "word" }}{{ if not (match "[^\\w./-]"
         .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll
         "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
@@ -3990,11 +4000,12 @@ groups:
       description: '{{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{
         if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} `outrider why -namespace
         {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
-        }}` shows the likely cause. `nomad alloc logs -stderr{{ with reReplaceAll "(?s) / .*" "" (index $labels "__name__")
-        }} -task {{ template "word" . }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-"
-        $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs.{{ define "word" }}{{
-        if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0"
-        }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+        }}` shows the likely cause.{{ if not (match "does not exist|driver failure|waits for the (old|download)" (index $labels
+        "__name__")) }} `nomad alloc logs -stderr{{ with reReplaceAll "(?s) / .*" "" (index $labels "__name__") }} -task {{
+        template "word" . }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job
+        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs.{{ end }}{{ define "word" }}{{ if not (match
+        "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{
+        else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadDeploymentStuck&cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery
@@ -4222,11 +4233,16 @@ groups:
       description: The group stopped serving. {{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll
         "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }}
         `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end
-        }}{{ template "word" $labels.exported_job }}` shows the likely cause. `nomad alloc logs -stderr{{ with reReplaceAll
+        }}{{ template "word" $labels.exported_job }}` shows the likely cause.{{ with reReplaceAll "(?s)^.* To go back, revert
+        to version ([0-9]+)[.](\t.*)?$|^.*$" "$1" (index $labels "__name__") }} `nomad job revert -namespace {{ template "word"
+        $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}
+        {{ if match "^-" . }}-- {{ end }}{{ template "word" . }}` reverts the job.{{ end }}{{ if not (match "does not exist|driver
+        failure|waits for the (old|download)" (index $labels "__name__")) }} `nomad alloc logs -stderr{{ with reReplaceAll
         "(?s) / .*" "" (index $labels "__name__") }} -task {{ template "word" . }}{{ end }} -namespace {{ template "word"
         $labels.namespace }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
-        }}` shows the logs.{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$'{{
-        printf "%x" . | reReplaceAll ".." "\\x$0" }}'{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}
+        }}` shows the logs.{{ end }}{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]"
+        . }}$'{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}'{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{
+        end }}
       affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadJobDown&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery }}&incident={{
@@ -4275,11 +4291,13 @@ groups:
       description: '{{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{
         if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} The main tasks are
         still running. `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
-        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause. `nomad alloc logs -stderr{{ with
-        reReplaceAll "(?s) / .*" "" (index $labels "__name__") }} -task {{ template "word" . }}{{ end }} -namespace {{ template
-        "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
-        }}` shows the logs.{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{
-        printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause.{{ if not (match "does not exist|driver
+        failure|waits for the (old|download)" (index $labels "__name__")) }} `nomad alloc logs -stderr{{ with reReplaceAll
+        "(?s) / .*" "" (index $labels "__name__") }} -task {{ template "word" . }}{{ end }} -namespace {{ template "word"
+        $labels.namespace }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
+        }}` shows the logs.{{ end }}{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]"
+        . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{
+        end }}'
       affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadJobSidecarDown&cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery
@@ -4328,10 +4346,11 @@ groups:
       description: '{{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{
         if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} The checks have been
         failing for 5m. Outrider has never seen them pass. `outrider why -namespace {{ template "word" $labels.namespace }}
-        {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause.
-        `nomad alloc logs -stderr{{ with reReplaceAll "(?s) / .*" "" (index $labels "__name__") }} -task {{ template "word"
-        . }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job }}-- {{
-        end }}{{ template "word" $labels.exported_job }}` shows the logs. Make sure that the health check uses the right port
+        {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause.{{
+        if not (match "does not exist|driver failure|waits for the (old|download)" (index $labels "__name__")) }} `nomad alloc
+        logs -stderr{{ with reReplaceAll "(?s) / .*" "" (index $labels "__name__") }} -task {{ template "word" . }}{{ end
+        }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{
+        template "word" $labels.exported_job }}` shows the logs.{{ end }} Make sure that the health check uses the right port
         and path for the task.{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" .
         }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{
         end }}'

@@ -12,9 +12,9 @@ from typing import Any, TypeVar
 from urllib.parse import quote
 
 from compose.inspection.why.answer import moment
-from compose.inspection.why.evidence import Evidence
 from compose.inspection.why.history import HistorySource, noted
 from telemetry.apis.nomad_api import ApiError, ApiFailure
+from telemetry.explaining.evidence import Evidence
 from telemetry.history.records import History, merged
 from telemetry.nomad.bodies import BodyError, Node, typed
 from telemetry.nomad.diagnosis import Kind, faults_of
@@ -130,6 +130,7 @@ class Gatherer:
             deployment=deployment.result(),
             queued=queued,
             was_placed=any(each != GroupSummary() for each in (summary.Summary or {}).values()),
+            culprit=history.culprit,
             logs={(each.allocation, each.task): each.text for each in history.logs},
         )
         nodes = threads.submit(self._nodes, evidence, notes)

@@ -4,16 +4,15 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 
 from compose.inspection.why.answer import Answer, clock_time, moment, span
-from compose.inspection.why.changes import changes_of
-from compose.inspection.why.evidence import Evidence
-from compose.inspection.why.groups import GroupCase, GroupReport
-from telemetry.jobs.deployments import ENDED, versions_as_intended
-from telemetry.jobs.groups import Group
+from telemetry.explaining.changes import changes_of
+from telemetry.explaining.evidence import Evidence
+from telemetry.explaining.groups import GroupReport, reports_of
+from telemetry.jobs.deployments import versions_as_intended
 from telemetry.jobs.outages import GroupState
 from telemetry.jobs.owner import owner_of
 from telemetry.judging.records import duration
 from telemetry.nomad.diagnosis import Fault, Kind, faults_of, unplaced
-from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, Job, TaskGroup
+from telemetry.nomad.job_bodies import NANOSECONDS, Allocation
 from telemetry.shared.terminal import command
 
 EVENTS_MAX = STDERR_LINES_MAX = 5
@@ -36,7 +35,7 @@ ReadStderr = Callable[[Allocation, str], tuple[str, str]]
 def explain(evidence: Evidence, read_stderr: ReadStderr | None = None, region: str = "") -> Answer:
     """Return the answer about the job. *region* is written into the commands, if there is one."""
     job = evidence.job
-    verdicts = _verdicts(evidence, job) if job else []
+    verdicts = reports_of(evidence, job) if job else []
     if evidence.later_runs:
         verdicts = [replace(each, is_current=False, wanted=0) for each in verdicts]
     verdict = verdicts[0] if verdicts else _of_absent_job(evidence)
@@ -47,6 +46,18 @@ def explain(evidence: Evidence, read_stderr: ReadStderr | None = None, region: s
     stderr, notes = _stderr(evidence, verdict, subject, read_stderr) if subject else ((), ())
     others = [each for each in verdicts[1:] if each.is_current and each.fault]
     place = ("-namespace", evidence.namespace, *(("-region", region) if region else ()))
+    answer = replace(answer, next=(_next(evidence, verdict, answer, subject, place),))
+    if evidence.culprit and not answer.is_well:
+        own = (answer.cause,) * (answer.kind != Kind.UNKNOWN.value)
+        status = command("outrider", "why", *place[2:])
+        answer = replace(
+            answer,
+            kind=Kind.OUTSIDE.value,
+            cause=evidence.culprit,
+            is_over=False,
+            also=(*own, *answer.also),
+            next=(status,) if verdict.blamed else (status, *answer.next),
+        )
     return replace(
         answer,
         also=(
@@ -56,34 +67,8 @@ def explain(evidence: Evidence, read_stderr: ReadStderr | None = None, region: s
         changed=tuple(_changed(evidence, verdict)),
         events=tuple(_events(evidence, *subject)) if subject else (),
         stderr=stderr,
-        next=(_next(evidence, verdict, answer, subject, place),),
         notes=(*notes, *(note for each in verdicts for note in each.notes), *evidence.notes),
     )
-
-
-def _verdicts(evidence: Evidence, job: Job) -> list[GroupReport]:
-    """Return the verdicts of the groups that should run, the most urgent first."""
-    groups = (_judged(evidence, job, spec) for spec in job.TaskGroups or () if spec.Count)
-    found = (GroupCase(evidence, job, group).verdict() for group in groups)
-    return sorted(found, key=lambda verdict: verdict.rank, reverse=True)
-
-
-def _judged(evidence: Evidence, job: Job, spec: TaskGroup) -> Group:
-    """Return the group as `outrider serve` judges it from the same evidence."""
-    owner = owner_of(job.Namespace, job.ID, job.Meta or {})
-    group = Group(job.Type, spec.Count, down_after_seconds=owner.down_after_seconds, floor=job.CreateIndex)
-    group.specify(spec, job.JobModifyIndex)
-    group.versions(versions_as_intended(evidence.versions))
-    for each in evidence.allocations:
-        if each.TaskGroup == spec.Name:
-            group.allocation(each, evidence.now)
-            if each.ID in evidence.collected:
-                group.members[each.ID].collect(each.ModifyTime / NANOSECONDS)
-    if evidence.catalog is not None and (evidence.deployment is None or evidence.deployment.Status in ENDED):
-        group.registered(evidence.catalog, evidence.now)
-    if job.Type in {"service", "system"}:
-        group.look(evidence.now)
-    return group
 
 
 def _of_absent_job(evidence: Evidence) -> GroupReport:
@@ -198,7 +183,7 @@ def _with_cause(answer: Answer, evidence: Evidence, verdict: GroupReport) -> Ans
     elif verdict.state is GroupState.RECOVERING:
         cause = "The group has been running again for less than 30 s."
     elif _starting(evidence):
-        cause = "An allocation has not started yet, and none of its tasks has failed."
+        return replace(answer, kind=Kind.WAITING.value, cause=f"{verdict.wait} No task has failed.".strip())
     elif any(each.Status == "pending" and each.TriggeredBy in _AT_ONCE for each in evidence.evaluations):
         cause = f"No scheduler has processed the job's evaluation yet. {_NOT_SCHEDULING}"
     else:
@@ -296,12 +281,10 @@ def _next(
     if job is None:
         return command("nomad", "job", "status", *place)
     if fault is None or not verdict.is_current or answer.kind == Kind.STOPPED.value:
-        is_starting = subject is not None and answer.kind == Kind.UNKNOWN.value
+        is_starting = subject is not None and answer.kind in {Kind.UNKNOWN.value, Kind.WAITING.value}
         return command("nomad", "alloc", "status", *place, subject[0].ID) if subject and is_starting else status
     if verdict.blamed is not None:
-        older = [each for each in evidence.versions if each.Version < verdict.blamed.Version]
-        good = next((each for each in older if each.Stable), older[0])
-        return command("nomad", "job", "revert", *place, "--", name, str(good.Version))
+        return command("nomad", "job", "revert", *place, "--", name, str(evidence.before(verdict.blamed).Version))
     allocation = fault.allocation
     if allocation is None:
         return command("nomad", "node", "status", *place[2:], "-allocs") if fault.kind is Kind.NO_ROOM else status

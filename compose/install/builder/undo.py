@@ -8,7 +8,6 @@ from pathlib import Path
 from typing import Any
 
 from alert_rules.alertmanager.fragment import mark_of, prefix_of
-from alert_rules.alertmanager.templates import message_templates
 from alert_rules.choices.settings import PREFIX
 from compose.alertmanager.merge import MERGED, merge
 from compose.install.builder.apply import NotApplied, apply, loaded_text
@@ -17,6 +16,7 @@ from compose.install.builder.generate import templates_name
 from compose.install.builder.leftovers import silence_leftovers
 from compose.install.builder.merge_prometheus import HEAD, unmerged_prometheus
 from compose.install.builder.merged import PROMETHEUS, Merged
+from compose.install.builder.their_texts import merged_templates
 from compose.settings.file import Settings
 from compose.settings.topology import read_text
 from compose.settings.yaml_lists import (
@@ -84,7 +84,8 @@ def _unmerged_alertmanager(settings: Settings, theirs: Path) -> tuple[str, list[
     if _has_ours(text) or '"outrider.' in text:
         return text, []  # Another cluster, or a receiver of the operator, uses the templates.
     text = with_list(text, ("templates",), lambda old: [each for each in old if text_at(each) != templates.name])
-    return text, [templates] if templates.exists() and read_text(templates) == message_templates(rules) else []
+    unedited = {merged_templates(replace(settings, outrider_texts=each), theirs) for each in (False, True)}
+    return text, [templates] if templates.exists() and read_text(templates) in unedited else []
 
 
 def _has_ours(text: str) -> bool:

@@ -66,7 +66,9 @@ class _Templated(msgspec.Struct, frozen=True):
         return ("nomadVar" in text and is_named) or any(each.reads(path) for each in parts)
 
 
-class _Asking:
+class Asking:
+    """A reader of evidence. If it fails, no alert is lost."""
+
     task = "causes"
 
     def __init__(self, settings: ExporterSettings, reading: Reading) -> None:
@@ -89,7 +91,7 @@ class _Asking:
             return None
 
 
-class LossReader(_Asking):
+class LossReader(Asking):
     """Finds the jobs of each lost client, and asks whether its agent still runs."""
 
     def __init__(self, settings: ExporterSettings, reading: Reading) -> None:
@@ -139,7 +141,7 @@ class LossReader(_Asking):
         return is_alive(hurried, found.HTTPAddr) if found and is_host_port(found.HTTPAddr) else None
 
 
-class FailureReader(_Asking):
+class FailureReader(Asking):
     """Looks for a full disk and for a changed variable behind each job that has just failed."""
 
     def __init__(self, settings: ExporterSettings, reading: Reading) -> None:

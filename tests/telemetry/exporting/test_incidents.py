@@ -103,7 +103,7 @@ def test_jobs_with_one_cause_share_its_title_and_an_unrelated_job_does_not(signs
     pages = live({"a": 100, "b": 105, "c": 102}, signs, **more)
 
     assert ("ab c", title) == (parts(pages), pages["b"].about)
-    assert pages["b"].cause.startswith(title.partition(":")[0])
+    assert pages["b"].cause.startswith(f"Cause: {title.partition(':')[0]}")
 
 
 @pytest.mark.parametrize(

@@ -5,8 +5,8 @@ from datetime import UTC, datetime
 import pytest
 from msgspec.structs import replace
 
-from compose.inspection.why.evidence import Evidence
 from compose.inspection.why.job import explain
+from telemetry.explaining.evidence import Evidence
 from telemetry.exporting.state.memory import Memory, decoded, encoded
 from telemetry.jobs.workload import Workload
 from telemetry.judging.ledger import Ledger
@@ -152,10 +152,10 @@ def test_serve_alerts_exactly_if_why_calls_the_job_broken(name):
 
 
 def test_every_cause_of_why_has_a_scene():
-    """A stop is no fault, and a new version is a task failure with a culprit."""
+    """A stop is no fault. A new version and a cause outside the job are task failures with a culprit."""
     named = {explain(evidence).kind for evidence, expected in SCENES.values() if expected}
 
-    assert {each.value for each in set(Kind) - {Kind.STOPPED, Kind.NEW_VERSION}} == named
+    assert {each.value for each in set(Kind) - {Kind.STOPPED, Kind.NEW_VERSION, Kind.OUTSIDE, Kind.UNKNOWN}} == named
 
 
 @pytest.mark.parametrize("has_state", [False, True])

@@ -192,7 +192,11 @@ def test_a_client_in_doubt_is_back_when_it_answers(region):
 
 @pytest.mark.parametrize(
     ("answers", "title"),
-    [((True, True), "Clients are cut off from the servers"), ((True, False), "Clients are lost"), ((), "")],
+    [
+        ((True, True), "Clients a and c are cut off from the servers"),
+        ((True, False), "Clients a and c are lost"),
+        ((), ""),
+    ],
 )
 def test_the_page_waits_up_to_3_s_to_learn_whether_the_lost_clients_still_run(region, answers, title):
     signs = region.clients.signs
@@ -203,7 +207,7 @@ def test_the_page_waits_up_to_3_s_to_learn_whether_the_lost_clients_still_run(re
         node: Visit(region.now, frozenset([("ns", node)]), each) for node, each in zip("ac", answers, strict=False)
     }
 
-    assert (title and f"{title}: at least 2 clients, 2 jobs") == region.wait(3).ledger.open(MANY_CLIENTS_DOWN)[()].about
+    assert (title and f"{title}: at least 2 jobs") == region.wait(3).ledger.open(MANY_CLIENTS_DOWN)[()].about
 
 
 TEN = " ".join(f"c{number}" for number in range(10))

@@ -99,6 +99,10 @@ def _schedule(job: Job) -> dict[str, Any]:
 
 
 def _group(job: Job, number: int, group: Group, release: Release, ports: Ports) -> dict[str, Any]:
+    reads = {"EmbeddedTmpl": f'{{{{ range nomadService "{job.needs}" }}}}{{{{ end }}}}.', "DestPath": "local/upstream"}
+    templates = [_TEMPLATE] * job.reads_variable + [reads] * bool(job.needs)
+    offered = [{"Name": job.offers, "Provider": "nomad", "Address": LOOPBACK}] * bool(job.offers)
+
     def task(name: str, lifecycle: dict[str, Any] | None = None) -> dict[str, Any]:
         return {
             "Name": name,
@@ -115,7 +119,7 @@ def _group(job: Job, number: int, group: Group, release: Release, ports: Ports) 
             # Disabling logs saves one process per task.
             "LogConfig": {"Disabled": True, "MaxFiles": 1, "MaxFileSizeMB": 1},
             "Resources": {"CPU": 10, "MemoryMB": 32},
-            **({"Templates": [_TEMPLATE]} if job.reads_variable else {}),
+            "Templates": templates or None,
             **_NEEDS[release.needs],
         }
 
@@ -128,7 +132,7 @@ def _group(job: Job, number: int, group: Group, release: Release, ports: Ports) 
         "Name": group.name,
         "Count": release.counts.get(group.name, group.count),
         "Tasks": tasks,
-        "Services": [_service(job, name, f"{number}/{group.name}", ports) for name in group.services],
+        "Services": [_service(job, name, f"{number}/{group.name}", ports) for name in group.services] + offered,
         "Constraints": [_ANY_CONSUL] if job.uses_consul else None,
         "EphemeralDisk": {"SizeMB": 10},
         **_policies(job, group, release),

@@ -55,7 +55,7 @@ class Cascade(Enum):
     """One cause that breaks several jobs. The first message must contain the value, with the step's target for `{}`."""
 
     ZONE = "Zone {} is down"
-    CLIENTS = "Clients are lost"
+    CLIENTS = "Clients {} are lost"
     CUT = "cut off from the servers"
     DISK = "disk of client {} is full"
     DRIVER = "Driver docker is unhealthy"
@@ -64,6 +64,9 @@ class Cascade(Enum):
     PREEMPTION = "were preempted"
     VARIABLE = f"Variable {VARIABLE} in namespace {{}} was changed"
     WAVE = "failed together, cause unknown"
+    DEPENDENCY = "Job {} is down, and"
+    LOST_PROVIDER = "Client {} is lost"
+    VERSION = "has never worked"
 
 
 class Kind(Enum):
@@ -181,6 +184,9 @@ class Job(msgspec.Struct, frozen=True, kw_only=True):
     healthy_deadline: int = 60
     disconnects: bool = False
     reads_variable: bool = False
+    offers: str = ""
+    needs: str = ""
+    """The service that the job registers, and the one that its template reads."""
     type: JobType = JobType.SERVICE
     uses_consul: bool = False
     has_canary_tags: bool = False

@@ -2,15 +2,17 @@
 
 import re
 from collections.abc import Iterator
-from itertools import pairwise
+from itertools import combinations, pairwise
 from typing import NamedTuple
 
 from alert_rules.promised import PROMISES
 from compose.lab.drill.randomized.pages import JOB_DOWN, UPDATE, incident_of, names, words
 from compose.lab.drill.randomized.record import (
+    CLIENTS,
     OPERATORS,
     OWNERS,
     TEAM,
+    ZONES,
     Act,
     Cascade,
     Kind,
@@ -114,7 +116,11 @@ class _Case:
     @property
     def is_right(self) -> bool:
         title = self._first.title if self._first else ""
-        return len(self._opened) == 1 and self._cascade.value.format(self._act.target) in title
+        culprits = [self._cascade.value.format(self._act.target)]
+        if self._cascade is Cascade.CLIENTS:
+            # The first title can come before Nomad has marked the second client.
+            culprits += map(Cascade.LOST_PROVIDER.value.format, self._act.target.split(" and "))
+        return len(self._opened) == 1 and any(each in words(title) for each in culprits)
 
     @property
     def line(self) -> str:
@@ -158,11 +164,19 @@ class _Case:
         if incident_of(message) and any(names(text, job) for job in self._unrelated):
             yield f"an unrelated job is in the incident: {message.title}"
         # Nomad has lost the clients of a dead zone, and those that are cut off.
-        allowed = {true, Cascade.CLIENTS.value} if self._cascade in {Cascade.ZONE, Cascade.CUT} else {true}
+        allowed = {true}
+        if self._cascade is Cascade.ZONE:
+            lost = [client for client, zone in zip(CLIENTS, ZONES, strict=True) if zone == self._act.target]
+            allowed.update(map(Cascade.LOST_PROVIDER.value.format, lost))
+        # Nomad marks clients as lost one by one.
+        if self._cascade in {Cascade.CLIENTS, Cascade.CUT}:
+            lost = self._act.target.split(" and ")
+            allowed.update(map(Cascade.LOST_PROVIDER.value.format, lost))
+            allowed.update(Cascade.CLIENTS.value.format(" and ".join(each)) for each in combinations(lost, 2))
         named = {
             found
             for each in _CAUSES
-            for found in re.findall(each.value.format(r"\S+").replace("nomad/jobs", r"\S+"), text)
+            for found in re.findall(each.value.format(r"\S+(?: and \S+)?").replace("nomad/jobs", r"\S+"), text)
         }
         for wrong in named - (set() if self._is_unrelated(message) else allowed):
             yield f'wrong cause "{wrong}": {message.title}'

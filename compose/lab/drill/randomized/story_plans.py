@@ -16,6 +16,8 @@ _APART_SECONDS = 150.0
 _LAST_SECONDS = 370.0
 """The wait after the last cascade, so that its incident update arrives."""
 _JOBS = 12
+_NEEDS = {2: 0, 4: 0, 6: 2, 10: 6, 3: 1, 5: 3, 9: 5}
+"""Which job needs which, by number. Both chains stay in one namespace, and cross clients."""
 _GROUP, _TASK = "frontend", "app"
 
 
@@ -43,6 +45,8 @@ def draw_story(story: Story, seed: int, seconds: float) -> Plan:
             restart_delay=10,
             healthy_deadline=120,
             reads_variable=True,
+            offers="" if is_day else f"service-{number}",
+            needs=f"service-{_NEEDS[number]}" if number in _NEEDS and not is_day else "",
         )
         for number, name in enumerate(names)
     ]
@@ -65,7 +69,9 @@ def _cascades(rng: random.Random, jobs: Sequence[Job], seconds: float) -> Iterat
         target, victims = _victims(rng, cascade, jobs, unrelated)
         keys = " ".join(job.key for job in victims)
         yield Step(at=at, kind=Kind.CASCADE, seconds=rng.uniform(70, 80), target=target, group=keys, part=cascade.name)
-        spared = [job for job in jobs if job not in victims and job is not unrelated]
+        needed, offered = ({getattr(job, name) for job in victims} for name in ("needs", "offers"))
+        apart = (job for job in jobs if job.offers not in needed and job.needs not in offered)
+        spared = [job for job in apart if job not in victims and job is not unrelated]
         # Crash no unrelated job during a wave. A wave has no known cause, so that job would look like a part of it.
         unrelated = rng.choice(spared) if spared and cascade is not Cascade.WAVE else None
         if unrelated:
@@ -85,12 +91,33 @@ def _victims(
         case Cascade.VARIABLE:
             namespace = rng.choice(NAMESPACES[1:])
             return namespace, [job for job in jobs if job.namespace == namespace]
-        case Cascade.WAVE | Cascade.VAULT:
+        case Cascade.WAVE:
+            # A job that fails just before one that needs it would be the cause.
+            leaves = [job for number, job in enumerate(jobs) if number not in _NEEDS.values() and job is not just_paged]
+            return "", rng.sample(leaves, rng.randint(3, len(leaves)))
+        case Cascade.VAULT:
             return "", rng.sample([job for job in jobs if job is not just_paged], rng.randint(3, 8))
+        case Cascade.VERSION:
+            return "", [rng.choice([job for job in jobs if job is not just_paged])]
+        case Cascade.DEPENDENCY:
+            chains = (_with_dependants(jobs, [jobs[number]]) for number in sorted({*_NEEDS.values()}))
+            chain = rng.choice([each for each in chains if just_paged not in each])
+            return chain[0].key, chain
+        case Cascade.LOST_PROVIDER:
+            client = jobs[rng.choice((0, 1))].client
+            return client, _with_dependants(jobs, [job for job in jobs if job.client == client])
         case Cascade.REGISTRY | Cascade.DRIVER:
             clients = [CLIENTS[0]]  # Only the first client has Docker.
-    target = ZONES[CLIENTS.index(clients[0])] if cascade is Cascade.ZONE else " ".join(clients)
+    target = ZONES[CLIENTS.index(clients[0])] if cascade is Cascade.ZONE else " and ".join(sorted(clients))
     return target, [job for job in jobs if job.client in clients]
+
+
+def _with_dependants(jobs: Sequence[Job], roots: list[Job]) -> list[Job]:
+    """Return *roots* and all that need them, each job after the one that it needs."""
+    found = list(roots)
+    for job in jobs:
+        found += [job] * (job not in found and any(each.offers == job.needs for each in found))
+    return found
 
 
 def _working_day(rng: random.Random, jobs: Sequence[Job], seconds: float) -> Iterator[Step]:

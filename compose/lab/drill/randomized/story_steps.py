@@ -25,6 +25,7 @@ _RESTART_SECONDS = 10.0
 _SETTLE_SECONDS = 25.0
 _STAGGER_SECONDS = 2.0
 _HOG = "hog"
+_CRASHING = {Cascade.VARIABLE, Cascade.DISK, Cascade.WAVE, Cascade.DEPENDENCY, Cascade.LOST_PROVIDER}
 
 
 @contextmanager
@@ -78,7 +79,7 @@ class StorySteps:
         with ExitStack() as stack:
             for each in self._causes(cascade, target, keys):
                 stack.enter_context(each)
-            for part in parts if cascade in {Cascade.VARIABLE, Cascade.DISK, Cascade.WAVE} else ():
+            for part in parts if cascade in _CRASHING else ():
                 stack.enter_context(self._witness.broken(part, 0.2))
                 if cascade is not Cascade.VARIABLE:
                     self._witness.crash(part)
@@ -91,8 +92,10 @@ class StorySteps:
         match cascade:
             case Cascade.ZONE | Cascade.CUT:
                 yield self._steps.part(Kind.ZONE_LOST if cascade is Cascade.ZONE else Kind.CLIENTS_CUT, target)
-            case Cascade.CLIENTS:
-                yield from (self._steps.part(Kind.CLIENT_KILLED, name) for name in target.split())
+            case Cascade.CLIENTS | Cascade.LOST_PROVIDER:
+                yield from (self._steps.part(Kind.CLIENT_KILLED, name) for name in target.split(" and "))
+            case Cascade.VERSION:
+                yield self._steps.changed(keys[0], is_bad=True)
             case Cascade.DISK:
                 yield self._filled(target)
             case Cascade.PREEMPTION:

@@ -42,6 +42,8 @@ RIGHT = Record(
         ({"notices": (PAGE, replace(PAGE, key="job", at=150))}, "0 of 1"),
         ({"messages": (replace(FIRST, title="CRITICAL: Clients are lost"), LAST)}, "0 of 1"),
         ({"messages": (replace(FIRST, title="CRITICAL: Zone c is down"), LAST)}, "wrong cause"),
+        ({"messages": (replace(FIRST, title="CRITICAL: Job prod/db is down, and 1 job"), LAST)}, "wrong cause"),
+        ({"messages": (replace(FIRST, text=f"prod/web Version 2 has never worked {LINK}"), LAST)}, "wrong cause"),
         ({"messages": (replace(FIRST, text=LINK), LAST)}, "no message names it"),
         ({"messages": (FIRST, replace(FIRST, at=200), LAST)}, "within five minutes"),
         ({"messages": (FIRST,)}, 'not one "resolved"'),
@@ -55,7 +57,7 @@ def test_each_broken_promise_is_found(changes, said):
     assert (not changes, True) == (result.is_kept, said in "\n".join(result.lines))
 
 
-def test_31_minutes_have_every_cause():
-    steps = draw_story(Story.CASCADES, 1, 31 * 60).steps
+def test_38_minutes_have_every_cause():
+    steps = draw_story(Story.CASCADES, 1, 38 * 60).steps
 
     assert sorted(each.name for each in Cascade) == sorted(each.part for each in steps if each.kind is Kind.CASCADE)

@@ -5,13 +5,15 @@ from dataclasses import dataclass, replace
 from fnmatch import fnmatchcase
 from itertools import pairwise
 
-from compose.inspection.why.changes import changes_of
-from compose.inspection.why.evidence import Evidence
+from telemetry.explaining.changes import changes_of
+from telemetry.explaining.evidence import Evidence
 from telemetry.jobs.attempts import was_killed
-from telemetry.jobs.group_series import templates_of
+from telemetry.jobs.deployments import ENDED, versions_as_intended
+from telemetry.jobs.group_series import templates_of, wait_of
 from telemetry.jobs.groups import Group
 from telemetry.jobs.members import RECOVERED_SECONDS
 from telemetry.jobs.outages import GroupState
+from telemetry.jobs.owner import owner_of
 from telemetry.nomad.diagnosis import BY_TEMPLATE, Fault, Kind, diagnose, faults_of, unplaced, waiting
 from telemetry.nomad.job_bodies import (
     NANOSECONDS,
@@ -19,6 +21,7 @@ from telemetry.nomad.job_bodies import (
     CheckResult,
     Job,
     PlacementFailure,
+    TaskGroup,
     seconds_of,
 )
 
@@ -48,6 +51,8 @@ class GroupReport:
     blamed: Job | None = None
     """The version with which the failures began, if that version has never worked."""
     working_since: float = 0.0
+    wait: str = ""
+    """What an allocation that does not start waits for."""
     notes: tuple[str, ...] = ()
 
     @property
@@ -55,6 +60,31 @@ class GroupReport:
         """The sort key: higher for a more urgent group."""
         is_urgent = self.is_current or self.state.is_paged
         return is_urgent, self.working < self.wanted, self.working == 0, self.fault.at if self.fault else 0.0
+
+
+def reports_of(evidence: Evidence, job: Job) -> list[GroupReport]:
+    """Return the reports on the groups that should run, the most urgent first."""
+    groups = (_judged(evidence, job, spec) for spec in job.TaskGroups or () if spec.Count)
+    found = (GroupCase(evidence, job, group).verdict() for group in groups)
+    return sorted(found, key=lambda verdict: verdict.rank, reverse=True)
+
+
+def _judged(evidence: Evidence, job: Job, spec: TaskGroup) -> Group:
+    """Return the group as `outrider serve` judges it from the same evidence."""
+    owner = owner_of(job.Namespace, job.ID, job.Meta or {})
+    group = Group(job.Type, spec.Count, down_after_seconds=owner.down_after_seconds, floor=job.CreateIndex)
+    group.specify(spec, job.JobModifyIndex)
+    group.versions(versions_as_intended(evidence.versions))
+    for each in evidence.allocations:
+        if each.TaskGroup == spec.Name:
+            group.allocation(each, evidence.now)
+            if each.ID in evidence.collected:
+                group.members[each.ID].collect(each.ModifyTime / NANOSECONDS)
+    if evidence.catalog is not None and (evidence.deployment is None or evidence.deployment.Status in ENDED):
+        group.registered(evidence.catalog, evidence.now)
+    if job.Type in {"service", "system"}:
+        group.look(evidence.now)
+    return group
 
 
 class GroupCase:
@@ -118,6 +148,7 @@ class GroupCase:
             is_since_exact=is_start or (bool(blamed) and not is_cut_off),
             blamed=blamed,
             working_since=max((each.started_at or each.ended_at for each in working), default=0.0),
+            wait=wait_of(self._judged),
             notes=() if failing else tuple(self._partial_checks()),
         )
 

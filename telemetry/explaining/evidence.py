@@ -50,12 +50,19 @@ class Evidence:
     """The job's entries in Nomad's catalog; None if they were not read."""
     logs: Mapping[tuple[str, str], str] = field(default_factory=dict)
     """The stderr saved in the history, by allocation and task."""
+    culprit: str = ""
+    """The cause outside the job that `serve` names, as sentences."""
     notes: tuple[str, ...] = ()
 
     @property
     def job(self) -> Job | None:
         """The current version."""
         return self.versions[0] if self.versions else None
+
+    def before(self, bad: Job) -> Job:
+        """Return the version to revert to: the last stable one before *bad*, or else the one just before it."""
+        older = [each for each in self.versions if each.Version < bad.Version]
+        return next((each for each in older if each.Stable), older[0])
 
     def follows_a_gap(self, allocation: Allocation) -> bool:
         """Return whether *allocation* replaced a failed allocation that is missing from both Nomad and the history."""

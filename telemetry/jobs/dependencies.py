@@ -1,0 +1,94 @@
+"""Follows what the job files say that a group needs, to the group that broke first. Pure."""
+
+from collections.abc import Iterable, Iterator, Mapping
+
+from telemetry.jobs.groups import CATALOG, Group, GroupKey
+from telemetry.jobs.jobs import JobKey, Known
+from telemetry.jobs.origins import SKEW_SECONDS, origin_of
+from telemetry.jobs.outages import GroupState
+from telemetry.judging.causes import Cause, CauseKind, Signs
+from telemetry.judging.incidents import JOIN_SECONDS
+from telemetry.nomad.job_bodies import STEADY_SECONDS
+
+UNDATED_SECONDS = 20.0
+"""A failing check or a lost client can be noticed this much later than the jobs that it breaks."""
+
+_Service = tuple[str, str]
+"""The namespace and the name. Consul's services have no namespace."""
+
+
+def upstream_causes(
+    jobs: Mapping[JobKey, Known], troubled: Iterable[JobKey], signs: Signs, now: float
+) -> dict[GroupKey, Cause]:
+    """Return the cause for each group that fails because of another job, and for each group at the root of that."""
+    failing = {
+        (*key, name): group for key in troubled for name, group in jobs[key].groups.items() if _is_failing(group, now)
+    }
+    needs = {key: [_service(key[0], *each) for each in group.spec.upstreams] for key, group in failing.items()}
+    providers = _providers(jobs, failing, {service for each in needs.values() for service in each})
+    own = {key: origin_of(key[:2], group, signs) for key, group in failing.items()} if providers else {}
+    upstream = {}
+    for key in (key for key, origin in own.items() if origin is None):
+        found = (providers[each] for each in needs[key] if each in providers)
+        earlier = [each for each in found if each[:2] != key[:2] and _could_break(failing[each], failing[key])]
+        if earlier:
+            upstream[key] = min(earlier, key=lambda each: (failing[each].verdict.since, each))
+    causes = {}
+    for key, root in _roots(upstream):
+        cause = own[root] or Cause(CauseKind.JOB, "/".join(root[:2]), failing[root].verdict.since)
+        causes[key], causes[root] = cause._replace(through="/".join(upstream[key][:2])), cause
+    return causes
+
+
+def _is_failing(group: Group, now: float) -> bool:
+    """A task that a template has restarted once does not count."""
+    if group.verdict.state in {GroupState.STARTING, GroupState.SERVING} or not group.wanted:
+        return False
+    steady = (each.serves and now - each.standing.started_at >= STEADY_SECONDS for each in group.members.values())
+    return bool(group.broken_services) or not any(steady)
+
+
+def _service(namespace: str, provider: str, name: str) -> _Service:
+    return namespace if provider == "nomad" else "", name
+
+
+def _offers(key: GroupKey, group: Group) -> Iterator[_Service]:
+    for each in group.spec.main_services:
+        name = each.Name.replace("${NOMAD_JOB_NAME}", key[1]).replace("${NOMAD_JOB_ID}", key[1])
+        yield _service(key[0], each.provider, name.replace("${NOMAD_GROUP_NAME}", key[2]))
+
+
+def _providers(
+    jobs: Mapping[JobKey, Known], failing: Mapping[GroupKey, Group], needed: set[_Service]
+) -> dict[_Service, GroupKey]:
+    """Return the *needed* services that no group serves, each with the group that was the last to break."""
+    found: dict[_Service, GroupKey] = {}
+    for key, group in sorted(failing.items(), key=lambda each: each[1].verdict.since) if needed else ():
+        found |= {each: key for each in _offers(key, group) if each in needed}
+    groups = (((*job, name), group) for job, known in jobs.items() for name, group in known.groups.items())
+    for key, group in groups if found else ():
+        for service in (each for each in _offers(key, group) if each in found and group.serving):
+            broken = group.broken_services
+            if key not in failing or (broken and broken.isdisjoint((service[1], CATALOG))):
+                del found[service]
+    return found
+
+
+def _could_break(provider: Group, user: Group) -> bool:
+    """Return whether *provider* stopped serving shortly before *user*, or at the same time."""
+    is_dated = not (provider.broken_services or provider.lost_client)
+    return (
+        -(SKEW_SECONDS if is_dated else UNDATED_SECONDS) <= user.verdict.since - provider.verdict.since <= JOIN_SECONDS
+    )
+
+
+def _roots(upstream: Mapping[GroupKey, GroupKey]) -> Iterator[tuple[GroupKey, GroupKey]]:
+    """Yield each group with the end of its chain. Groups that need each other and broke together have no root."""
+    roots: dict[GroupKey, GroupKey | None] = {}
+    for start in upstream:
+        path, key = set(), start
+        while key in upstream and key not in roots and key not in path:
+            path.add(key)
+            key = upstream[key]
+        roots |= dict.fromkeys(path, roots.get(key, None if key in path else key))
+    yield from ((key, root) for key, root in roots.items() if root)

@@ -1,0 +1,83 @@
+"""What a page looks like at the operator's own receivers, rendered by a real amtool."""
+
+import json
+import subprocess
+
+import pytest
+
+from compose.install.builder import generate, undo
+from compose.install.builder.merged import ALERTMANAGER
+from compose.install.builder.their_texts import default_files, preview
+from compose.settings.file import parse_settings
+from tests.tools import find_or_explain
+
+AMTOOLS, ABSENT = find_or_explain("amtool")
+pytestmark = pytest.mark.skipif(not AMTOOLS, reason=ABSENT)
+SETTINGS = """\
+cluster: demo
+servers: [{name: s1, address: "127.0.0.1:4646"}]
+serve: {address: "127.0.0.1:4650"}
+alert_labels: {alert_source: outrider}
+receivers: [{name: ops, existing: {receiver: ops}}]
+"""
+THEIRS = """\
+templates: ["*.tmpl"]
+route: {receiver: ops}
+receivers:
+- name: ops
+  slack_configs: [{api_url: "http://127.0.0.1:1/"}]
+  pagerduty_configs: [{routing_key: k, description: "mine {{ .CommonLabels.alertname }}"}]
+  opsgenie_configs: [{api_key: k}]
+"""
+OURS = "CRITICAL: NomadJobDown default/shop in demo/global: Version 3 has never worked"
+
+
+def merged(folder, more=""):
+    (folder / "alertmanager.yml").write_text(THEIRS)
+    (folder / "own.tmpl").write_text('{{ define "opsgenie.default.message" }}their message{{ end }}')
+    settings = parse_settings(SETTINGS + more)
+    merge = generate.alertmanager_merge(settings, folder / "alertmanager.yml")
+    generate.write(merge.files, folder / "out")
+    return settings, merge
+
+
+def test_the_preview_shows_the_default_title_and_offers_the_step(tmp_path):
+    lines = list(preview(*merged(tmp_path), tmp_path / "out"))
+
+    assert ["an example page at your receiver ops (slack):", "  text: (empty)"] == [lines[0], lines[3]]
+    assert lines[1].startswith("  title: [FIRING:1] ")
+    assert "`outrider_texts: true`" in lines[-1]
+
+
+def test_the_step_gives_our_texts_and_keeps_theirs(tmp_path):
+    lines = list(preview(*merged(tmp_path, "outrider_texts: true"), tmp_path / "out"))
+
+    assert f"  title: {OURS}" == lines[1]
+    assert lines[2].startswith("  title_link: http://127.0.0.1:4650/incident?")
+    assert {"  description: mine NomadJobDown", "  message: their message"} < set(lines)
+    assert (2, False) == (sum("your own text" in each for each in lines), "outrider_texts" in lines[-1])
+
+
+@pytest.mark.parametrize("amtool", AMTOOLS, ids=str)
+@pytest.mark.parametrize("name", ["DiskFull", "NomadJobDown"])
+def test_their_own_alerts_look_as_before(tmp_path, amtool, name):
+    merged(tmp_path, "outrider_texts: true")
+    labels = {"alertname": name}
+    data = {"status": "firing", "alerts": [{"status": "firing", "labels": labels}], "groupLabels": labels}
+    (tmp_path / "data.json").write_text(json.dumps(data))
+    calls = "".join(f'{{{{ template "slack.default.{each}" . }}}}|' for each in ("title", "titlelink", "text"))
+
+    def rendered(file):
+        words = [f"--template.glob={each}" for each in (*default_files(amtool.path), file)]
+        words += [f"--template.data={tmp_path / 'data.json'}", f"--template.text={calls}"]
+        return subprocess.run([amtool.path, "template", "render", *words], capture_output=True, check=True).stdout
+
+    assert rendered(tmp_path / "own.tmpl") == rendered(tmp_path / "out/merged/outrider.tmpl")
+
+
+def test_undo_deletes_the_file_that_redefines_the_defaults(tmp_path):
+    settings, merge = merged(tmp_path, "outrider_texts: true")
+    merge.theirs.write_text(merge.text)
+    (tmp_path / "outrider.tmpl").write_text(merge.beside["outrider.tmpl"])
+
+    assert [tmp_path / "outrider.tmpl"] == undo.removal(settings, ALERTMANAGER, merge.theirs).files
