@@ -16,7 +16,9 @@ _NAME_LETTERS_MAX = 80
 _CLIENT_LETTERS_MAX = 45
 _CLIENTS_NAMED = 2
 _NO_DOCKER = re.compile(r"connect to the docker (daemon|API)|dial unix \S*docker\.sock", re.IGNORECASE)
-_IMAGE = re.compile(r"(?:Failed to pull `|failed to create image: )(?:\w+://)?(?:(localhost|[\w-]+[.:][\w.:-]+)/)?")
+_IMAGE = re.compile(
+    r"(?:Failed to pull `|docker auth for repo \"|failed to create image: )(?:\w+://)?(?:(localhost|[\w-]+[.:][\w.:-]+)/)?"
+)
 """Only the registry is taken from the driver's message, which can hold secrets."""
 
 

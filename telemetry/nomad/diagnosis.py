@@ -24,7 +24,9 @@ from telemetry.nomad.job_bodies import (
 _RESTARTS = frozenset({"Restarting", "Not Restarting"})
 _REQUESTED = frozenset({None, "", "User requested task to restart"})
 """The `RestartReason` of a requested restart. Nomad gives none; the text is from clients of Outrider 0.2.0."""
-_PULL = re.compile(r"\bpull|failed to create image|manifest (for .* )?(unknown|not found)", re.IGNORECASE)
+_PULL = re.compile(
+    r"(?<![\w/-])pull|failed to create image|find docker auth|manifest (for .* )?(unknown|not found)", re.IGNORECASE
+)
 _NO_IMAGE = re.compile(
     r"Failed to pull `([\w.:/-]{1,200}(?:@sha256:\w{64})?)`.*(?:manifest unknown|name unknown|not found)", re.DOTALL
 )
@@ -273,6 +275,6 @@ def _failed_start(message: str, reason: str) -> _Cause:
         return Kind.MISSING, NO_SECRET, f"cannot get a secret: {message}"
     if message.lower().startswith("template"):
         return Kind.TEMPLATE, Kind.TEMPLATE.value, f"cannot render a template: {message}"
-    if re.search(r"\b(vault|secrets?)\b(?!/)", message, re.IGNORECASE):
+    if re.search(r"(?<![\w./-])(vault|secrets?)(?![\w/-]|\.\w)", message, re.IGNORECASE):
         return Kind.MISSING, reason, f"cannot get a secret: {message}"
     return Kind.START, reason, f"could not be started: {message}"

@@ -186,6 +186,25 @@ def test_a_missing_image_does_not_blame_the_registry(message, reason, cause):
     assert (reason, cause) == (fault.reason, (found := cause_in(fault)) and found.kind)
 
 
+@pytest.mark.parametrize(
+    ("message", "kind"),
+    [
+        ('Failed to find docker auth for repo "r.example/photo-vault": the role has expired', "failed pull"),
+        ("failed to start container photo-vault", "failed start"),
+        ("exec /bin/pull-jobs: no such file secrets.txt", "failed start"),
+        ("vault: server is sealed", "missing variable or secret"),
+    ],
+)
+def test_a_word_in_a_name_is_no_cause(message, kind):
+    state = bodies.TaskState("dead", Events=[bodies.TaskEvent("Driver Failure", 1, DisplayMessage=message)])
+    [fault] = diagnose(bodies.Allocation("a", "ns", "j", "g", "n", "failed", "run", TaskStates={"t": state}))
+
+    assert (kind, kind == "failed pull") == (
+        fault.kind.value,
+        "r.example" in str(cause_in(fault)[:2] if cause_in(fault) else ""),
+    )
+
+
 def test_an_allocation_that_waits_for_the_old_one_names_that_client():
     region = Region({"a": ""})
     region.allocation(100.0, "running", name="a", job="a", desired="stop", NodeName="hung")
