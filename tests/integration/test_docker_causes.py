@@ -72,11 +72,11 @@ def serving(server):
             server.shutdown()
 
 
-def run(lab, name, image=IMAGE, **config):
+def run(lab, name, image=IMAGE, deadline=120, **config):
     body = with_task(
         job(name), Driver="docker", Config={"image": image, "args": ["sleep", "600"], "network_mode": "none"} | config
     )
-    update = {"MaxParallel": 1, "MinHealthyTime": 11 * SECOND, "HealthyDeadline": 25 * SECOND}
+    update = {"MaxParallel": 1, "MinHealthyTime": 11 * SECOND, "HealthyDeadline": deadline * SECOND}
     lab.put("/v1/jobs", with_job(with_group(body, Update=update), Datacenters=["dc1"]))
 
 
@@ -131,7 +131,7 @@ def test_a_wrong_tag_a_slow_pull_and_a_hung_engine_are_named(tmp_path, prometheu
             assert ("`nomad job revert -namespace default blog 0`" in text, "alloc logs" in text) == (True, False), text
 
             relay.flows.clear()
-            run(lab, "shop", hostname="changed")
+            run(lab, "shop", deadline=25, hostname="changed")
             waits = "waits for the old one to stop on client client-1"
             assert waits in page(lab, "shop")
             assert waits in lab.outrider("why", "shop").stdout
