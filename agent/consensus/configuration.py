@@ -14,6 +14,7 @@ from agent.consensus.codec import CodecError, CommandKind
 from agent.consensus.raft_log import LogEntry
 from agent.consensus.replicator import Peer
 from agent.errors import NotFound, RequestRefused
+from telemetry.shared.compiled import compiled
 
 SERVERS_MAX = 64
 """More than any group has; a configuration with more is damage."""
@@ -119,7 +120,7 @@ def encode_configuration(configuration: Configuration) -> bytes:
 def decode_configuration(data: bytes) -> Configuration:
     """Return the configuration in *data*; raises CodecError."""
     try:
-        return msgspec.msgpack.decode(data, type=Configuration)
+        return msgspec.msgpack.decode(data, type=compiled(Configuration))
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
         raise CodecError(f"not a Raft configuration: {error}") from error
 

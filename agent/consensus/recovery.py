@@ -12,6 +12,7 @@ from agent.consensus.configuration import SERVERS_MAX, Configuration, Configured
 from agent.consensus.replicator import Peer
 from agent.consensus.resolver import split_address
 from agent.errors import ConfigError
+from telemetry.shared.compiled import compiled
 
 FILE = "peers.json"
 """In the folder of the Raft log."""
@@ -31,7 +32,7 @@ def read_peers(path: Path, me: Peer) -> Configuration | None:
     *me* must be among them, at the address it advertises: that shows that the addresses are those of Raft.
     """
     try:
-        entries = msgspec.json.decode(path.read_bytes(), type=list[_Entry])
+        entries = msgspec.json.decode(path.read_bytes(), type=compiled(list[_Entry]))
     except FileNotFoundError:
         return None
     except (OSError, msgspec.DecodeError, UnicodeDecodeError) as error:

@@ -23,6 +23,7 @@ from typing import Annotated, ClassVar, Self
 import msgspec
 
 from agent.consensus.codec import COMMAND_BYTES_MAX
+from telemetry.shared.compiled import compiled
 
 SECTOR_BYTES = 512
 """What a disk writes whole. Where only the length of a file was written, it reads as zeros."""
@@ -91,7 +92,7 @@ class Sealed(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields
         if not content.startswith(cls.magic + _CRC.pack(zlib.crc32(body))):
             raise ValueError("the checksum does not match")
         try:
-            return msgspec.msgpack.decode(body, type=cls)
+            return msgspec.msgpack.decode(body, type=compiled(cls))
         except msgspec.DecodeError as error:
             raise ValueError(str(error)) from error
 

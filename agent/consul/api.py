@@ -13,6 +13,7 @@ from yarl import URL
 
 from agent.config.schema import ConsulSettings
 from agent.errors import ConfigError, OutriderError
+from telemetry.shared.compiled import compiled
 
 WAIT_SECONDS = 60
 CONNECTIONS_MAX = 64
@@ -112,7 +113,7 @@ async def _body(answer: aiohttp.ClientResponse, bytes_max: float) -> bytes:
 
 def _decoded(body: bytes, kind: type[T], path: str) -> T:
     try:
-        return msgspec.json.decode(body, type=kind)
+        return msgspec.json.decode(body, type=compiled(kind))
     except (msgspec.MsgspecError, UnicodeDecodeError) as error:
         raise ConsulError(f"the answer for {path} is not Consul's: {error}") from error
 

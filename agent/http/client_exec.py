@@ -21,6 +21,7 @@ from agent.http.query import boolean
 from agent.http.relay import relay_socket
 from agent.http.reply import Reply, get
 from agent.model.base import AllocID
+from telemetry.shared.compiled import compiled
 
 LAST_OUTPUT_SECONDS = 1.0
 """How long a terminal's output is read after its command has ended; a background process may keep it open."""
@@ -115,7 +116,7 @@ async def _feed(
     """Pass on what the caller sends, and end the command when the caller leaves."""
     async for message in socket:
         with contextlib.suppress(OSError, TypeError, ValueError, OverflowError, termios.error):
-            frame = msgspec.json.decode(message.data, type=_Frame)
+            frame = msgspec.json.decode(message.data, type=compiled(_Frame))
             if frame.tty_size is not None:
                 resize((frame.tty_size.get("height", 0), frame.tty_size.get("width", 0)))
             if frame.stdin is not None:

@@ -13,6 +13,7 @@ from aiohttp import web
 
 from agent.errors import RequestRefused
 from agent.model import bounds
+from telemetry.shared.compiled import compiled
 
 T = TypeVar("T", bound=msgspec.Struct)
 
@@ -108,7 +109,7 @@ def _slowly(body: bytes) -> Any:
 def read_as(said: Any, kind: type[T]) -> T:
     """Return what `read_json` gave as a *kind*; raises as `decode_body`."""
     try:
-        return msgspec.convert(said, kind)
+        return msgspec.convert(said, compiled(kind))
     except msgspec.ValidationError as error:
         raise RequestRefused(_type_message(str(error), kind.__name__), 400) from error
 

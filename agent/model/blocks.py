@@ -9,6 +9,7 @@ from typing import Any, TypeAlias, TypeVar
 import msgspec
 
 from agent.model.base import Model
+from telemetry.shared.compiled import compiled
 
 B = TypeVar("B")
 
@@ -343,7 +344,7 @@ def read(kind: type[B], value: Any) -> B:
     """Return the block in the plain data *value*; its defaults if the data is empty or does not fit."""
     try:
         # Registration stores an identity as it was posted, with its empty members.
-        block = msgspec.convert(given(value) if kind is Identity else value, kind) if value else kind()
+        block = msgspec.convert(given(value) if kind is Identity else value, compiled(kind)) if value else kind()
     except msgspec.ValidationError:
         block = kind()
     if isinstance(block, Block) and isinstance(value, dict):

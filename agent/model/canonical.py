@@ -30,6 +30,7 @@ from agent.model.job import (
     TaskGroup,
 )
 from agent.model.stored import stored
+from telemetry.shared.compiled import compiled
 
 Body = Mapping[str, Any]
 B = TypeVar("B", bound=Model)
@@ -134,7 +135,7 @@ def _policy(kind: type[P], default: P | None, *given: Body) -> P | None:
     """Return *default* with what was *given* of it, later blocks stronger."""
     if not any(given):
         return default
-    return msgspec.convert(_merged(msgspec.to_builtins(default), *given), kind)
+    return msgspec.convert(_merged(msgspec.to_builtins(default), *given), compiled(kind))
 
 
 def _shared(posted: Body, name: str) -> Body:
@@ -263,7 +264,7 @@ def _as_posted(kind: type[B], value: Any, where: str) -> Any:
 
 def _checked(kind: type[B], value: Any, where: str) -> B:
     try:
-        return msgspec.convert(blocks.given(value), kind)
+        return msgspec.convert(blocks.given(value), compiled(kind))
     except msgspec.ValidationError as error:
         raise ValueError(f"{where} is malformed: {error}") from None
 

@@ -19,6 +19,7 @@ from agent.model.job import Job
 from agent.model.kinds import Packed
 from agent.model.node import DrainSpec, DrainStrategy, Eligibility, Node, NodeEvent
 from agent.model.records import Deployment, JobSource
+from telemetry.shared.compiled import compiled
 
 VERSION, COMPRESSED = 1, 2
 """The first byte of a command."""
@@ -332,7 +333,7 @@ def decode(data: bytes) -> AnyCommand:
 
 @lru_cache(maxsize=16)
 def _shared_job(data: bytes) -> Job:
-    return msgspec.msgpack.decode(data, type=Job)
+    return msgspec.msgpack.decode(data, type=compiled(Job))
 
 
 def parts(items: Sequence[T]) -> Iterator[list[T]]:

@@ -13,6 +13,7 @@ from typing import Annotated, Any, TypeVar
 import msgspec
 
 from agent.model.job import Job
+from telemetry.shared.compiled import compiled
 
 C = TypeVar("C", bound=msgspec.Struct)
 
@@ -137,7 +138,7 @@ def read_config(kind: type[C], config: Mapping[str, Any]) -> C:
     if unsafe:
         raise ValueError(f"{_unsupported(unsafe)}; the driver has {', '.join(sorted(kind.__struct_fields__))}")
     try:
-        return msgspec.convert(working, kind, strict=False)
+        return msgspec.convert(working, compiled(kind), strict=False)
     except msgspec.ValidationError as error:
         raise ValueError(str(error)) from error
 

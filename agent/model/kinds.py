@@ -4,6 +4,7 @@ import msgspec
 
 from agent.model import acl, records
 from agent.model.records import Record
+from telemetry.shared.compiled import compiled
 
 KINDS: dict[str, type[Record]] = {
     kind.table: kind
@@ -25,4 +26,4 @@ def pack(record: Record) -> Packed:
 
 def unpack(packed: Packed) -> Record:
     """Return the record; raises KeyError and msgspec.MsgspecError."""
-    return msgspec.msgpack.decode(packed[1], type=KINDS[packed[0]])
+    return msgspec.msgpack.decode(packed[1], type=compiled(KINDS[packed[0]]))

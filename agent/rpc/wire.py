@@ -14,6 +14,7 @@ import msgspec
 
 from agent import errors
 from agent.rpc.methods import Request, Response
+from telemetry.shared.compiled import compiled
 
 SERVICE_PREFIX = "/nomad."
 
@@ -80,7 +81,7 @@ _ERROR_DECODER = msgspec.msgpack.Decoder(ErrorBody)
 
 @functools.cache
 def _decoder(kind: type[T]) -> "msgspec.msgpack.Decoder[T]":
-    return msgspec.msgpack.Decoder(kind)
+    return msgspec.msgpack.Decoder(compiled(kind))
 
 
 def encode(value: Request | Response) -> bytes:

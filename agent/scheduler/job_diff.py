@@ -16,6 +16,7 @@ import msgspec
 
 from agent.model.job import Job, Task
 from agent.scheduler.updates import fixed_part
+from telemetry.shared.compiled import compiled
 
 Body = dict[str, Any]
 
@@ -107,7 +108,7 @@ def _task(old: Body, new: Body, group: Change) -> Body:
 
 
 def _fixed(task: Body) -> object:
-    return fixed_part(msgspec.convert(task, Task)), task.get("Meta") or None
+    return fixed_part(msgspec.convert(task, compiled(Task))), task.get("Meta") or None
 
 
 def _kind(old: object, new: object) -> Change:

@@ -19,6 +19,7 @@ import msgspec
 from agent.state import snapshot
 from agent.state.restore import STATE_BYTES_MAX
 from agent.state.store import State
+from telemetry.shared.compiled import compiled
 
 ARCHIVE_BYTES_MAX = 128 * 1024 * 1024
 """Of the file; one of a state of 20,000 allocations has 2 MB."""
@@ -85,7 +86,7 @@ def read_archive(data: bytes) -> Archive:
         raise ArchiveError(f"{' and '.join(missing)} missing: it is no snapshot, or cut short")
     _check_sums(members)
     try:
-        meta = msgspec.json.decode(members[_META], type=Meta)
+        meta = msgspec.json.decode(members[_META], type=compiled(Meta))
     except (msgspec.MsgspecError, UnicodeDecodeError) as error:
         raise ArchiveError(f"{_META} is not what a snapshot says of itself: {error}") from error
     dumped = members[_STATE]

@@ -14,6 +14,7 @@ from yarl import URL
 
 from agent.config.schema import VaultSettings
 from agent.errors import ConfigError, OutriderError
+from telemetry.shared.compiled import compiled
 
 CONNECTIONS_MAX = 64
 ANSWER_SECONDS = 30.0
@@ -176,7 +177,7 @@ def _reason(status: int, data: bytes) -> str:
 
 def _decoded(data: bytes, kind: type[T]) -> T:
     try:
-        return msgspec.json.decode(data, type=kind)
+        return msgspec.json.decode(data, type=compiled(kind))
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
         raise VaultError("the answer is not Vault's; check vault.address") from None
 

@@ -18,6 +18,7 @@ from agent.errors import ConfigError
 from agent.gossip.bootstrap import TAG, Choice, Waiting, agreed, choose, joinable
 from agent.gossip.service import Gossip
 from agent.shared.files import write_atomically
+from telemetry.shared.compiled import compiled
 
 LOOK_SECONDS = 0.2
 
@@ -132,7 +133,7 @@ def _encode(choice: Choice) -> bytes:
 
 def _read(path: Path) -> Choice | None:
     try:
-        kept = msgspec.json.decode(path.read_bytes(), type=_File)
+        kept = msgspec.json.decode(path.read_bytes(), type=compiled(_File))
     except FileNotFoundError:
         return None
     except (OSError, msgspec.MsgspecError, UnicodeDecodeError) as error:

@@ -15,6 +15,7 @@ from telemetry.exporting.state.memory import BYTES_MAX, Memory, read_memory
 from telemetry.scrape.description import AgentRole, Target
 from telemetry.scrape.discovery import Place
 from telemetry.scrape.members import Known
+from telemetry.shared.compiled import compiled
 from telemetry.shared.whole_files import File, Way, write_files
 
 log = logging.getLogger("outrider.serve")
@@ -65,7 +66,7 @@ class RegionState:
         """Return the agents that were found before the restart."""
         try:
             with self._file("agents").open("rb") as file:
-                saved = msgspec.json.decode(file.read(BYTES_MAX), type=dict[AgentRole, list[Target]])
+                saved = msgspec.json.decode(file.read(BYTES_MAX), type=compiled(dict[AgentRole, list[Target]]))
         except FileNotFoundError:
             return {}
         except (OSError, ValueError, msgspec.MsgspecError, RecursionError) as error:

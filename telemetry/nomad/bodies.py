@@ -15,6 +15,8 @@ from typing import Annotated, Any, NamedTuple, TypeVar
 
 import msgspec
 
+from telemetry.shared.compiled import compiled
+
 OTHER = "other"
 """The label value for any unknown status. It bounds the number of series."""
 
@@ -276,7 +278,7 @@ def decode_nodes(body: bytes) -> Any:
 
 def _page(body: bytes, kind: type) -> Any:
     try:
-        return msgspec.json.decode(body, type=kind)
+        return msgspec.json.decode(body, type=compiled(kind))
     except msgspec.ValidationError:
         return msgspec.json.decode(body)  # `typed` then names the wrong field
 
@@ -352,7 +354,7 @@ def _known(word: str, words: tuple[str, ...]) -> str:
 def typed(body: Any, kind: type[T]) -> T:
     """Return decoded JSON as a *kind*. Raises BodyError."""
     try:
-        return msgspec.convert(body, kind, strict=False)
+        return msgspec.convert(body, compiled(kind), strict=False)
     except msgspec.ValidationError as error:
         raise BodyError(f"the response is not in Nomad's format: {error}") from error
 
@@ -591,8 +593,3 @@ class _Volume(msgspec.Struct, frozen=True):
 
 class _Count(msgspec.Struct, frozen=True):
     Count: _COUNTED
-
-
-for _kind in (_AnySelf, _Self, Health, Gossip, Node, _JudgedNode, NodeDetails, _WithStatus, _Plugin, _Volume, _Count):
-    # msgspec compiles a type on first use, and the process crashes if two threads do so at once.
-    msgspec.json.Decoder(_kind)

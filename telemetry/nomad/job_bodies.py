@@ -592,7 +592,6 @@ _LISTS: dict[type, msgspec.json.Decoder[Any]] = {
 }
 _VERSIONS = msgspec.json.Decoder(JobVersions)
 _CHECKS = msgspec.json.Decoder(dict[str, CheckResult] | None)
-msgspec.json.Decoder(Plan)  # Compiled before any thread uses it: see the end of bodies.py.
 _LINE = msgspec.json.Decoder(_Line)
 _PAYLOAD = msgspec.json.Decoder(Payload)
 

@@ -4,7 +4,6 @@ Every request carries the token, so it goes only to the given agents. Reads are 
 because without a leader Nomad blocks any other read for five seconds and then fails it.
 """
 
-import threading
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
@@ -17,12 +16,11 @@ import msgspec
 
 from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiMalformed, ApiSettings, ApiUnreachable, NomadApi, Params
 from telemetry.nomad.bodies import Gossip, Health, Node
+from telemetry.shared.compiled import compiled
 
 LOG_BYTES = 2_048
 """How much of the end of stderr is read."""
 _HEALTH = "/v1/operator/autopilot/health"
-_STUDYING = threading.Lock()
-"""msgspec compiles a type on first use, and the process crashes if two threads do so at once."""
 
 T = TypeVar("T")
 
@@ -130,8 +128,7 @@ def read(session: NomadApi, path: str, kind: type[T], params: Params | None = No
     body = session.get(path, params, stale=stale, accept=accept, decode=bytes).value or b"null"
     # Go writes an empty list as null.
     is_empty = get_origin(kind) is list and body.strip() == b"null"
-    with _STUDYING:
-        decoder = msgspec.json.Decoder(kind)
+    decoder = msgspec.json.Decoder(compiled(kind))
     try:
         return decoder.decode(b"[]" if is_empty else body)
     except (msgspec.MsgspecError, ValueError, RecursionError) as error:

@@ -14,6 +14,7 @@ from agent.client.template.vault import VaultFunctions
 from agent.model.records import ServiceRegistration, Variable
 from agent.rpc import records as r
 from agent.vault.query import VaultQuery
+from telemetry.shared.compiled import compiled
 
 SOURCES_MAX = 1000
 QUESTION_BYTES_MAX = 2048
@@ -166,7 +167,9 @@ def _metadata(variable: Variable) -> Text:
 
 
 def _decode(question: Question, answer: bytes) -> Any:
-    found: Any = msgspec.json.decode(answer, type=_RECORDS[question.method] if isinstance(question, Query) else Any)
+    found: Any = msgspec.json.decode(
+        answer, type=compiled(_RECORDS[question.method] if isinstance(question, Query) else Any)
+    )
     if isinstance(question, VaultQuery):
         found["data"] = json.loads(answer, parse_int=Number, parse_float=Number).get("data")
     return found

@@ -13,6 +13,7 @@ from agent.client import commands
 from agent.client.template import renderer
 from agent.client.template.orders import Order, Result
 from agent.client.template.turns import Turns
+from telemetry.shared.compiled import compiled
 
 PROCESSES_MAX = 2
 IDLE_SECONDS = 10.0
@@ -99,4 +100,4 @@ async def _exchange(process: asyncio.subprocess.Process, order: Order, answer: _
     (length,) = renderer.LENGTH.unpack(await process.stdout.readexactly(renderer.LENGTH.size))
     data = await process.stdout.readexactly(length)
     if not answer.cancelled():
-        answer.set_result(msgspec.msgpack.decode(data, type=Result))
+        answer.set_result(msgspec.msgpack.decode(data, type=compiled(Result)))

@@ -8,6 +8,7 @@ import msgspec
 from compose.settings.serve import is_loopback
 from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, ApiUnreachable, NomadApi
 from telemetry.history.records import History
+from telemetry.shared.compiled import compiled
 
 TIMEOUT_SECONDS = 5.0
 
@@ -42,7 +43,9 @@ class HistorySource:
                 ApiSettings(address=self.url, token=nomad.token, ca_cert=self.ca_file, timeout_seconds=TIMEOUT_SECONDS)
             ) as api:
                 params = {name: value for name, value in place.items() if value}
-                history: History = api.get("/history", params, decode=msgspec.json.Decoder(History).decode).value
+                history: History = api.get(
+                    "/history", params, decode=msgspec.json.Decoder(compiled(History)).decode
+                ).value
         except ApiError as error:
             history = noted(f"The job history at {self.url} was not read: {error.body.strip()[:300]} ({error.status}).")
         except ApiUnreachable as error:

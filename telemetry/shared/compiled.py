@@ -1,0 +1,22 @@
+"""Makes the first use of a msgspec type safe among threads.
+
+msgspec compiles a type on first use, and the process crashes if another thread uses the half-compiled type.
+"""
+
+import threading
+from typing import TypeVar
+
+import msgspec
+
+_Kind = TypeVar("_Kind")
+_LOCK = threading.RLock()
+_DONE: set[object] = set()
+
+
+def compiled(kind: _Kind) -> _Kind:
+    """Return the type *kind*, ready for msgspec in any thread."""
+    if kind not in _DONE:
+        with _LOCK:
+            msgspec.msgpack.Decoder(kind)
+            _DONE.add(kind)
+    return kind
