@@ -245,5 +245,5 @@ inhibit_rules:
   - cluster
   - region
 time_intervals:
-- name: outrider/demo/built-73b186a4
+- name: outrider/demo/built-dbd2f7ea
   time_intervals: []

@@ -6,14 +6,14 @@ incident only if that incident has already paged for the same cause, or has name
 
 import zlib
 from bisect import bisect_left, bisect_right
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from itertools import groupby, zip_longest
 from typing import NamedTuple
 
 from telemetry.judging.alerts import JOB_DOWN
 from telemetry.judging.causes import Cause, CauseKind, counted
 from telemetry.judging.definition import Alert
-from telemetry.judging.records import AND_MORE, Finding, Shared, Subject
+from telemetry.judging.records import AND_MORE, Finding, Record, Shared, Subject
 
 WAVE_JOBS = 3
 WAVE_SECONDS = 30.0
@@ -51,9 +51,11 @@ def _names(jobs: set[Subject]) -> str:
 class Grouping:
     """Assigns one alert's newly due findings to incidents."""
 
-    def __init__(self, alert: Alert, recent: Iterable[Shared], troubles: Iterable[Trouble], now: float) -> None:
+    def __init__(self, alert: Alert, records: Collection[Record], troubles: Iterable[Trouble], now: float) -> None:
         self._alert = alert
         self._now = now
+        self._open = {each.incident for each in records if each.shared and not each.ended_at}
+        recent = (each.shared for each in records if each.shared)
         self._recent = sorted(
             {each for each in recent if now - each.opened_at <= JOIN_SECONDS}, key=lambda each: each.opened_at
         )
@@ -75,7 +77,9 @@ class Grouping:
             is_named = since <= each.opened_at and each.names(finding.subject[:2])
             is_notified = is_of_job and each.is_page and (origin is not None or is_named)
             if each.key == key and abs(since - each.since) <= window and (is_notified or not is_page):
-                return each
+                is_told = self._alert is JOB_DOWN and is_named and each.incident in self._open
+                self._open.add(each.incident)
+                return (is_told and self._unfinished(each, finding)) or each
         others = self._troubles.get(key, [])
         first, last = (
             bisect_left(others, (since - window,)),
@@ -85,25 +89,24 @@ class Grouping:
         if len(jobs) < (WAVE_JOBS if origin is None else 1 if origin.has_own_alert else 2):
             return None
         title = self._title(origin, jobs)
-        number = (
-            self._unfinished(title, jobs, is_page=is_page)
-            or f"{zlib.crc32(f'{key} {since:.0f} {is_page}'.encode()):08x}"
-        )
+        number = f"{zlib.crc32(f'{key} {since:.0f} {is_page}'.encode()):08x}"
         self._recent.append(Shared(number, title, key, since, self._now, is_page, _names(jobs)))
+        self._open.add(number)
         return self._recent[-1]
 
-    def _unfinished(self, title: str, jobs: set[Subject], *, is_page: bool) -> str:
-        """Return the incident whose "resolved" may still be waiting although its jobs are down again, or "".
+    def _unfinished(self, new: Shared, finding: Finding) -> Shared | None:
+        """Return an ended incident that had the job and the cause of *new*, and whose "resolved" is still waiting.
 
-        Continuing it withdraws that message. If the message has been sent, the incident pages again.
+        One job continues it, which withdraws that message. The other jobs page in *new*, which also names this one.
         """
-        found = (
-            each.incident
-            for each in self._recent
-            if (each.title, each.is_page) == (title, is_page) and self._now - each.opened_at < UPDATE_SECONDS
-            if self._alert is JOB_DOWN and all(map(each.names, jobs))
-        )
-        return next(found, "")
+        cause = finding.origin.text if finding.origin else ""
+        for each in self._recent:
+            is_same = (each.key, each.is_page) == (new.key, new.is_page) and each.title.startswith(cause)
+            is_waiting = each.incident not in self._open and self._now - each.opened_at < UPDATE_SECONDS - WAVE_SECONDS
+            if is_same and is_waiting and each.opened_at < new.opened_at and each.names(finding.subject[:2]):
+                self._open.add(each.incident)
+                return each
+        return None
 
     def _place(self, origin: Cause | None, start: float) -> tuple[str, float]:
         return (origin.key, origin.since or start) if origin else (self._alert.name, start)

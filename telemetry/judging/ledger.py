@@ -113,8 +113,8 @@ class Ledger:
                 for each in own
                 if not each.ended_at
             )
-        records = (each for one in self._books.values() for each in (*one.open.values(), *one.ended.values()))
-        grouping = Grouping(book.alert, (each.shared for each in records if each.shared), troubles, now)
+        records = [each for one in self._books.values() for each in (*one.open.values(), *one.ended.values())]
+        grouping = Grouping(book.alert, records, troubles, now)
         pages = {each.subject for each in due if self.thresholds.is_page(book.alert, each.owner[1])}
         return {
             each.subject: grouping.shared(each, book.pending[each.subject].since, is_page=each.subject in pages)

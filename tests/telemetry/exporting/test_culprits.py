@@ -106,21 +106,21 @@ def test_a_named_root_is_always_upstream_and_broke_first(seed):
         assert named in roots(name), (needs, failures)
 
 
-def test_jobs_that_fail_again_before_the_resolved_is_sent_continue_their_incident():
+def test_jobs_that_fail_again_page_at_once_and_withdraw_the_waiting_resolved():
     """Alertmanager would otherwise send that "resolved" after the new page, while the jobs are down."""
 
     def incidents(again):
         region = Region({"a": "", "b": "", "c": ""})
-        first = region.until(140, dict.fromkeys("abc", 100))
+        [first] = {each.incident for each in region.until(140, dict.fromkeys("abc", 100)).values()}
         for status, at in (("running", 140), ("failed", again)):
             assert (status == "running") == bool(region.until(at))
             for name in "abc":
                 region.allocation(at, status, name=f"{name}2", job=name, created=140.0)
-        return [{each.incident for each in pages.values()} for pages in (first, region.until(again + 40))]
+        pages = region.until(again + 31)
+        assert all(pages["a"].shared.names(("default", name)) for name in "abc")
+        return [each.incident == first for each in pages.values()]
 
-    (first, second), (_, later) = incidents(250), incidents(450)
-
-    assert (1, first, 1) == (len(first), second, len(later - first))
+    assert ([False, True, False], [False] * 3) == (incidents(250), incidents(450))
 
 
 def drained(region, *, at):

@@ -278,7 +278,7 @@ class _Case:
         If the incident has a known cause, naming the job in its update is enough.
         """
         for each in self.threads:
-            has_cause = "cause unknown" not in each.first.title
+            has_cause = "failed together" not in each.first.title
             named_by = self.sight.mute.after(deadline, UPDATE) if has_cause else deadline
             is_named = each.named.get(self.truth.job.key, self.end) <= named_by
             is_in_time = self._began(outage) - PAGED_WITHIN * has_cause <= each.first.at <= deadline
