@@ -85,7 +85,8 @@ class Watched:
         """Switch to *plan*, keeping the known state of jobs and agents."""
         history = history or HistorySettings()
         self.history.follow(plan.exporter if history.enabled else None, keeps_logs=history.logs)
-        self.exporter.watch(replace(plan.exporter, state_file=self._state.checks_file, observer=self.history.offer))
+        observed = replace(plan.exporter, observer=self.history.offer, recorder=self.history.note)
+        self.exporter.watch(replace(observed, state_file=self._state.checks_file))
         before = self._following
         if before is not None:
             before.stop()

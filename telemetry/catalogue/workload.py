@@ -253,6 +253,12 @@ RUNS_FAILED = _trouble(
 RUN_START = _gauge(
     "outrider_job_run_start_seconds", Unit.UNIX_SECONDS, "When the last run of a batch job was started.", *_JOB
 )
+RUN_SUCCESS = _gauge(
+    "outrider_job_run_last_success_seconds",
+    Unit.UNIX_SECONDS,
+    "When the last successful run of a batch job ended. Absent until a run has succeeded.",
+    *_JOB,
+)
 RUN_DURATION = _gauge(
     "outrider_job_run_duration_seconds", Unit.SECONDS, "How long the last finished run of a batch job took.", *_JOB
 )

@@ -1,17 +1,25 @@
-"""Saves the failures that the exporter reads. It uses separate threads, so that alerts never wait for the disk."""
+"""Saves failures, availability and runs. It uses separate threads, so that alerts never wait for the disk."""
 
 import logging
+import sqlite3
 import threading
-from collections.abc import Callable
+import uuid
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from enum import Enum
 from itertools import islice
 
 from telemetry.apis.nomad_api import ApiFailure
 from telemetry.catalogue import workload
 from telemetry.exporting.state.settings import ExporterSettings
+from telemetry.history import queries, tables
+from telemetry.history.availability import FailedRuns, JobAvailability, JobRuns, Outage
+from telemetry.history.logbook import Changes, Logbook
 from telemetry.history.records import History, Log, merged
 from telemetry.history.store import Damaged, Store, StoreError
 from telemetry.jobs.jobs import line_of
+from telemetry.jobs.judged import Judged
+from telemetry.jobs.spans import Span
 from telemetry.metrics import exposition
 from telemetry.nomad.diagnosis import faults_of
 from telemetry.nomad.job_bodies import Allocation, Evaluation
@@ -27,6 +35,10 @@ TIDY_SECONDS = 60.0
 WAITING_MAX = 20_000
 """Maximum records buffered while writes fail or lag. This fits every allocation of a large cluster, about 50 MB."""
 BATCH = 500
+CHANGES_SECONDS = 3.0
+"""How often availability and runs are written. After a crash, the time since the last write is unknown."""
+CHANGES_MAX = 200_000
+PRUNE_SECONDS = 600.0
 LOGS_WAITING_MAX = 200
 SLOW_SECONDS = 30.0
 DAMAGE_REPORTED_SECONDS = 3_600.0
@@ -55,7 +67,7 @@ class Trouble(Enum):
 
 
 class Keeper:
-    """The history of one region. Only `read` touches the disk in the caller's thread."""
+    """The history of one region. The methods that read touch the disk in the caller's thread, and raise StoreError."""
 
     def __init__(self, store: Store, clock: Clock) -> None:
         self._store = store
@@ -70,6 +82,12 @@ class Keeper:
         self._tidy_at = 0.0
         self._damage: Damaged | None = None
         """Damage found during a read, for the writer thread to handle."""
+        self._logbook = Logbook()
+        self._unwritten: Changes | None = None
+        self._mark = ""
+        self._write_at = self._prune_at = 0.0
+        self._ahead_seconds = 0.0
+        """How far the clock of the servers is ahead of this host's."""
         self._stop = threading.Event()
         self._threads = [
             threading.Thread(target=self._run, args=(step,), name=name, daemon=True)
@@ -103,6 +121,59 @@ class Keeper:
                 self._waiting[key] = merged(old, item) if is_known else item  # type: ignore[arg-type]
                 return
         self._report(Trouble.SLOW, f"more than {WAITING_MAX} records wait for {self._store.path}", SLOW_SECONDS)
+
+    def note(self, judged: Judged) -> None:
+        """Record an evaluation of the jobs, in memory."""
+        self._ahead_seconds = judged.now - self._clock.wall()
+        try:
+            self._logbook.note(judged)
+        except Exception as error:
+            # Alerts must not depend on the history.
+            log.debug("task failed task=availability", exc_info=True)
+            self._logbook.discard()
+            self._report(Trouble.UNWRITABLE, repr(error), 2 * TIDY_SECONDS)
+        if self._logbook.waiting > CHANGES_MAX:
+            self._logbook.discard()
+            self._report(Trouble.SLOW, f"more than {CHANGES_MAX} changes wait for {self._store.path}", SLOW_SECONDS)
+
+    def now(self) -> float:
+        """Return the time of the Nomad servers. Availability and runs are recorded in that time."""
+        return self._clock.wall() + self._ahead_seconds
+
+    def kept(self) -> Span:
+        """Return the period that `availability` knows. While jobs are seen, it ends at the last write."""
+        with self._reading() as database:
+            return queries.Seen(database, self.now()).kept
+
+    def availability(self, since: float, until: float, *, slices: int = 0) -> list[JobAvailability]:
+        """Return each job that existed in the period, by namespace and ID. Time after the end of `kept` is left out."""
+        with self._reading() as database:
+            return queries.availability(database, self.now(), since, until, slices)
+
+    def outages(self, namespace: str, job: str, since: float, until: float) -> list[Outage]:
+        """Return the outages of a job that reach into the period, the newest first."""
+        with self._reading() as database:
+            return queries.outages(database, self.now(), (namespace, job), since, until)
+
+    def runs(self, namespace: str, job: str) -> JobRuns:
+        """Return the last runs of a batch job, its last success and its next launch."""
+        with self._reading() as database:
+            return queries.runs(database, self.now(), (namespace, job))
+
+    def failed_runs(self, since: float, until: float) -> list[FailedRuns]:
+        """Return the jobs whose runs failed in the period, those with the most failures first."""
+        with self._reading() as database:
+            return queries.failed_runs(database, since, until)
+
+    @contextmanager
+    def _reading(self) -> Iterator[sqlite3.Connection]:
+        try:
+            with self._store.past() as database:
+                yield database
+        except StoreError as error:
+            log.warning("the history cannot be read error=%r", str(error))
+            self._damage = error if isinstance(error, Damaged) else self._damage
+            raise
 
     def read(self, namespace: str, job: str) -> History:
         """Return a job's history, with log lines only if keeping logs is enabled. Raises StoreError."""
@@ -140,6 +211,7 @@ class Keeper:
                 self._damage = None
             if self._clock.monotonic() >= self._tidy_at:
                 self._tidy()
+            self._save_changes()
             while self._waiting:
                 self._save_batch()
         except Damaged as error:
@@ -155,6 +227,27 @@ class Keeper:
             self._store.save((), self._clock.wall())
             if not self._keeps_logs:
                 self._store.forget_logs()
+
+    def _save_changes(self) -> None:
+        now = self._clock.monotonic()
+        if self._settings is None:
+            self._logbook.discard()
+            self._unwritten = None
+            return
+        if now < self._write_at and not self._stop.is_set():
+            return
+        self._write_at, self._unwritten = now + CHANGES_SECONDS, self._unwritten or self._logbook.take()
+        if self._unwritten is None:
+            return
+        mark = uuid.uuid4().hex
+        with self._store.past() as database:
+            if not tables.write(database, self._unwritten, self._mark, mark):
+                self._logbook.discard()  # The file was deleted or replaced.
+        self._unwritten, self._mark = None, mark
+        if now >= self._prune_at:
+            self._prune_at = now + PRUNE_SECONDS
+            with self._store.past() as database:
+                tables.prune(database, self.now())
 
     def _save_batch(self) -> None:
         with self._lock:

@@ -11,6 +11,7 @@ from typing import TypeVar
 
 import msgspec
 
+from telemetry.history import tables
 from telemetry.history.records import KEPT_SECONDS, History, Log, family_of, merged
 from telemetry.nomad.diagnosis import faults_of
 from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, Evaluation
@@ -79,9 +80,24 @@ class Store:
                 database.execute(f"DELETE FROM records WHERE rowid IN ({surplus})", place)  # noqa: S608
             database.execute("DELETE FROM records WHERE at < ?", (now - KEPT_SECONDS,))
             oldest = "DELETE FROM records WHERE rowid IN (SELECT rowid FROM records ORDER BY at LIMIT 20)"
-            while _used_bytes(database) > self._bytes_max and database.execute(oldest).rowcount:
+            while self._is_full(database) and database.execute(oldest).rowcount:
                 pass
         return failed
+
+    def _is_full(self, database: sqlite3.Connection) -> bool:
+        """Return whether failures must go. Availability has its own limits, and leaves them half of the space."""
+        sizes = "SELECT total(length(body)) + total(length(log)) FROM records"
+        return _used_bytes(database) > self._bytes_max and 2 * database.execute(sizes).fetchone()[0] > self._bytes_max
+
+    @contextmanager
+    def past(self) -> Iterator[sqlite3.Connection]:
+        """Yield a connection for the tables of availability and runs, which a file of an older release lacks."""
+        with self._opened() as database:
+            database.executescript(tables.SCHEMA)
+            try:
+                yield database
+            except (TypeError, ValueError) as error:
+                raise Damaged(f"{self.path}: a row cannot be read: {error}") from error
 
     def save_log(self, allocation: Allocation, log: Log) -> None:
         """Add *log* to an allocation that was saved."""

@@ -15,6 +15,10 @@ REASON_LETTERS_MAX = 300
 # Nomad marks such an allocation complete. Source: AllocTimeoutReasonMaxRunDuration in Nomad's structs.
 _TIMED_OUT = "allocation exceeded max_run_duration"
 _NO_CLIENT = "no client found"
+_PREEMPTED = "killed for a job with a higher priority"
+_MOVED = "killed by a drain or by nomad alloc stop"
+KILLED = frozenset({_TIMED_OUT, _PREEMPTED, _MOVED})
+"""The reasons of the runs that Nomad ended before they were done."""
 
 
 class FailedRun(NamedTuple):
@@ -274,8 +278,8 @@ def _failure(allocation: Allocation) -> str:
         return "lost"
     # Nomad marks a killed allocation as complete, like one that has finished its work.
     if allocation.DesiredStatus == "evict":
-        return "killed for a job with a higher priority"
-    return "killed by a drain or by nomad alloc stop" if was_killed(allocation) else ""
+        return _PREEMPTED
+    return _MOVED if was_killed(allocation) else ""
 
 
 def was_killed(allocation: Allocation) -> bool:

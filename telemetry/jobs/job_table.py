@@ -82,6 +82,8 @@ class JobTable:
         self._checked: dict[GroupKey, Group] = {}
         self._touched: set[JobKey] = set()
         """Jobs that changed after Consul's last results."""
+        self._unrecorded: set[JobKey] = set()
+        """Jobs that may be gone or have a new team, and that the history needs even if they are not restless."""
 
     def configure(
         self, defaults: tuple[Default, ...], elastic_pools: Collection[str] = (), *, has_consul: bool
@@ -90,6 +92,7 @@ class JobTable:
         with self._lock:
             self._defaults, self._providers = defaults, {"nomad", "consul"} if has_consul else {"nomad"}
             self._elastic_pools = elastic_pools
+            self._unrecorded.update(self._jobs)
             for key, known in self._jobs.items():
                 known.choose(key, defaults, elastic_pools)
                 if known.kind == "system":
@@ -388,6 +391,7 @@ class JobTable:
 
     def _forget(self, key: JobKey) -> None:
         known = self._jobs.pop(key, None)
+        self._unrecorded.add(key)
         self._left_out.pop(key, None)
         self._registering.discard(key)
         self._restless.discard(key)

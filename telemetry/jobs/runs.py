@@ -4,6 +4,7 @@ Verdicts and ages come from Nomad's timestamps, so a restarted exporter gets the
 still has. The last results are also stored, because Nomad collects finished runs.
 """
 
+import math
 import re
 from collections.abc import Container, Iterator
 from dataclasses import dataclass, field
@@ -96,6 +97,8 @@ class Runs:
     """When the last failed run and the last successful run ended."""
     is_flapping: bool = False
     timing: Timing = field(default_factory=Timing)
+    results: tuple[Result, ...] = ()
+    """The results that were known at the last change, the oldest first."""
     _kept: tuple[Result, ...] = ()
     _children: int = 0
     """How many children the job has ever had, as far as they are accounted for."""
@@ -114,6 +117,7 @@ class Runs:
     _is_summarised: bool = False
     _dequeued_at: float = 0.0
     _due: tuple[float, float] | None = None
+    _next_launch: float = 0.0
 
     @property
     def is_scheduled(self) -> bool:
@@ -167,6 +171,7 @@ class Runs:
                 self.problem = f"periodic: missed runs are not reported, because {error}"
         self.may_overlap = periodic is None or not periodic.ProhibitOverlap
         self.registered_at, self.known_at, self._due = registered_at, now, None
+        self._next_launch = 0.0
 
     def listed(self, job: Job | JobStub) -> None:
         """Apply the status of this job or of a descendant."""
@@ -276,6 +281,13 @@ class Runs:
         unseen_at = self._unseen_at if self._is_summarised or self.ended_at else self.known_at
         return self._overdue_seconds(since if self.open and not self.may_overlap else max(since, unseen_at), now)
 
+    def next_launch(self, now: float) -> float:
+        """Return when the schedule next launches a run; infinity if it never does."""
+        if self._next_launch <= now:
+            crons = () if self._is_parameterized else self.cron
+            self._next_launch = min((cron.next(now) for cron in crons), default=math.inf)
+        return self._next_launch
+
     def retries(self) -> tuple[int, FailedRun]:
         """Return the most failures within a run that Nomad keeps retrying, and the last of them."""
         return max((run.retries() for run in self.open.values()), default=(0, FailedRun()))
@@ -298,6 +310,8 @@ class Runs:
             yield Sampled(series.RUN_START, self.started_at, key)
         if self.duration is not None:
             yield Sampled(series.RUN_DURATION, self.duration, key)
+        if self.succeeded_at:
+            yield Sampled(series.RUN_SUCCESS, self.succeeded_at, key)
         if self.usual_seconds is not None:
             yield Sampled(series.RUN_USUAL, self.usual_seconds, key)
         if not owner.alerts:
@@ -347,7 +361,7 @@ class Runs:
         good = [each for each in results if not each[0].failures and not each[0].was_stopped][-USUAL_MAX:]
         failed = [each for each in results if each[0].failures]
         recent = [each for each in failed if now - each[0].ended_at < FAILED_SECONDS][-ENDED_MAX:]
-        self._results = {}
+        self._results, self.results = {}, tuple(result for result, _ in results)
         self._kept = tuple(result for result, _ in sorted({*good, *decided, *failed[-1:], *results[-1:]}))
         for result, job in sorted({*good, *recent, *decided, *failed[-1:], *results[-1:]}):
             self._results.setdefault(job, []).append(result)

@@ -19,6 +19,7 @@ from telemetry.jobs.endings import Register
 from telemetry.jobs.groups import UNREGISTERED, GroupKey, StoredGroup
 from telemetry.jobs.job_table import JobTable
 from telemetry.jobs.jobs import COUNTS, PROBLEM_LETTERS_MAX, JobKey, Known, text_of
+from telemetry.jobs.judged import EVERY_NAMESPACE, Judged, Recorder
 from telemetry.jobs.origins import last_break
 from telemetry.jobs.outages import GroupState
 from telemetry.jobs.owner import Default
@@ -65,6 +66,7 @@ class Workload(JobTable):
         self._consul_clients = set(consul_clients)
         self._unreachable: Mapping[str, float] = {}
         self.ledger = ledger or Ledger()
+        self.recorder: Recorder | None = None
         self._warm_up_seconds = 0.0 if any(each.verdict.since for each in self._stored.values()) else WARM_UP_SECONDS
         self._first_judged_at = math.inf
         self._troubles: dict[JobKey, list[Sampled]] = {}
@@ -194,6 +196,8 @@ class Workload(JobTable):
     def judge(self, now: float, sight: Sight | None = None, signs: Signs | None = None) -> float:
         """Judge the jobs that can be seen; return when the next page is due. Without *sight*, the view counts as current."""
         if sight is not None and sight.blindness(now) is not None:
+            if self.recorder:
+                self.recorder(Judged(now=now))
             return math.inf
         with self._lock:
             self._first_judged_at = min(self._first_judged_at, now)
@@ -225,9 +229,31 @@ class Workload(JobTable):
             self._pages = list(
                 page_samples({key: self._jobs[key] for key in self._restless}, namespaces, self.ledger, now)
             )
+            self._record(seen, sight, now)
             verdicts = (group.verdict for known in seen.values() for group in known.groups.values())
             due = (each.due_at for each in verdicts if each.state is GroupState.INTERRUPTED and each.due_at > now)
             return min(due, default=math.inf)
+
+    def _record(self, seen: Iterable[JobKey], sight: Sight | None, now: float) -> None:
+        """Pass the jobs that were judged, and those that have changed otherwise, to the history."""
+        vanished = {key[:2]: each for key, each in self._vanished.items()}
+        keys, self._unrecorded = self._unrecorded.union(seen, vanished), set(vanished)
+        if self.recorder is None:
+            return
+        namespaces = frozenset({EVERY_NAMESPACE})
+        if sight is not None and (sight.is_partial or sight.denied):
+            namespaces = sight.watched
+            self._unrecorded.update(key for key in keys if key[0] not in namespaces)
+            keys = {key for key in keys if key[0] in namespaces}
+        self.recorder(
+            Judged(
+                now=now,
+                confirmed_at=min(now, sight.confirmed_at) if sight else now,
+                namespaces=namespaces,
+                jobs={key: self._jobs.get(key) or self._left_out.get(key) or vanished.get(key) for key in keys},
+                missed_after_seconds=self.ledger.thresholds.number(alerts.RUN_MISSED, "patience"),
+            )
+        )
 
     def _moment(self, now: float, signs: Signs) -> Moment:
         notified = self.ledger.notified

@@ -69,6 +69,7 @@ class JobsReader:
         self._workload = reading.board.workload or Workload(
             (), memory.groups, reading.board.ledger, memory.vanished, memory.runs, memory.consul_clients
         )
+        self._workload.recorder = settings.recorder
         self._workload.configure(settings.job_defaults, settings.elastic_pools, has_consul=settings.consul is not None)
         self._connection: _Connection | None = None
         self._server = ""

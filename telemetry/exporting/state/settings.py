@@ -6,6 +6,7 @@ from pathlib import Path
 
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.exporting.state.memory import Memory
+from telemetry.jobs.judged import Recorder
 from telemetry.jobs.owner import Default
 from telemetry.judging.alerts import Thresholds
 from telemetry.nomad.job_bodies import Allocation, Evaluation
@@ -89,6 +90,7 @@ class ExporterSettings:
     evaluation_seconds: float = _SLOWEST_SECONDS
     """The intervals at which the series are scraped, and the rules evaluated."""
     observer: Observer | None = None
+    recorder: Recorder | None = None
     synthetic_job: SyntheticJob | None = None
     """If None, the exporter writes nothing to Nomad."""
 

@@ -1,0 +1,195 @@
+"""The availability of jobs, and the runs of batch jobs, as callers of `Keeper` get them. Pure.
+
+Only exceptions are stored. A job is up whenever its namespace was seen and no stretch says otherwise. Time that was
+not seen is unknown, so a crash of `serve` or a denied token can never count as up. Times are Unix seconds.
+"""
+
+from bisect import bisect_right
+from collections.abc import Iterable, Sequence
+from enum import Enum, IntEnum
+from itertools import accumulate, pairwise
+
+import msgspec
+
+from telemetry.jobs.spans import Span, union, without
+
+KEPT_SECONDS = 30 * 86_400.0
+SERVING_TYPES = frozenset({"service", "system", ""})
+"""The types of job that have an availability. A job that Outrider could never read has no type."""
+
+
+class State(Enum):
+    """The present state of a job, worst first. The value is stored, and shown to people."""
+
+    DOWN = "down"
+    FAILED = "last run failed"
+    MISSED = "missed a run"
+    UNKNOWN = "unknown"
+    STARTING = "has not served yet"
+    UP = "up"
+    OK = "ok"
+    """A batch job that has neither failed its last run nor missed one."""
+    OFF = "scaled to zero"
+    GONE = "stopped"
+    """Stopped, purged or collected."""
+
+
+class Kind(IntEnum):
+    """Why a job was not up. Where stretches overlap, the lowest value counts. The value is stored."""
+
+    DOWN = 1
+    UNKNOWN = 2
+    OFF = 3
+
+
+class Times(msgspec.Struct, frozen=True, gc=False):
+    """How a period divides. Time that is off counts neither as up nor as down."""
+
+    up_seconds: float = 0.0
+    down_seconds: float = 0.0
+    unknown_seconds: float = 0.0
+    off_seconds: float = 0.0
+
+    @property
+    def availability(self) -> float | None:
+        """The share of the time up or down in which the job was up, from 0 to 1; None if there was no such time."""
+        counted = self.up_seconds + self.down_seconds
+        return self.up_seconds / counted if counted else None
+
+
+class JobAvailability(msgspec.Struct, frozen=True, kw_only=True, gc=False):
+    """One job in one period. A batch job is never up or down."""
+
+    namespace: str
+    job: str
+    team: str
+    type: str
+    """service, system, batch, sysbatch, periodic or parameterized; "" if the job could never be read."""
+    state: State
+    up_seconds: float
+    down_seconds: float
+    unknown_seconds: float
+    off_seconds: float
+    availability: float | None
+    outages: int = 0
+    slices: tuple[Times, ...] = ()
+    """Equal parts of the period, the oldest first."""
+
+
+class Outage(msgspec.Struct, frozen=True):
+    """A time in which a group of a job was down."""
+
+    start: float
+    end: float | None
+    """None while it lasts."""
+    down_seconds: float
+    """The part of it that Outrider saw, within the period that was asked for."""
+
+
+class Outcome(Enum):
+    """The result of a run. The value is stored, and shown to people."""
+
+    RUNNING = "running"
+    SUCCEEDED = "succeeded"
+    FAILED = "failed"
+    KILLED = "killed"
+    MISSED = "missed"
+    STOPPED = "stopped"
+    """Stopped by a person, which is neither a success nor a failure."""
+
+
+FAILURES = (Outcome.FAILED, Outcome.KILLED, Outcome.MISSED)
+
+
+class Run(msgspec.Struct, frozen=True):
+    """A run of a batch job. A missed run has the time at which it was due, and no end."""
+
+    launched_at: float
+    ended_at: float | None
+    result: Outcome
+    reason: str = ""
+
+
+class JobRuns(msgspec.Struct, frozen=True):
+    """The last runs of a job, the newest first. *last_success* is when the last successful run ended."""
+
+    runs: tuple[Run, ...] = ()
+    last_success: float | None = None
+    next_launch: float | None = None
+
+
+class FailedRuns(msgspec.Struct, frozen=True):
+    """How many runs of a job failed, were killed or were missed in a period, and the last of them."""
+
+    namespace: str
+    job: str
+    team: str
+    count: int
+    last: Run
+
+
+Stretch = tuple[int, float, float]
+"""A `Kind`, a start and an end."""
+
+
+class Period:
+    """Divides the time between the first and the last of *edges*, of which *seen* was seen."""
+
+    def __init__(self, seen: Iterable[Span], edges: Sequence[float]) -> None:
+        spans = union(seen)
+        self._edges = edges
+        self._starts, self._ends = [each.start for each in spans], [each.end for each in spans]
+        self._sums = [0.0, *accumulate(end - start for start, end in spans)]
+        self._marks = [self._seen_before(edge) for edge in edges]
+        self._seen = [after - before for before, after in pairwise(self._marks)]
+        self._unseen = [
+            max(0.0, end - start - seen) for (start, end), seen in zip(pairwise(edges), self._seen, strict=True)
+        ]
+        self._up = [Times(seen, 0.0, unseen) for seen, unseen in zip(self._seen, self._unseen, strict=True)]
+        self._all = self._marks[-1] - self._marks[0], sum(self._unseen)
+
+    def seen_seconds(self, start: float, end: float) -> float:
+        """Return how much of the time from *start* to *end* was seen within the period."""
+        return max(0.0, min(self._seen_before(end), self._marks[-1]) - max(self._seen_before(start), self._marks[0]))
+
+    def divided(self, stretches: Sequence[Stretch]) -> tuple[Times, tuple[Times, ...]]:
+        """Return the times of the period and of each slice. *stretches* are disjoint."""
+        edges, marks = self._edges, self._marks
+        total, touched = [0.0] * 4, dict[int, list[float]]()
+        for kind, start, end in stretches:
+            at, until = max(self._seen_before(start), marks[0]), min(self._seen_before(end), marks[-1])
+            index = max(bisect_right(edges, start) - 1, 0)
+            while at < until:
+                step = min(until, marks[index + 1])
+                total[kind] += step - at
+                touched.setdefault(index, [0.0] * 4)[kind] += step - at
+                at, index = step, index + 1
+        slices = self._up.copy()
+        for index, seconds in touched.items():
+            slices[index] = _times(self._seen[index], self._unseen[index], seconds)
+        return _times(*self._all, total), tuple(slices)
+
+    def _seen_before(self, moment: float) -> float:
+        index = bisect_right(self._starts, moment)
+        beyond = self._ends[index - 1] - moment if index else 0.0
+        return self._sums[index] - beyond if beyond > 0 else self._sums[index]
+
+
+def _times(seen: float, unseen: float, seconds: list[float]) -> Times:
+    _, down, unknown, off = seconds
+    up = seen - down - unknown - off
+    # A rounding error must not give an availability to a job that was never up.
+    return Times(up if up > 0.001 else 0.0, down, unseen + unknown, off)
+
+
+def disjoint(stretches: list[Stretch]) -> list[Stretch]:
+    """Return *stretches* without overlaps. They are usually in order and disjoint already."""
+    if all(before[2] < after[1] for before, after in pairwise(stretches)):
+        return stretches
+    found: list[Stretch] = []
+    taken: list[Span] = []
+    for kind in Kind:
+        if spans := union(Span(start, end) for each, start, end in stretches if each == kind):
+            found += ((kind, *span) for span in without(spans, taken))
+            taken = union((*taken, *spans))
+    return found

@@ -1,0 +1,161 @@
+"""Reads the tables of availability and runs. Each query copies its rows first, so that it delays no write for long."""
+
+import sqlite3
+from collections.abc import Iterator
+from itertools import groupby
+from operator import itemgetter
+from typing import Any
+
+from telemetry.history.availability import (
+    KEPT_SECONDS,
+    SERVING_TYPES,
+    FailedRuns,
+    JobAvailability,
+    JobRuns,
+    Kind,
+    Outage,
+    Outcome,
+    Period,
+    Run,
+    State,
+    Stretch,
+    Times,
+    disjoint,
+)
+from telemetry.history.tables import IS_FAILURE, RUNS_EACH
+from telemetry.jobs.judged import EVERY_NAMESPACE
+from telemetry.jobs.spans import OPEN, Span, union
+
+FRESH_SECONDS = 15.0
+"""The stored state of a job is its present state if its namespace was seen this recently."""
+
+_OWN = "job = (SELECT id FROM jobs WHERE namespace = ? AND job = ?)"
+_STATES = {each.value: each for each in State}
+
+
+class Seen:
+    """When each namespace was seen, as far as that is still kept."""
+
+    def __init__(self, database: sqlite3.Connection, now: float) -> None:
+        self._now = now
+        self._spans: dict[str, list[Span]] = {}
+        database.execute("BEGIN")
+        query = "SELECT namespace, max(start, ?1), stop FROM seen WHERE stop > ?1"
+        for namespace, start, stop in database.execute(query, (now - KEPT_SECONDS,)):
+            self._spans.setdefault(namespace, []).append(Span(start, stop))
+
+    @property
+    def kept(self) -> Span:
+        """From the first moment that was seen until the present, which is the last write unless that is overdue."""
+        spans = [each for own in self._spans.values() for each in own]
+        last = max((each.end for each in spans), default=0.0)
+        return Span(min(spans).start if spans else self._now, last if self.is_fresh(last) else self._now)
+
+    def is_fresh(self, moment: float) -> bool:
+        """Return whether *moment* counts as the present."""
+        return abs(self._now - moment) <= FRESH_SECONDS
+
+    def scope(self, namespace: str) -> str:
+        """Return a name that namespaces with the same spans share."""
+        return namespace if namespace in self._spans else EVERY_NAMESPACE
+
+    def of(self, namespace: str) -> list[Span]:
+        """Return when *namespace* was seen."""
+        return union(span for name in {namespace, EVERY_NAMESPACE} for span in self._spans.get(name, ()))
+
+
+def availability(
+    database: sqlite3.Connection, now: float, since: float, until: float, slices: int
+) -> list[JobAvailability]:
+    """Return each job that existed in the period."""
+    seen = Seen(database, now)
+    jobs = database.execute(
+        "SELECT id, namespace, job, team, type, state, first_seen, last_seen FROM jobs"
+        " WHERE last_seen > ? AND first_seen <= ? ORDER BY namespace, job",
+        (max(since, now - KEPT_SECONDS), until),
+    ).fetchall()
+    rows = database.execute(
+        "SELECT job, kind, start, stop FROM stretches WHERE stop > ? AND start < ? ORDER BY job, start", (since, until)
+    ).fetchall()
+    database.rollback()
+    stretches = {job: [each[1:] for each in own] for job, own in groupby(rows, itemgetter(0))}
+    present, parts = seen.kept.end, max(slices, 1)
+    edges = [min(since + (until - since) * each / parts, present) for each in range(parts + 1)]
+    return list(_divided(jobs, stretches, seen, edges, has_slices=bool(slices)))
+
+
+def _divided(
+    jobs: list[Any], stretches: dict[int, list[Stretch]], seen: Seen, edges: list[float], *, has_slices: bool
+) -> Iterator[JobAvailability]:
+    views: dict[str, tuple[Period, float, bool]] = {}
+    # Most jobs have no stretch and were first seen at the same moment, so they share one result.
+    shared: dict[tuple[str, tuple[Stretch, ...]], tuple[Times, tuple[Times, ...]]] = {}
+    for number, namespace, job, team, kind, state, first_seen, last_seen in jobs:
+        if (scope := seen.scope(namespace)) not in views:
+            spans = seen.of(scope)
+            first = max(edges[0], spans[0].start) if spans else OPEN
+            views[scope] = Period(spans, edges), first, bool(spans) and seen.is_fresh(spans[-1].end)
+        period, first, is_fresh = views[scope]
+        own: list[Stretch] = [(Kind.OFF, -OPEN, OPEN)]
+        if kind in SERVING_TYPES:
+            own = [(Kind.OFF, -OPEN, first_seen)] if first_seen > first else []
+            own += stretches.get(number, ())
+            own = disjoint([*own, (Kind.OFF, last_seen, OPEN)] if last_seen != OPEN else own)
+        if number in stretches:
+            times, slices = period.divided(own)
+        else:
+            key = scope, tuple(own)
+            times, slices = shared.get(key) or shared.setdefault(key, period.divided(own))
+        yield JobAvailability(
+            namespace=namespace,
+            job=job,
+            team=team,
+            type=kind,
+            state=_STATES.get(state, State.UNKNOWN) if is_fresh or last_seen != OPEN else State.UNKNOWN,
+            up_seconds=times.up_seconds,
+            down_seconds=times.down_seconds,
+            unknown_seconds=times.unknown_seconds,
+            off_seconds=times.off_seconds,
+            availability=times.availability,
+            outages=sum(each[0] == Kind.DOWN for each in own) if times.down_seconds else 0,
+            slices=slices if has_slices else (),
+        )
+
+
+def outages(database: sqlite3.Connection, now: float, key: tuple[str, str], since: float, until: float) -> list[Outage]:
+    """Return the outages of a job that reach into the period, the newest first."""
+    period = Period(Seen(database, now).of(key[0]), (since, until))
+    query = f"SELECT start, stop FROM stretches WHERE {_OWN} AND kind = ?"  # noqa: S608
+    spans = union(Span(*each) for each in database.execute(query, (*key, Kind.DOWN)))
+    return [
+        Outage(start, None if end == OPEN else end, period.seen_seconds(start, end))
+        for start, end in reversed(spans)
+        if start < min(end, until) and end > since
+    ]
+
+
+def runs(database: sqlite3.Connection, now: float, key: tuple[str, str]) -> JobRuns:
+    """Return the last runs of a job."""
+    query = "SELECT last_success, next_launch, running_since FROM jobs WHERE namespace = ? AND job = ?"
+    last_success, next_launch, running_since = database.execute(query, key).fetchone() or (0.0, 0.0, 0.0)
+    query = f"SELECT launched_at, ended_at, result, reason FROM runs WHERE {_OWN} ORDER BY 1 DESC LIMIT ?"  # noqa: S608
+    found = {running_since: Run(running_since, None, Outcome.RUNNING)} if running_since else {}
+    found |= {each[0]: _run(*each) for each in database.execute(query, (*key, RUNS_EACH))}
+    newest_first = tuple(found[at] for at in sorted(found, reverse=True))
+    return JobRuns(newest_first, last_success or None, next_launch if next_launch > now - FRESH_SECONDS else None)
+
+
+def failed_runs(database: sqlite3.Connection, since: float, until: float) -> list[FailedRuns]:
+    """Return the jobs whose runs failed in the period, those with the most failures first."""
+    # With `max`, SQLite takes the other columns from the row that has the maximum.
+    rows = database.execute(
+        "SELECT namespace, jobs.job, team, count(*), max(launched_at), ended_at, result, reason"  # noqa: S608
+        f" FROM runs JOIN jobs ON id = runs.job WHERE {IS_FAILURE} AND coalesce(ended_at, launched_at) BETWEEN ? AND ?"
+        " GROUP BY id ORDER BY 4 DESC, 1, 2",
+        (since, until),
+    )
+    return [FailedRuns(namespace, job, team, count, _run(*last)) for namespace, job, team, count, *last in rows]
+
+
+def _run(launched_at: float, ended_at: float | None, result: str, reason: str) -> Run:
+    return Run(launched_at, ended_at, Outcome(result), reason)

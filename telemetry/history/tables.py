@@ -1,0 +1,152 @@
+"""Writes and prunes the tables of availability and runs. A release that does not know them ignores them."""
+
+import sqlite3
+from bisect import bisect_right
+
+from telemetry.history.availability import FAILURES, KEPT_SECONDS, Kind, State
+from telemetry.history.logbook import Changes
+from telemetry.history.stretches import WHOLE_JOB
+from telemetry.jobs.judged import EVERY_NAMESPACE
+from telemetry.jobs.spans import OPEN
+
+STRETCHES_MAX = 200_000
+RUNS_MAX = 200_000
+RUNS_EACH = 20
+FAILED_EACH_MAX = 1_000
+"""A job keeps its last `RUNS_EACH` runs, and this many that did not succeed."""
+GONE_MAX = 20_000
+SEEN_MAX = 50_000
+
+SCHEMA = """
+CREATE TABLE IF NOT EXISTS jobs (
+  id INTEGER PRIMARY KEY, namespace TEXT NOT NULL, job TEXT NOT NULL, team TEXT NOT NULL, type TEXT NOT NULL,
+  state TEXT NOT NULL, last_success REAL NOT NULL, next_launch REAL NOT NULL, running_since REAL NOT NULL,
+  first_seen REAL NOT NULL, last_seen REAL NOT NULL,
+  UNIQUE (namespace, job)
+);
+CREATE TABLE IF NOT EXISTS stretches (
+  job INTEGER NOT NULL, start REAL NOT NULL, kind INTEGER NOT NULL, task_group TEXT NOT NULL, stop REAL NOT NULL,
+  PRIMARY KEY (job, start, kind, task_group)
+) WITHOUT ROWID;
+CREATE TABLE IF NOT EXISTS runs (
+  job INTEGER NOT NULL, launched_at REAL NOT NULL, ended_at REAL, result TEXT NOT NULL, reason TEXT NOT NULL,
+  PRIMARY KEY (job, launched_at)
+) WITHOUT ROWID;
+CREATE TABLE IF NOT EXISTS seen (
+  namespace TEXT NOT NULL, start REAL NOT NULL, stop REAL NOT NULL, PRIMARY KEY (namespace, start)
+) WITHOUT ROWID;
+CREATE TABLE IF NOT EXISTS last_write (id INTEGER PRIMARY KEY CHECK (id = 1), mark TEXT NOT NULL);
+"""
+"""`last_seen` and `stop` are infinite while the job exists and while the stretch lasts."""
+IS_FAILURE = f"result IN {tuple(each.value for each in FAILURES)}"
+_ID = "(SELECT id FROM jobs WHERE namespace = ? AND job = ?)"
+
+
+def write(database: sqlite3.Connection, changes: Changes, last_mark: str, mark: str) -> bool:
+    """Write *changes* under a new *mark*. Return False instead if the file lacks the changes before them."""
+    database.execute("BEGIN IMMEDIATE")
+    if changes.is_whole:
+        _close_the_past(database, changes)
+    elif database.execute("SELECT mark FROM last_write").fetchall() != [(last_mark,)]:
+        return False
+    database.execute("REPLACE INTO last_write VALUES (1, ?)", (mark,))
+    database.executemany(
+        "INSERT OR IGNORE INTO stretches SELECT id, last_seen, ?, ?, ? FROM jobs"
+        " WHERE namespace = ? AND job = ? AND last_seen < ?",
+        ((Kind.OFF, WHOLE_JOB, appeared, *key, appeared) for key, (_, appeared, _) in changes.jobs.items()),
+    )
+    database.executemany(
+        "INSERT INTO jobs VALUES (NULL, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT (namespace, job) DO UPDATE SET"
+        " team = iif(excluded.type = '', team, excluded.team), type = iif(excluded.type = '', type, excluded.type),"
+        " state = excluded.state, last_success = max(last_success, excluded.last_success),"
+        " next_launch = excluded.next_launch, running_since = excluded.running_since, last_seen = excluded.last_seen",
+        (
+            (*key, *row[:2], row.state.value, *row[3:], appeared, changed if row.state is State.GONE else OPEN)
+            for key, (row, appeared, changed) in changes.jobs.items()
+        ),
+    )
+    stretches = [(*key, start, kind, group, end) for (key, group, kind, start), end in changes.stretches.items()]
+    stretches += [(*key, start, Kind.OFF, WHOLE_JOB, end) for key, start, end in changes.absences]
+    database.executemany(
+        f"DELETE FROM stretches WHERE job = {_ID} AND start = ? AND kind = ? AND task_group = ?",  # noqa: S608
+        (each[:-1] for each in stretches if each[-1] <= each[2]),
+    )
+    database.executemany(
+        "REPLACE INTO stretches SELECT id, ?3, ?4, ?5, ?6 FROM jobs WHERE namespace = ?1 AND job = ?2 AND ?6 > ?3",
+        stretches,
+    )
+    database.executemany(
+        "REPLACE INTO runs SELECT id, ?3, ?4, ?5, ?6 FROM jobs WHERE namespace = ?1 AND job = ?2",
+        ((*key, at, run.ended_at, run.result.value, run.reason) for (key, at), run in changes.runs.items()),
+    )
+    newest = "SELECT launched_at FROM runs WHERE job = {} AND {} ORDER BY launched_at DESC LIMIT 1 OFFSET {}"
+    job = "(SELECT id FROM jobs WHERE namespace = ?1 AND job = ?2)"
+    for which, counted, kept in ((f"NOT {IS_FAILURE}", "TRUE", RUNS_EACH), (IS_FAILURE, IS_FAILURE, FAILED_EACH_MAX)):
+        database.executemany(
+            f"DELETE FROM runs WHERE job = {job} AND {which} AND launched_at <= ({newest.format(job, counted, kept)})",  # noqa: S608
+            {key for key, _ in changes.runs},
+        )
+    seen = ((*each, end) for each, end in changes.seen.items() if end > each[1])
+    database.executemany("REPLACE INTO seen VALUES (?, ?, ?)", seen)
+    return True
+
+
+def _close_the_past(database: sqlite3.Connection, changes: Changes) -> None:
+    """End the stored stretches and the missing jobs at the last moment that was seen. *changes* reopens what lasts."""
+    (last,) = database.execute("SELECT coalesce(max(stop), 0) FROM seen").fetchone()
+    database.execute("UPDATE stretches SET stop = max(start, ?) WHERE stop = ?", (last, OPEN))
+    present = database.execute("SELECT id, namespace, job FROM jobs WHERE last_seen = ?", (OPEN,)).fetchall()
+    database.executemany(
+        "UPDATE jobs SET state = ?, last_seen = max(first_seen, ?), next_launch = 0, running_since = 0 WHERE id = ?",
+        (
+            (State.GONE.value, last, number)
+            for number, namespace, job in present
+            if (namespace, job) not in changes.jobs and not changes.namespaces.isdisjoint((namespace, EVERY_NAMESPACE))
+        ),
+    )
+
+
+def prune(database: sqlite3.Connection, now: float) -> None:
+    """Delete what is too old, and what exceeds a limit. Time whose stretches are deleted becomes unknown."""
+    oldest = now - KEPT_SECONDS
+    database.execute("DELETE FROM seen WHERE stop < ?", (oldest,))
+    database.execute(
+        "DELETE FROM seen WHERE stop <= (SELECT stop FROM seen ORDER BY stop DESC LIMIT 1 OFFSET ?)", (SEEN_MAX,)
+    )
+    gone = database.execute(
+        "SELECT id FROM jobs WHERE last_seen < ?1"
+        " UNION SELECT id FROM (SELECT id FROM jobs WHERE last_seen < ?2 ORDER BY last_seen DESC LIMIT -1 OFFSET ?3)"
+        " UNION SELECT id FROM jobs WHERE first_seen < ?1 AND NOT EXISTS (SELECT 1 FROM seen WHERE namespace = ?4)"
+        " AND namespace NOT IN (SELECT namespace FROM seen) AND EXISTS (SELECT 1 FROM seen)",
+        (oldest, OPEN, GONE_MAX, EVERY_NAMESPACE),
+    ).fetchall()
+    for table, column in (("stretches", "job"), ("runs", "job"), ("jobs", "id")):
+        database.executemany(f"DELETE FROM {table} WHERE {column} = ?", gone)  # noqa: S608
+    database.execute("DELETE FROM stretches WHERE stop < ?", (oldest,))
+    # The last runs of a monthly job outlast the 30 days.
+    database.execute(
+        "DELETE FROM runs WHERE launched_at < ? AND launched_at <= (SELECT launched_at FROM runs AS own"
+        " WHERE own.job = runs.job ORDER BY launched_at DESC LIMIT 1 OFFSET ?)",
+        (oldest, RUNS_EACH),
+    )
+    for job, kept in _too_many(database, "runs", RUNS_MAX):
+        newest = "SELECT launched_at FROM runs WHERE job = ?1 ORDER BY launched_at DESC LIMIT 1 OFFSET ?2"
+        database.execute(f"DELETE FROM runs WHERE job = ?1 AND launched_at <= ({newest})", (job, kept))  # noqa: S608
+    for job, kept in _too_many(database, "stretches", STRETCHES_MAX):
+        newest = "SELECT stop FROM stretches WHERE job = ?1 ORDER BY stop DESC LIMIT 1 OFFSET ?2"
+        surplus = f"FROM stretches WHERE job = ?1 AND stop < ?3 AND stop <= ({newest})"
+        start, stop = database.execute(f"SELECT min(start), max(stop) {surplus}", (job, kept - 1, OPEN)).fetchone()
+        if start is not None:
+            database.execute(f"DELETE {surplus}", (job, kept - 1, OPEN))
+            database.execute(
+                "REPLACE INTO stretches VALUES (?, ?, ?, ?, ?)", (job, start, Kind.UNKNOWN, WHOLE_JOB, stop)
+            )
+
+
+def _too_many(database: sqlite3.Connection, table: str, limit: int) -> list[tuple[int, int]]:
+    """Return the jobs with the most rows, and how many each may keep. One flapping job must not evict the others."""
+    counts = database.execute(f"SELECT job, count(*) FROM {table} GROUP BY job").fetchall()  # noqa: S608
+    if sum(count for _, count in counts) <= limit:
+        return []
+    kept = max(1, bisect_right(range(1, limit), limit, key=lambda most: sum(min(each, most) for _, each in counts)))
+    return [(job, kept) for job, count in counts if count > kept]
