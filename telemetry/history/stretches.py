@@ -9,7 +9,7 @@ from telemetry.jobs.jobs import Known
 from telemetry.jobs.members import RECOVERED_SECONDS
 from telemetry.jobs.outages import GroupState
 from telemetry.jobs.service_checks import UNREADABLE_SECONDS
-from telemetry.jobs.spans import OPEN, union, without
+from telemetry.jobs.spans import OPEN, Span, union, without
 
 WHOLE_JOB = ""
 """Stands for all groups of a job. No group has an empty name."""
@@ -82,6 +82,8 @@ def _of_group(group: Group, last: Current | None, now: float) -> tuple[Current |
         return Current(Kind.UNKNOWN, unknown_since), last and ended(last, unknown_since)
     if last is None:
         return _outage(group, None, now) if is_out else None, None
+    if steady := _steady_runs(_served(group), last.start):
+        return _outage(group, None, now) if is_out else None, last._replace(end=steady[0].start)
     has_recovered = verdict.served_from > last.start
     # Late reports correct the start of an outage. Only a steady run can move it this far.
     if not has_recovered and verdict.since - last.since < RECOVERED_SECONDS:
@@ -99,17 +101,23 @@ def _outage(group: Group, last: Current | None, now: float) -> Current:
     start = max(floor, verdict.since, verdict.due_at - group.down_after_seconds)
     if last and last.is_paged:
         start = last.start  # A new `outrider_down_after` must not move it.
-    end = _running_since(group)
+    served = _served(group)
+    start = max([start, *(each.end for each in _steady_runs(served, start))])
+    end = served[-1].start if served and served[-1].end == OPEN else OPEN
     if verdict.state.is_paged and end <= start:
         # Nomad keeps no history of checks, so after a restart the group seems to have served all along.
         end = min(last.end if last else OPEN, now)
     return Current(Kind.DOWN, start, end, verdict.since, verdict.state.is_paged, floor)
 
 
-def _running_since(group: Group) -> float:
+def _served(group: Group) -> list[Span]:
     dark = union(span for spans in group.checks.dark(group.members).values() for span in spans)
-    served = without(union(span for each in group.counted() for span in each.served), dark)
-    return served[-1].start if served and served[-1].end == OPEN else OPEN
+    return without(union(span for each in group.counted() for span in each.served), dark)
+
+
+def _steady_runs(served: list[Span], after: float) -> list[Span]:
+    """Return the recoveries that began and ended in a gap of the data. The verdict stays DOWN across them."""
+    return [each for each in served if each.start > after and RECOVERED_SECONDS <= each.end - each.start < OPEN]
 
 
 def _unknown_since(group: Group, now: float) -> float:

@@ -1,0 +1,286 @@
+"""Availability and runs in the simulated region, compared with what its tasks did."""
+
+from contextlib import contextmanager
+from dataclasses import replace
+
+import pytest
+
+from telemetry.catalogue import workload as series
+from telemetry.history.availability import Outcome, State
+from telemetry.history.keeper import Keeper
+from telemetry.history.store import Store
+from telemetry.jobs.spans import Span, overlap, union, without
+from tests.telemetry.recovery.jobs import Job, always, never
+from tests.telemetry.recovery.region import START
+from tests.telemetry.recovery.world import TICK_SECONDS, World
+
+SLACK = 2 * TICK_SECONDS
+
+
+class Past:
+    """The first process of a world, with a history that is saved after each tick."""
+
+    def __init__(self, world, path):
+        self.world, self.region, self.path, self.run = world, world.region, path, world.run
+        world.watch = lambda: world.first.board and self.keeper.save()
+
+    def start(self):
+        process = self.world.first
+        self.keeper = Keeper(Store(self.path), self.region)
+        process._settings = self.keeper._settings = replace(process._settings, recorder=self.keeper.note)
+        process.start()
+
+    def job(self, name="web", kind="service", **options):
+        job = Job(self.region, name, kind, **options).submit()
+        self.run(60)
+        self.since = self.region.now
+        return job
+
+    def of(self, job, since=None, **options):
+        assert [] == self.keeper.troubles()
+        found = self.keeper.availability(since or self.since, self.region.now, **options)
+        return next(each for each in found if (each.namespace, each.job) == job.key)
+
+    def outages(self, job):
+        return self.keeper.outages(*job.key, START, self.region.now)
+
+
+@contextmanager
+def recording(folder, seed=1):
+    world = World(seed)
+    with world.network.installed():
+        past = Past(world, folder / "history.sqlite")
+        past.start()
+        world.run(30)
+        yield past
+
+
+@pytest.fixture
+def past(tmp_path):
+    with recording(tmp_path) as past:
+        yield past
+
+
+def near(seconds, slack=0.1):
+    return pytest.approx(seconds, abs=slack)
+
+
+def test_an_outage_counts_from_its_start_until_the_run_that_recovered(past):
+    job = past.job(meta={"outrider_team": "shop"})
+    job.live()[0].crash(delay=100)
+    past.run(50)
+    assert (State.DOWN, None) == (past.of(job).state, past.outages(job)[0].end)
+
+    past.run(60)
+    assert (State.DOWN, near(100)) == (past.of(job).state, past.of(job).down_seconds)
+
+    past.run(90)
+    found = past.of(job)
+    assert ("shop", "service", State.UP, 1) == (found.team, found.type, found.state, found.outages)
+    assert (near(100), 0, near(0.5, 0.02)) == (found.down_seconds, found.unknown_seconds, found.availability)
+    assert [(near(past.since), near(past.since + 100))] == [(each.start, each.end) for each in past.outages(job)]
+
+
+def test_an_interruption_too_short_to_page_counts_even_without_alerts(past):
+    job = past.job(meta={"outrider_alerts": "off"})
+    job.live()[0].crash(delay=2)
+    past.run(60)
+
+    assert near(2) == past.of(job).down_seconds
+
+
+def test_a_replacement_is_not_down_until_its_grace_ends(past):
+    job = past.job(progress_seconds=200)
+    job.submit()
+    past.run(60)
+    assert ([], 1.0) == (past.outages(job), past.of(job).availability)
+
+    job.submit(waits_for="a variable")
+    past.run(160)
+    assert near(60, SLACK) == past.of(job).down_seconds
+
+
+@pytest.mark.parametrize(
+    ("end", "state"), [(Job.stop, State.GONE), (Job.purge, State.GONE), (lambda job: job.scale(0), State.OFF)]
+)
+def test_a_job_that_was_stopped_on_purpose_is_not_down(past, end, state):
+    job = past.job()
+    job.live()[0].crash(delay=1_000)
+    past.run(60)
+    end(job)
+    past.run(100)
+    assert state is past.of(job).state
+
+    job.submit(count=1)
+    past.run(60)
+    found = past.of(job)
+    assert (near(60, SLACK), near(100, SLACK), State.UP) == (found.down_seconds, found.off_seconds, found.state)
+
+
+def test_a_job_that_never_served_has_no_availability(past):
+    found = past.of(past.job(crashes=always), START)
+
+    assert (State.STARTING, None, 0) == (found.state, found.availability, found.down_seconds)
+
+
+@pytest.mark.parametrize("source", ["token", "network", "namespace"])
+def test_time_without_a_view_is_unknown(past, source):
+    job = past.job()
+    past.world.network.deny(source)
+    past.run(100)
+    assert (State.UNKNOWN, near(0, SLACK)) == (past.of(job).state, past.of(job).up_seconds)
+
+    past.world.network.allow(source)
+    past.run(120)
+    assert 100 <= past.of(job).unknown_seconds <= 170
+    assert State.UP is past.of(job).state
+
+
+def test_a_job_on_a_disconnected_client_is_unknown(past):
+    job = past.job(disconnects=True)
+    client = job.live()[0].client
+    past.region.kill_client(client)
+    past.run(200)
+    assert State.UNKNOWN is past.of(job).state
+
+    past.region.start_client(client)
+    past.run(60)
+    assert (0, near(190, 15)) == (past.of(job).down_seconds, past.of(job).unknown_seconds)
+
+
+def test_checks_that_cannot_be_read_are_unknown(past):
+    job = past.job(provider="nomad")
+    past.world.network.deny("checks")
+    past.run(200)
+
+    assert (State.UNKNOWN, near(0, 15)) == (past.of(job).state, past.of(job).up_seconds)
+
+
+@pytest.mark.parametrize("provider", ["nomad", "consul"])
+def test_a_failing_check_stays_down_after_a_restart_during_its_recovery(past, provider):
+    job = past.job(provider=provider)
+    job.passes = never
+    past.run(100)
+    job.passes = always
+    past.run(15)
+    past.world.first.stop()
+    past.start()
+    past.run(100)
+
+    assert (near(100, 2 * SLACK), State.UP) == (past.of(job).down_seconds, past.of(job).state)
+
+
+def test_a_restart_keeps_an_outage_and_notices_a_purge(past):
+    purged, job = past.job("purged"), past.job()
+    job.live()[0].crash(delay=300)
+    past.run(100)
+    past.world.first.stop()
+    purged.purge()
+    past.run(100)
+    past.start()
+    past.run(200)
+
+    found = past.of(job)
+    assert (near(300), near(100, SLACK)) == (found.down_seconds + found.unknown_seconds, found.unknown_seconds)
+    assert 1 == len(past.outages(job))
+    assert (State.GONE, near(100, SLACK)) == (past.of(purged).state, past.of(purged).up_seconds)
+
+
+def test_a_job_that_nomad_lost_is_down(past):
+    job = past.job()
+    past.region.restore_without(job)
+    past.run(100)
+
+    assert (State.DOWN, near(0, SLACK)) == (past.of(job).state, past.of(job).up_seconds)
+
+
+def test_a_deleted_file_gets_every_job_again_and_the_lost_time_is_unknown(past):
+    calm, job = past.job("calm"), past.job()
+    job.live()[0].crash(delay=1_000)
+    past.run(100)
+    past.path.unlink()
+    past.run(100)
+
+    assert (State.DOWN, 0) == (past.of(job).state, past.of(job).up_seconds)
+    assert (near(100, 2 * SLACK), State.UP) == (past.of(calm).unknown_seconds, past.of(calm).state)
+
+
+def test_an_evaluation_passes_only_the_jobs_that_changed(past):
+    jobs, passed = [past.job(f"web-{number}") for number in range(3)], set()
+    past.world.first.board.workload.recorder = lambda judged: passed.update(judged.jobs)
+    jobs[0].live()[0].crash()
+    past.run(120)
+
+    assert {jobs[0].key} == passed
+
+
+def test_runs_outlast_their_collection_and_a_restart(past):
+    job = Job(past.region, "backup", "batch", period=60.0, run_seconds=10.0, restarts=0).submit()
+    past.run(60)
+    job.crashes = always
+    past.run(60)
+    job.launches = False
+    past.run(120)
+    past.region.collect(is_forced=True)
+    past.world.first.stop()
+    past.start()
+    past.run(30)
+
+    found = past.keeper.runs(*job.key)
+    assert [Outcome.MISSED, Outcome.MISSED, Outcome.FAILED, Outcome.SUCCEEDED] == [each.result for each in found.runs]
+    assert [near(START + 840 - 60 * each) for each in range(4)] == [each.launched_at for each in found.runs]
+    assert "exit code 1" in found.runs[2].reason
+    assert (near(START + 671), START + 960) == (found.last_success, found.next_launch)
+    assert ("periodic", None) == (past.of(job, START).type, past.of(job, START).availability)
+    assert [3] == [each.count for each in past.keeper.failed_runs(START, past.region.now)]
+    samples = past.world.first.board.workload.samples(past.region.now)
+    assert [found.last_success] == [each.value for each in samples if each.metric is series.RUN_SUCCESS]
+
+
+def test_a_run_is_listed_while_it_runs_and_when_it_is_killed(past):
+    job = past.job("import", "batch", is_parameterized=True)
+    child = job.run()
+    past.run(20)
+    assert [Outcome.RUNNING] == [each.result for each in past.keeper.runs(*job.key).runs]
+
+    child.live()[0].migrate()
+    past.run(30)
+    assert [Outcome.KILLED] == [each.result for each in past.keeper.runs(*job.key).runs]
+
+
+@pytest.mark.parametrize("seed", range(6))
+def test_down_time_is_true_in_all_time_that_was_seen(tmp_path, seed):
+    with recording(tmp_path, seed) as past:
+        random, world = past.world.random, past.world
+        jobs = [past.job(f"web-{number}", restarts=1_000) for number in range(3)]
+        crashes = {job: [] for job in jobs}
+        for _ in range(25):
+            job, action = random.choice(jobs), random.random()
+            if action < 0.6 and job.live()[0].runs:
+                delay = random.choice((2, 17, 29, 45, 200))
+                crashes[job].append(Span(past.region.now, past.region.now + delay))
+                job.live()[0].crash(delay=delay)
+            elif action > 0.9 and world.first.board:
+                world.first.stop()
+            elif action > 0.8:
+                world.network.deny("token")
+            past.run(random.choice((5, 20, 60)))
+            if random.random() < 0.5:
+                world.network.allow("token")
+                world.first.board or past.start()
+        world.network.allow("token")
+        world.first.board or past.start()
+        past.run(300)
+
+        with past.keeper._reading() as database:
+            seen = union(Span(*each) for each in database.execute("SELECT start, stop FROM seen"))
+        for job, down in crashes.items():
+            # A run of less than 30 s does not end an outage.
+            joined = [Span(start, end - 30) for start, end in union(Span(start, end + 30) for start, end in down)]
+            found = past.of(job, slices=7)
+            least, most = (sum(end - start for start, end in overlap(each, seen)) for each in (union(down), joined))
+            assert least - 0.1 <= found.down_seconds <= most + 0.1
+            unseen = without([Span(past.since, seen[-1].end)], seen)
+            assert near(sum(end - start for start, end in unseen)) == found.unknown_seconds
+            assert near(found.down_seconds) == sum(each.down_seconds for each in found.slices)
+            assert near(found.down_seconds) == sum(each.down_seconds for each in past.outages(job))
