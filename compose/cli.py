@@ -28,6 +28,7 @@ _SUITE_COMMANDS: dict[str, tuple[str, str]] = {
     "metrics": ("telemetry.cli.metrics_command:metrics", "Look up what a metric means."),
     "ok-to-stop": ("compose.commands.servers:ok_to_stop_command", "Say whether servers or clients may be stopped."),
     "recovery-plan": ("compose.commands.servers:recovery_plan_command", "Print the steps that recover a lost quorum."),
+    "report": ("compose.commands.report:report_command", "Report incidents, availability and failed runs."),
     "runbook": ("compose.commands.runbook:runbook_command", "Show what to do about an alert."),
     "serve": ("compose.commands.serve:serve_command", "Run the exporter, the discovery and the runbook pages."),
     "silence": ("compose.commands.silence:silence_group", "Silence alerts during maintenance."),

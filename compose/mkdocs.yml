@@ -23,6 +23,7 @@ nav:
       - The quorum: on-call/quorum.md
       - When an alert ends: on-call/ends.md
       - Find the cause: on-call/why.md
+      - Report on the past: on-call/report.md
       - Dashboards: on-call/dashboards.md
       - My alert did not arrive: on-call/no-alert.md
   - Owner of a job:

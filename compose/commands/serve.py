@@ -71,8 +71,8 @@ def serve_command(
 ) -> None:
     """Run the exporter, service discovery and the runbook pages for all regions of outrider.yaml.
 
-    Serves /metrics, /targets, /history and /runbooks on one port. The command only reads from Nomad, unless you turn on
-    `serve.test_job`. With ACLs, it needs a token that has the policy in generated/policy.hcl. SIGHUP reloads the
+    Serves /metrics, /targets, /history, /report and /runbooks on one port. The command only reads from Nomad, unless
+    you turn on `serve.test_job`. With ACLs, it needs a token that has the policy in generated/policy.hcl. SIGHUP reloads the
     settings file.
     """
     start_log(log_level)

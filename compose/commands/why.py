@@ -29,7 +29,8 @@ ASK_SECONDS = 3.0
 _DEFAULT_FILE = Path("outrider.yaml")
 
 
-def _url(_context: click.Context, option: click.Parameter, text: str | None) -> str:
+def url_option(_context: click.Context, option: click.Parameter, text: str | None) -> str:
+    """Return the URL that an option names, or "" without one."""
     try:
         return watcher(text).url if text else ""
     except ValueError:
@@ -49,7 +50,7 @@ def _url(_context: click.Context, option: click.Parameter, text: str | None) -> 
     "--history",
     metavar="URL",
     envvar="OUTRIDER_HISTORY",
-    callback=_url,
+    callback=url_option,
     help="Address of `outrider serve`, which stores the job failures of the last seven days. Your Nomad token is sent"
     " to this address. [env: OUTRIDER_HISTORY]",
 )
@@ -63,13 +64,13 @@ def _url(_context: click.Context, option: click.Parameter, text: str | None) -> 
 @click.option(
     "--alertmanager",
     metavar="URL",
-    callback=_url,
+    callback=url_option,
     help="Read the firing alerts from this Alertmanager. Ignored if you give a JOB.",
 )
 @click.option(
     "--prometheus",
     metavar="URL",
-    callback=_url,
+    callback=url_option,
     help="Read the firing alerts from this Prometheus. Ignored if you give a JOB.",
 )
 @click.option(
@@ -109,7 +110,7 @@ def why_command(*, job: str | None, file: Path | None, cluster: str, as_json: bo
     # Loading the settings takes longer than all API reads together, so load them only if needed.
     settings = None if job is not None and options["history"] and not file else _settings(file, api.address, notes)
     nomad = _reader(api, settings, notes, is_named=file is not None)
-    history = _history(options["history"], settings, is_named=file is not None)
+    history = history_source(options["history"], settings, is_named=file is not None)
     if history is not None:
         history = replace(history, cluster=cluster, allows_http=options["history_over_http"])
     reader = Gatherer(nomad, history, SystemClock().wall)
@@ -162,7 +163,8 @@ def _reader(api: ApiSettings, settings: "Settings | None", notes: list[str], *, 
     return reader
 
 
-def _history(url: str, settings: "Settings | None", *, is_named: bool) -> HistorySource | None:
+def history_source(url: str, settings: "Settings | None", *, is_named: bool) -> HistorySource | None:
+    """Return the `outrider serve` at *url*, or else that of the settings if it keeps a history."""
     if url:
         return HistorySource(url=url)
     serve = settings.serve if settings else None

@@ -10,6 +10,7 @@ from urllib.parse import urlencode
 from compose.serve import runbooks
 from compose.serve.history import HistoryEndpoint
 from compose.serve.plan import chosen_by
+from compose.serve.report import ReportEndpoint
 from compose.serve.service import Service
 from compose.serve.web.site import HTML, POLICY, STYLE, Request, Site
 from compose.settings.serve import RUNBOOKS_PATH
@@ -25,7 +26,7 @@ FORM_BYTES_MAX = 8_192
 
 _PAGES = ("/", "/incident")
 _PRIVATE = {"Cache-Control": "no-store", "Referrer-Policy": "same-origin"}
-_PATHS = f"Outrider: see /, /metrics, /targets, /history, {RUNBOOKS_PATH}, /healthz and /livez.\n"
+_PATHS = f"Outrider: see /, /metrics, /targets, /history, /report, {RUNBOOKS_PATH}, /healthz and /livez.\n"
 
 
 class Server(BoundedServer):
@@ -36,6 +37,7 @@ class Server(BoundedServer):
 
     def __init__(self, address: tuple[str, int]) -> None:
         self.history = HistoryEndpoint()
+        self.report = ReportEndpoint()
         self.site = Site()
         self.visitors = threading.BoundedSemaphore(VISITORS_MAX)
         super().__init__(address, _Handler, connections_max=CONNECTIONS_MAX)
@@ -59,6 +61,8 @@ class _Handler(BoundedHandler):
             case "/history":
                 token = self.headers.get("X-Nomad-Token", "")
                 self.answer(*cast("Server", self.server).history.answer(self._service, query, token))
+            case "/report":
+                self._report(query)
             case "/healthz" | "/livez":
                 self._health(is_about_sight=path == "/healthz")
             case "/style.css":
@@ -137,6 +141,12 @@ class _Handler(BoundedHandler):
         more = found[0].history.metrics() + (discovery.metrics() if discovery else b"")
         # Always Prometheus' text format: the discovery writes no OpenMetrics.
         self.answer(HTTPStatus.OK, *found[0].exporter.metrics("", more))
+
+    def _report(self, query: Mapping[str, str]) -> None:
+        # The report lists every job, so it needs the login of `/` or an ACL token.
+        token, is_admitted = self.headers.get("X-Nomad-Token", ""), admits("/", self.headers.get("Authorization", ""))
+        report = cast("Server", self.server).report
+        self.answer(*report.answer(self._service, query, token, needs_token=not is_admitted), headers=_PRIVATE)
 
     def _targets(self, query: Mapping[str, str]) -> None:
         discoveries = [found for watched in self._service.regions.values() if (found := watched.discovery)]

@@ -1,0 +1,97 @@
+"""The report about a period, as `outrider serve` sends it. Times are Unix seconds. Pure."""
+
+from collections import Counter
+from collections.abc import Iterable
+
+import msgspec
+
+from telemetry.history.availability import KEPT_SECONDS, FailedRuns, JobAvailability, Times
+from telemetry.scrape.duration import parse_duration
+
+PERIOD_SECONDS_MAX = 12 * KEPT_SECONDS
+
+
+class ReportedIncident(msgspec.Struct, frozen=True, kw_only=True):
+    """An incident that was open in the period. Its times are those of its alerts."""
+
+    title: str
+    cause: str
+    alerts: list[str]
+    jobs: list[tuple[str, str]]
+    """The namespace and the ID of each job."""
+    opened_at: float
+    ended_at: float | None
+    duration_seconds: float
+
+
+class Team(msgspec.Struct, frozen=True, kw_only=True):
+    """The sums of the jobs of a team. Jobs without a team have the team ""."""
+
+    team: str
+    jobs: int
+    availability: float | None
+    up_seconds: float
+    down_seconds: float
+    unknown_seconds: float
+
+
+class AlertCount(msgspec.Struct, frozen=True):
+    """How often an alert fired in the period, and for how long in all."""
+
+    alert: str
+    count: int
+    firing_seconds: float
+
+
+class Report(msgspec.Struct, frozen=True, kw_only=True):
+    """Each list has the worst entry first, except that *incidents* has the newest first. *notes* explain any gaps."""
+
+    cluster: str
+    region: str
+    since: float
+    until: float
+    team: str = ""
+    namespace: str = ""
+    notes: list[str]
+    incidents: list[ReportedIncident]
+    teams: list[Team]
+    jobs: list[JobAvailability]
+    failed_runs: list[FailedRuns]
+    alerts: list[AlertCount]
+
+
+def period_seconds(text: str) -> float:
+    """Return the length of the period that *text* asks for. Raises ValueError."""
+    try:
+        seconds = parse_duration(text)
+    except ValueError:
+        seconds = 0.0
+    if not 1 <= seconds <= PERIOD_SECONDS_MAX:
+        raise ValueError(f"{text[:40]!r} is not a period; write a duration from 1s to 360d, such as 7d, 24h or 90m")
+    return seconds
+
+
+def worst_first(each: JobAvailability | Team) -> tuple[float, float]:
+    """Return a sort key. An entry without an availability comes last."""
+    return 2.0 if each.availability is None else each.availability, -each.down_seconds
+
+
+def teams_of(jobs: Iterable[JobAvailability]) -> list[Team]:
+    """Return the sums of each team."""
+    counts, sums = Counter[str](), dict[str, tuple[float, float, float]]()
+    for job in jobs:
+        up, down, unknown = sums.get(job.team, (0.0, 0.0, 0.0))
+        sums[job.team] = up + job.up_seconds, down + job.down_seconds, unknown + job.unknown_seconds
+        counts[job.team] += 1
+    teams = (
+        Team(
+            team=name,
+            jobs=counts[name],
+            availability=Times(up, down).availability,
+            up_seconds=up,
+            down_seconds=down,
+            unknown_seconds=unknown,
+        )
+        for name, (up, down, unknown) in sorted(sums.items())
+    )
+    return sorted(teams, key=worst_first)

@@ -1,0 +1,174 @@
+"""Writes a report as text, Markdown, JSON or CSV. Anybody who can submit a job chooses the names in it. Pure."""
+
+import csv
+import io
+import json
+import math
+import re
+from collections.abc import Callable, Iterator, Mapping
+from datetime import UTC, datetime
+from typing import NamedTuple
+
+import msgspec
+
+from compose.inspection.report import Report
+from compose.inspection.why.answer import span
+from telemetry.history.availability import SERVING_TYPES
+from telemetry.judging.records import listed
+from telemetry.shared.terminal import printable
+
+_WIDTH_MAX = 60
+"""A longer cell does not widen its column in the terminal."""
+_MARKUP = re.compile(r"[\\`*_\[\]<>|&~$#@]|:(?=\S)|(?<=www)\.", re.IGNORECASE)
+_PLAIN_NAME = re.compile(
+    r"(?!(?:true|false)\Z|(?:jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)[a-z]*[-/. ]*\d)[^\W\d]", re.IGNORECASE
+)
+"""A spreadsheet reads any other name as a formula, a number, a date or a truth value."""
+_CSV_COLUMNS = (
+    "namespace,job,team,availability,down_seconds,unknown_seconds,up_seconds,off_seconds,outages,failed_runs,type,state"
+)
+
+
+class _Table(NamedTuple):
+    title: str
+    header: tuple[str, ...]
+    rows: list[tuple[str, ...]]
+
+
+def date_of(at: float) -> str:
+    """Return Unix seconds as a date and time in UTC."""
+    return datetime.fromtimestamp(at, UTC).strftime("%Y-%m-%d %H:%M:%S")
+
+
+def _percent(share: float | None) -> str:
+    """Round down, so that a job with an outage never shows 100 %."""
+    return "-" if share is None else f"{math.floor(round(share * 1e5, 6)) / 1e3:.3f}%"
+
+
+def _heading(report: Report) -> tuple[str, str]:
+    filters = "".join(f", {name} {value}" for name in ("team", "namespace") if (value := getattr(report, name)))
+    period = f"{date_of(report.since)} to {date_of(report.until)} UTC ({span(report.until - report.since)})"
+    return f"Report for {report.cluster}/{report.region}{filters}", period
+
+
+def _tables(report: Report) -> Iterator[_Table]:
+    yield _Table(
+        "Incidents",
+        ("Opened", "Duration", "Incident", "Jobs", "Cause"),
+        [
+            (
+                date_of(each.opened_at),
+                span(each.duration_seconds) + ("" if each.ended_at else ", open"),
+                each.title,
+                listed(map("/".join, each.jobs)) or "-",
+                each.cause or "-",
+            )
+            for each in report.incidents
+        ],
+    )
+    times = ("Availability", "Down", "Unknown")
+    yield _Table(
+        "Availability by team",
+        ("Team", "Jobs", *times),
+        [
+            (
+                each.team or "-",
+                str(each.jobs),
+                _percent(each.availability),
+                span(each.down_seconds),
+                span(each.unknown_seconds),
+            )
+            for each in report.teams
+        ],
+    )
+    yield _Table(
+        "Availability by job",
+        ("Job", "Team", *times, "Outages", "State"),
+        [
+            (
+                *(f"{each.namespace}/{each.job}", each.team or "-", _percent(each.availability)),
+                *(span(each.down_seconds), span(each.unknown_seconds), str(each.outages), each.state.value),
+            )
+            for each in report.jobs
+            if each.type in SERVING_TYPES
+        ],
+    )
+    yield _Table(
+        "Failed runs",
+        ("Job", "Team", "Runs", "Last", "Reason"),
+        [
+            (
+                *(f"{each.namespace}/{each.job}", each.team or "-", str(each.count), date_of(each.last.launched_at)),
+                f"{each.last.result.value}: {each.last.reason}",
+            )
+            for each in report.failed_runs
+        ],
+    )
+    yield _Table(
+        "Alerts that fired most",
+        ("Alert", "Times", "Firing"),
+        [(each.alert, str(each.count), span(each.firing_seconds)) for each in report.alerts],
+    )
+
+
+def as_text(report: Report) -> str:
+    """Return tables for a terminal."""
+    lines = [*map(printable, _heading(report)), *(printable(f"Note: {each}") for each in report.notes)]
+    for title, header, rows in _tables(report):
+        cells = [header, *(tuple(map(printable, row)) for row in rows)]
+        widths = [max(size for size in map(len, column) if size <= _WIDTH_MAX) for column in zip(*cells, strict=True)]
+        table = (f"  {'  '.join(map(str.ljust, row, widths))}".rstrip() for row in cells)
+        lines += ["", title, *(table if rows else ["  None."])]
+    return "\n".join(lines) + "\n"
+
+
+def as_markdown(report: Report) -> str:
+    """Return tables in GitHub's Markdown."""
+    title, period = _heading(report)
+    lines = [f"# {_escaped(title)}", "", period]
+    lines += (line for each in report.notes for line in ("", f"> {_escaped(each)}"))
+    for title, header, rows in _tables(report):
+        table = (f"| {' | '.join(map(_escaped, row))} |" for row in (header, ("---",) * len(header), *rows))
+        lines += ["", f"## {title}", "", *(table if rows else ["None."])]
+    return "\n".join(lines) + "\n"
+
+
+def _escaped(text: str) -> str:
+    # The colons in a time of day begin no link.
+    is_time = text.replace(":", "").replace("-", "").replace(" ", "").isdecimal()
+    return text if is_time else _MARKUP.sub(r"\\\g<0>", printable(text))
+
+
+def as_json(report: Report) -> str:
+    """Return everything, in ASCII, so that no name can control a terminal."""
+    text = msgspec.json.format(msgspec.json.encode(report)).decode()
+    return re.sub(r"[^\n -~]+", lambda found: json.dumps(found[0])[1:-1].replace("\x7f", r"\u007f"), text) + "\n"
+
+
+def as_csv(report: Report) -> str:
+    """Return one row for each job."""
+    failed = {(each.namespace, each.job): each.count for each in report.failed_runs}
+    file = io.StringIO()
+    writer = csv.writer(file, lineterminator="\n")
+    writer.writerow(_CSV_COLUMNS.split(","))
+    for each in report.jobs:
+        seconds = (each.down_seconds, each.unknown_seconds, each.up_seconds, each.off_seconds)
+        share = "" if each.availability is None else f"{math.floor(round(each.availability * 1e6, 6)) / 1e6:.6f}"
+        names = map(_as_text_cell, (each.namespace, each.job, each.team))
+        counts = each.outages, failed.get((each.namespace, each.job), 0)
+        writer.writerow((*names, share, *(f"{one:.1f}" for one in seconds), *counts, each.type, each.state.value))
+    return file.getvalue()
+
+
+def _as_text_cell(name: str) -> str:
+    """Put an apostrophe before what a spreadsheet would evaluate. Some locales also split cells at a semicolon."""
+    name = re.sub(r";(?=[ \"]*[-+=@])", ";'", printable(name))
+    return name if not name or _PLAIN_NAME.match(name) else f"'{name}"
+
+
+FORMATS: Mapping[str, Callable[[Report], str]] = {
+    "text": as_text,
+    "markdown": as_markdown,
+    "json": as_json,
+    "csv": as_csv,
+}

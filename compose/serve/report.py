@@ -1,0 +1,204 @@
+"""The path /report of `outrider serve`. The caller gets only what Nomad lets the caller's token read."""
+
+import threading
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass
+from http import HTTPStatus
+
+import msgspec
+
+from compose.inspection.report import AlertCount, Report, ReportedIncident, period_seconds, teams_of, worst_first
+from compose.inspection.report_formats import date_of
+from compose.serve import chronicle
+from compose.serve.chronicle import Incident
+from compose.serve.plan import chosen_by
+from compose.serve.service import Service, Watched
+from compose.serve.web.visitors import Rights
+from telemetry.apis.tokens import can_be_sent
+from telemetry.history.availability import SERVING_TYPES, FailedRuns, JobAvailability
+from telemetry.history.store import StoreError
+from telemetry.history.tables import FAILED_EACH_MAX
+from telemetry.judging.alerts import BY_NAME
+from telemetry.judging.causes import counted
+from telemetry.judging.records import Record, listed
+from telemetry.shared.bounded_http import PLAIN
+
+REPORTS_MAX = 2
+"""The limit on concurrent reports. A large one takes a second of processor time, which scrapes need too."""
+SLICES_MAX = 5_000
+SLICES_IN_ALL_MAX = 600_000
+"""30 slices for each of 20,000 jobs, about 60 MB."""
+
+
+class _Refused(Exception):
+    """A request gets no report; the message says why."""
+
+    def __init__(self, status: HTTPStatus, text: str) -> None:
+        super().__init__(text)
+        self.status = status
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Choice:
+    """What the caller asked for and may read. An empty filter matches everything."""
+
+    rights: Rights
+    team: str
+    namespace: str
+
+    def has_job(self, namespace: str, team: str) -> bool:
+        return self.namespace in {"", namespace} and self.team in {"", team} and self.rights.reads_jobs(namespace)
+
+    def has_record(self, record: Record) -> bool:
+        is_namespaced = "namespace" in BY_NAME[record.alert].subject
+        is_asked = self.namespace in {"", record.subject[0] if is_namespaced else ""}
+        return is_asked and self.team in {"", record.owner[0]} and self.rights.reads(record)
+
+
+class ReportEndpoint:
+    """Answers requests from any thread."""
+
+    def __init__(self) -> None:
+        self._slots = threading.BoundedSemaphore(REPORTS_MAX)
+
+    def answer(
+        self, service: Service, query: Mapping[str, str], token: str, *, needs_token: bool
+    ) -> tuple[HTTPStatus, bytes, str]:
+        """Return the status, body and type of the answer. *needs_token* is set if a required login is missing."""
+        if not self._slots.acquire(blocking=False):
+            return HTTPStatus.SERVICE_UNAVAILABLE, b"too many requests for a report; try again\n", PLAIN
+        try:
+            report = _report(service, query, token, needs_token=needs_token)
+            return HTTPStatus.OK, msgspec.json.encode(report), "application/json"
+        except _Refused as error:
+            return error.status, f"{error}\n".encode(errors="replace"), PLAIN
+        except StoreError:
+            text = b"the history file cannot be read; the log of `outrider serve` has the reason\n"
+            return HTTPStatus.SERVICE_UNAVAILABLE, text, PLAIN
+        finally:
+            self._slots.release()
+
+
+def _report(service: Service, query: Mapping[str, str], token: str, *, needs_token: bool) -> Report:
+    plan, regions = service.plan, service.regions
+    if not plan.history.enabled:
+        raise _Refused(HTTPStatus.NOT_FOUND, "the job history is disabled; see serve.history.enabled in outrider.yaml")
+    if not can_be_sent(token):
+        raise _Refused(HTTPStatus.BAD_REQUEST, "the header X-Nomad-Token has no token; send the Secret ID of one")
+    try:
+        seconds = period_seconds(query.get("since", "7d"))
+    except ValueError as error:
+        raise _Refused(HTTPStatus.BAD_REQUEST, f"since: {error}") from None
+    slices = query.get("slices", "0")
+    if not (slices.isascii() and slices.isdecimal() and float(slices) <= SLICES_MAX):
+        raise _Refused(HTTPStatus.BAD_REQUEST, f"slices is {slices[:40]!r}; write a number up to {SLICES_MAX}")
+    # Guessing the region would send the token to another cluster.
+    if len(found := [key for key in chosen_by(query, plan.regions) if key in regions]) != 1:
+        names = ", ".join("/".join(key) for key in plan.regions)
+        text = f"`outrider serve` watches these regions: {names}; choose one region with --cluster and --region"
+        raise _Refused(HTTPStatus.BAD_REQUEST, text)
+    watched = regions[found[0]]
+    own = watched.exporter.leader_first(plan.regions[found[0]].exporter)
+    rights = Rights(own, token, allows_anonymous=plan.history.anonymous)
+    if needs_token and not rights.has_token():
+        text = "this `outrider serve` has a login; use an ACL token, or add `-f outrider.yaml` to send the login"
+        raise _Refused(HTTPStatus.UNAUTHORIZED, rights.problem or text)
+    choice = _Choice(rights=rights, team=query.get("team", ""), namespace=query.get("namespace", ""))
+    return _assembled(found[0], watched, choice, seconds, int(float(slices)))
+
+
+def _assembled(place: tuple[str, str], watched: Watched, choice: _Choice, seconds: float, slices: int) -> Report:
+    keeper, ledger = watched.history, watched.exporter.board.ledger
+    kept = keeper.kept()
+    since, until, now = kept.end - seconds, kept.end, keeper.now()
+    everything = keeper.availability(since, until)
+    if slices and slices * len(everything) > SLICES_IN_ALL_MAX:
+        raise _Refused(HTTPStatus.BAD_REQUEST, f"slices is {slices}, which is too many for this region; ask for fewer")
+    everything = keeper.availability(since, until, slices=slices) if slices else everything
+    jobs = sorted((each for each in everything if choice.has_job(each.namespace, each.team)), key=worst_first)
+    failed = [each for each in keeper.failed_runs(since, until) if choice.has_job(each.namespace, each.team)]
+    incidents = watched.chronicle.incidents(ledger.records())
+    chosen = [
+        (each, own)
+        for each in incidents
+        if (own := [one for one in each.records if (one.ended_at or now) >= since and choice.has_record(one)])
+    ]
+    _expect_rights(choice, everything, has_anything=bool(jobs or chosen))
+    notes = [*_notes(choice, everything, jobs, failed), *(each.text for each in keeper.troubles())]
+    if since < kept.start:
+        notes.insert(0, f"The history begins at {date_of(kept.start)} UTC. The time before that counts as unknown.")
+    ended = [one.opened_at for each in incidents for one in each.records if one.ended_at]
+    if len(ended) >= chronicle.KEPT_MAX and since < min(ended):
+        notes.append(f"Outrider keeps {chronicle.KEPT_MAX:,} alerts. Those before {date_of(min(ended))} UTC are gone.")
+    return Report(
+        cluster=place[0],
+        region=place[1],
+        since=since,
+        until=until,
+        team=choice.team,
+        namespace=choice.namespace,
+        notes=[*notes, *(f"At present, {each}." for each in watched.exporter.problems())],
+        incidents=[_incident(each, own, choice.rights, now) for each, own in chosen],
+        teams=teams_of(each for each in jobs if each.type in SERVING_TYPES),
+        jobs=jobs,
+        failed_runs=failed,
+        alerts=_alerts((one for _, own in chosen for one in own), since, now),
+    )
+
+
+def _expect_rights(choice: _Choice, everything: list[JobAvailability], *, has_anything: bool) -> None:
+    """Refuse instead of sending an empty report, which would look like a quiet week."""
+    rights = choice.rights
+    is_denied = not has_anything and not rights.reads_jobs(choice.namespace or "default")
+    is_denied = is_denied and (
+        bool(choice.namespace) or not any(rights.reads_jobs(each.namespace) for each in everything)
+    )
+    if rights.problem:
+        raise _Refused(HTTPStatus.BAD_GATEWAY, rights.problem)
+    if is_denied:
+        where = f"namespace {choice.namespace[:200]!r}" if choice.namespace else "any namespace"
+        text = f"Nomad does not let your token read jobs in {where}; set NOMAD_TOKEN to a token with read-job"
+        raise _Refused(HTTPStatus.FORBIDDEN, text)
+
+
+def _notes(
+    choice: _Choice, everything: list[JobAvailability], jobs: list[JobAvailability], failed: list[FailedRuns]
+) -> Iterator[str]:
+    if not jobs and (choice.team or choice.namespace):
+        readable = [each for each in everything if choice.rights.reads_jobs(each.namespace)]
+        teams, namespaces = {each.team for each in readable} - {""}, {each.namespace for each in readable}
+        yield f"No job matches. Teams: {listed(teams) or 'none'}. Namespaces: {listed(namespaces) or 'none'}."
+    if not choice.namespace and not all(map(choice.rights.reads_jobs, {each.namespace for each in everything})):
+        yield "Your token cannot read every namespace. The jobs of the other namespaces are left out."
+    if not (choice.team or choice.namespace or choice.rights.reads_agents):
+        yield "Your token lacks node:read, so incidents of servers and clients are left out."
+    if any(each.count >= FAILED_EACH_MAX for each in failed):
+        yield f"Outrider keeps {FAILED_EACH_MAX:,} failed runs of each job, so that count is a minimum."
+
+
+def _incident(whole: Incident, records: list[Record], rights: Rights, now: float) -> ReportedIncident:
+    """Return the part of an incident that *records* are. A shared title can name any of its jobs and clients."""
+    first, ended_at = records[0], Incident(records).ended_at
+    title = first.about.removesuffix(".") or " ".join((first.alert, *first.subject[:1]))
+    if first.shared and not all(map(rights.reads, whole.records)):
+        title = f"{counted(len(records), 'alert')} of a larger incident"
+    return ReportedIncident(
+        title=title,
+        cause=rights.cause(first),
+        alerts=sorted({each.alert for each in records}),
+        jobs=sorted({(each.job[0], each.job[1]) for each in records if each.job}),
+        opened_at=first.opened_at,
+        ended_at=ended_at or None,
+        duration_seconds=max(0.0, (ended_at or now) - first.opened_at),
+    )
+
+
+def _alerts(records: Iterable[Record], since: float, now: float) -> list[AlertCount]:
+    counts, seconds = Counter[str](), dict[str, float]()
+    for each in records:
+        counts[each.alert] += 1
+        seconds[each.alert] = seconds.get(each.alert, 0.0) + max(
+            0.0, (each.ended_at or now) - max(each.opened_at, since)
+        )
+    return [AlertCount(name, count, seconds[name]) for name, count in counts.most_common()]
