@@ -6,7 +6,7 @@ from enum import Enum
 from itertools import chain
 
 from alert_rules.promised import PROMISES
-from compose.lab.drill.randomized import flapping, job_incidents, warning_judge
+from compose.lab.drill.randomized import flapping, job_incidents, report_judge, warning_judge
 from compose.lab.drill.randomized.cluster_judge import (
     ABOUT_LEADER,
     BLIND,
@@ -113,6 +113,7 @@ def judge(record: Record, excuses: frozenset[Excuse] = EXCUSES) -> Judgement:
         *cluster.violations(),
         *_wrong_grouping(record, sight, readers),
         *warning_judge.violations(record, sight, incidents),
+        *report_judge.violations(record),
     ]
     fates: list[Fate] = []
     delays: list[float] = []

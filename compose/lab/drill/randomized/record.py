@@ -311,6 +311,23 @@ class Notice(msgspec.Struct, frozen=True, kw_only=True):
         return "{about=" in self.key and "alertname=" not in self.key.rpartition("}:{about=")[2]
 
 
+class JobTimes(msgspec.Struct, frozen=True, kw_only=True):
+    """When a report calls a job down, and when unknown."""
+
+    job: str
+    down: tuple[tuple[float, float], ...] = ()
+    unknown: tuple[tuple[float, float], ...] = ()
+
+
+class Reported(msgspec.Struct, frozen=True, kw_only=True):
+    """The report of one `outrider serve` about the time before `until`, or the `error` that came instead."""
+
+    serve: str
+    until: float = 0.0
+    jobs: tuple[JobTimes, ...] = ()
+    error: str = ""
+
+
 class Record(msgspec.Struct, frozen=True, kw_only=True):
     """A whole drill. `began` is its start in Unix seconds, and `writes` has the time of each write that succeeded."""
 
@@ -329,6 +346,7 @@ class Record(msgspec.Struct, frozen=True, kw_only=True):
     writes: tuple[float, ...] = ()
     messages: tuple[Message, ...] = ()
     notices: tuple[Notice, ...] = ()
+    reports: tuple[Reported, ...] = ()
     notes: tuple[str, ...] = ()
     failure: str = ""
     """The error that aborted the drill, if any."""

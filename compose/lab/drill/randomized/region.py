@@ -12,6 +12,7 @@ from compose.lab.drill.randomized.record import CLIENTS, SERVES, ZONES, Host, St
 from compose.lab.drill.randomized.stage import EXPORTER, Stage, StageSettings
 from compose.lab.local.cluster import LocalError
 from compose.lab.local.settings import CLIENTS_MAX, LOOPBACK, LocalRole, LocalSettings
+from telemetry.apis.nomad_api import ApiSettings
 from telemetry.shared.clock import Clock
 
 _FIRST_SPARES = 3
@@ -29,6 +30,10 @@ class Region(Stage):
         self.hosts = tuple(Host(each.name, each.datacenter, each.name in self.servers) for each in self.local.agents)
         self.webhooks = {stack.name: stack.layout.record for stack in self.stacks} or {"": self._cluster.record}
         """The file in which each stack's webhook receiver records."""
+        self.serves = {
+            name: ApiSettings(address=f"http://{LOOPBACK}:{port}", token=self._token)
+            for name, port in self.local.exporters.items()
+        }
         self.spares: list[str] = []
         """The clients without jobs that were started and not terminated, oldest first."""
         self._unused = [each.name for each in self.local.client_agents if each.name not in CLIENTS]

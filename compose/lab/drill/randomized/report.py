@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from datetime import UTC, datetime
 from statistics import median
 
+from compose.lab.drill.randomized import report_judge
 from compose.lab.drill.randomized.judge import Fate, Judgement, limits
 from compose.lab.drill.randomized.pages import JOB_DOWN, names, words
 from compose.lab.drill.randomized.record import MIXED, PRESTART, Job, Kind, Message, Record
@@ -105,6 +106,7 @@ def _summary(record: Record, judgement: Judgement) -> Iterator[str]:
         each = ", ".join("never" if seconds == math.inf else f"{seconds:.0f} s" for seconds in times)
         yield f"{alerts}: {len(times)} had to page" + (f" ({each})" if each else "")
     yield f"blind: {judgement.blind_seconds:.0f} of {record.seconds:.0f} s"
+    yield from report_judge.summary(record)
     if left := sorted({f"{each.alert} {each.first.job or each.first.client}".strip() for each in still_open(record)}):
         yield f"open at the end: {', '.join(left)}"
     kinds = Counter(violation.promise.value for violation in judgement.violations)

@@ -20,9 +20,10 @@ from compose.lab.drill.randomized.pager import read_notices
 from compose.lab.drill.randomized.pages import JOB_DOWN
 from compose.lab.drill.randomized.plan import Abilities, draw
 from compose.lab.drill.randomized.prober import Prober
-from compose.lab.drill.randomized.record import OPERATORS, OWNERS, Job, Kind, Record, Step, Story
+from compose.lab.drill.randomized.record import OPERATORS, OWNERS, Job, Kind, Record, Reported, Step, Story
 from compose.lab.drill.randomized.region import Region
 from compose.lab.drill.randomized.region_steps import RegionSteps
+from compose.lab.drill.randomized.report_reader import fetch_report
 from compose.lab.drill.randomized.stage import StageSettings, mailbox
 from compose.lab.drill.randomized.steps import Steps
 from compose.lab.drill.randomized.story_plans import draw_story
@@ -89,6 +90,7 @@ class RandomDrill:
         self._threads: list[threading.Thread] = []
         self._performing: list[threading.Thread] = []
         self._is_settled = False
+        self._reports: tuple[Reported, ...] = ()
         self._failure = ""
 
     def run(self, file: Path, say: Callable[[str], None]) -> Record:
@@ -120,6 +122,8 @@ class RandomDrill:
                 if self._plan.others:
                     say("the plan is over; waiting until every alert has resolved")
                     self._settle(file)
+                serves = self._stage.serves.items()
+                self._reports = tuple(fetch_report(*each, self._began, self._now()) for each in serves)
             return self._save(file)
         finally:
             self._pause.stop()
@@ -222,6 +226,7 @@ class RandomDrill:
             writes=tuple(self._prober.writes),
             messages=self._witness.messages(),
             notices=tuple(read_notices(self._stage.webhooks, self._began)),
+            reports=self._reports,
             notes=tuple(self._notes),
             failure=self._failure,
             story=self._settings.story,

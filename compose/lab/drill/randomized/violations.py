@@ -17,6 +17,7 @@ class Promise(Enum):
     KEEPS_LABELS = "wrong severity or team"
     NEVER_BLIND = "blind in silence"
     NAMES_WHAT_BROKE = "wrong text"
+    TRUE_REPORT = "wrong down time"
 
 
 class Excuse(Enum):
