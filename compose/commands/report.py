@@ -3,7 +3,7 @@
 import os
 from dataclasses import replace
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
 import click
@@ -13,7 +13,6 @@ from compose.commands.why import COULD_NOT_LOOK, history_source, url_option
 from compose.inspection.report import Report, period_seconds
 from compose.inspection.report_formats import FORMATS
 from compose.inspection.why.history import HistorySource
-from compose.settings.file import Settings, load_settings
 from compose.settings.serve import is_loopback
 from compose.settings.yaml_reader import SettingsError
 from telemetry.apis.job_login import USER
@@ -22,6 +21,9 @@ from telemetry.apis.tokens import TOKEN_BYTES_MAX
 from telemetry.cli.dashes import DashedCommand
 from telemetry.shared.saved_text import NoText, read_saved
 from telemetry.shared.terminal import fail, printable, say
+
+if TYPE_CHECKING:
+    from compose.settings.file import Settings
 
 TIMEOUT_SECONDS = 60.0
 _DEFAULT_FILE = Path("outrider.yaml")
@@ -109,7 +111,11 @@ def report_command(*, form: str, file: Path | None, **options: Any) -> None:
 
 def _source(url: str, file: Path | None, nomad: ApiSettings) -> tuple[HistorySource, str]:
     """Return where `outrider serve` is, and the login that `outrider deploy` has given it."""
-    settings = load_settings(file or _DEFAULT_FILE) if file or (not url and os.path.lexists(_DEFAULT_FILE)) else None
+    settings = None
+    if file or (not url and os.path.lexists(_DEFAULT_FILE)):
+        from compose.settings.file import load_settings  # noqa: PLC0415, the import takes longer than a small report
+
+        settings = load_settings(file or _DEFAULT_FILE)
     source = history_source(url, settings, is_named=file is not None)
     if source is None and settings and settings.serve:
         raise _NoReport(f"the job history is disabled; set serve.history.enabled in {file or _DEFAULT_FILE}")
@@ -123,7 +129,7 @@ def _source(url: str, file: Path | None, nomad: ApiSettings) -> tuple[HistorySou
     return source, _login(settings) if settings and file and not url and not nomad.token else ""
 
 
-def _login(settings: Settings) -> str:
+def _login(settings: "Settings") -> str:
     if not (path := settings.deploy.password_file):
         return ""
     try:

@@ -7,6 +7,7 @@ import math
 import re
 from collections.abc import Callable, Iterator, Mapping
 from datetime import UTC, datetime
+from functools import lru_cache
 from typing import NamedTuple
 
 import msgspec
@@ -19,7 +20,7 @@ from telemetry.shared.terminal import printable
 
 _WIDTH_MAX = 60
 """A longer cell does not widen its column in the terminal."""
-_MARKUP = re.compile(r"[\\`*_\[\]<>|&~$#@]|:(?=\S)|(?<=www)\.", re.IGNORECASE)
+_MARKUP = re.compile(r"[\\`*_\[\]<>|&~$#@]|:(?=[^\s\d])|(?<=www)\.", re.IGNORECASE)
 _PLAIN_NAME = re.compile(
     r"(?!(?:true|false)\Z|(?:jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)[a-z]*[-/. ]*\d)[^\W\d]", re.IGNORECASE
 )
@@ -133,10 +134,9 @@ def as_markdown(report: Report) -> str:
     return "\n".join(lines) + "\n"
 
 
+@lru_cache(maxsize=4_096)
 def _escaped(text: str) -> str:
-    # The colons in a time of day begin no link.
-    is_time = text.replace(":", "").replace("-", "").replace(" ", "").isdecimal()
-    return text if is_time else _MARKUP.sub(r"\\\g<0>", printable(text))
+    return _MARKUP.sub(lambda found: f"\\{found[0]}", printable(text))
 
 
 def as_json(report: Report) -> str:

@@ -42,6 +42,10 @@ class Kind(IntEnum):
     OFF = 3
 
 
+_DOWN, _OFF = Kind.DOWN.value, Kind.OFF.value
+"""Plain numbers, because looking up a member of an enum would dominate the loop over all stretches."""
+
+
 class Times(msgspec.Struct, frozen=True, gc=False):
     """How a period divides. Time that is off counts neither as up nor as down."""
 
@@ -141,33 +145,32 @@ class Period:
         self._starts, self._ends = [each.start for each in spans], [each.end for each in spans]
         self._sums = [0.0, *accumulate(end - start for start, end in spans)]
         self._marks = [self._seen_before(edge) for edge in edges]
-        self._seen = [after - before for before, after in pairwise(self._marks)]
-        self._unseen = [
-            max(0.0, end - start - seen) for (start, end), seen in zip(pairwise(edges), self._seen, strict=True)
-        ]
-        self._up = [Times(seen, 0.0, unseen) for seen, unseen in zip(self._seen, self._unseen, strict=True)]
-        self._all = self._marks[-1] - self._marks[0], sum(self._unseen)
+        self._up = [self._without_stretches(*each) for each in pairwise(edges)]
+        self._all = self._without_stretches(edges[0], edges[-1])
 
     def seen_seconds(self, start: float, end: float) -> float:
         """Return how much of the time from *start* to *end* was seen within the period."""
         return max(0.0, min(self._seen_before(end), self._marks[-1]) - max(self._seen_before(start), self._marks[0]))
 
-    def divided(self, stretches: Sequence[Stretch]) -> tuple[Times, tuple[Times, ...]]:
+    def divided(self, stretches: Iterable[Stretch]) -> tuple[Times, tuple[Times, ...]]:
         """Return the times of the period and of each slice. *stretches* are disjoint."""
-        edges, marks = self._edges, self._marks
-        total, touched = [0.0] * 4, dict[int, list[float]]()
+        # Positions count only the seconds that were seen, so a stretch takes nothing from unseen time.
+        marks, slices, total = self._marks, self._up.copy(), self._all
+        first, last, is_sliced = marks[0], marks[-1], len(slices) > 1
         for kind, start, end in stretches:
-            at, until = max(self._seen_before(start), marks[0]), min(self._seen_before(end), marks[-1])
-            index = max(bisect_right(edges, start) - 1, 0)
-            while at < until:
-                step = min(until, marks[index + 1])
-                total[kind] += step - at
-                touched.setdefault(index, [0.0] * 4)[kind] += step - at
-                at, index = step, index + 1
-        slices = self._up.copy()
-        for index, seconds in touched.items():
-            slices[index] = _times(self._seen[index], self._unseen[index], seconds)
-        return _times(*self._all, total), tuple(slices)
+            at = first if start <= self._edges[0] else self._seen_before(start)
+            until = last if end >= self._edges[-1] else self._seen_before(end)
+            if at < until:
+                total = _moved(total, kind, until - at)
+            while is_sliced and at < until:
+                index = bisect_right(marks, at)
+                step = min(until, marks[index])
+                slices[index - 1], at = _moved(slices[index - 1], kind, step - at), step
+        return total, tuple(slices) if is_sliced else (total,)
+
+    def _without_stretches(self, start: float, end: float) -> Times:
+        seen = self.seen_seconds(start, end)
+        return Times(seen, 0.0, max(0.0, round(end - start - seen, 3)))
 
     def _seen_before(self, moment: float) -> float:
         index = bisect_right(self._starts, moment)
@@ -175,16 +178,26 @@ class Period:
         return self._sums[index] - beyond if beyond > 0 else self._sums[index]
 
 
-def _times(seen: float, unseen: float, seconds: list[float]) -> Times:
-    _, down, unknown, off = seconds
-    up = seen - down - unknown - off
-    # A rounding error must not give an availability to a job that was never up.
-    return Times(up if up > 0.001 else 0.0, down, unseen + unknown, off)
+def _moved(times: Times, kind: int, seconds: float) -> Times:
+    """Return *times* with *seconds* of its up time moved to *kind*."""
+    up = times.up_seconds - seconds
+    if up < 0.001:
+        up = 0.0  # A rounding error must not give an availability to a job that was never up.
+    if kind == _DOWN:
+        return Times(up, times.down_seconds + seconds, times.unknown_seconds, times.off_seconds)
+    if kind == _OFF:
+        return Times(up, times.down_seconds, times.unknown_seconds, times.off_seconds + seconds)
+    return Times(up, times.down_seconds, times.unknown_seconds + seconds, times.off_seconds)
 
 
 def disjoint(stretches: list[Stretch]) -> list[Stretch]:
     """Return *stretches* without overlaps. They are usually in order and disjoint already."""
-    if all(before[2] < after[1] for before, after in pairwise(stretches)):
+    last = -1.0
+    for _, start, end in stretches:
+        if start <= last:
+            break
+        last = end
+    else:
         return stretches
     found: list[Stretch] = []
     taken: list[Span] = []

@@ -30,6 +30,7 @@ FRESH_SECONDS = 15.0
 """The stored state of a job is its present state if its namespace was seen this recently."""
 
 _OWN = "job = (SELECT id FROM jobs WHERE namespace = ? AND job = ?)"
+_ALWAYS_OFF: list[Stretch] = [(Kind.OFF, 0.0, OPEN)]
 _STATES = {each.value: each for each in State}
 
 
@@ -87,6 +88,7 @@ def availability(
 def _divided(
     jobs: list[Any], stretches: dict[int, list[Stretch]], seen: Seen, edges: list[float], *, has_slices: bool
 ) -> Iterator[JobAvailability]:
+    down, unknown = Kind.DOWN.value, State.UNKNOWN
     views: dict[str, tuple[Period, float, bool]] = {}
     # Most jobs have no stretch and were first seen at the same moment, so they share one result.
     shared: dict[tuple[str, tuple[Stretch, ...]], tuple[Times, tuple[Times, ...]]] = {}
@@ -96,9 +98,9 @@ def _divided(
             first = max(edges[0], spans[0].start) if spans else OPEN
             views[scope] = Period(spans, edges), first, bool(spans) and seen.is_fresh(spans[-1].end)
         period, first, is_fresh = views[scope]
-        own: list[Stretch] = [(Kind.OFF, -OPEN, OPEN)]
+        own = _ALWAYS_OFF
         if kind in SERVING_TYPES:
-            own = [(Kind.OFF, -OPEN, first_seen)] if first_seen > first else []
+            own = [(Kind.OFF, 0.0, first_seen)] if first_seen > first else []
             own += stretches.get(number, ())
             own = disjoint([*own, (Kind.OFF, last_seen, OPEN)] if last_seen != OPEN else own)
         if number in stretches:
@@ -111,13 +113,13 @@ def _divided(
             job=job,
             team=team,
             type=kind,
-            state=_STATES.get(state, State.UNKNOWN) if is_fresh or last_seen != OPEN else State.UNKNOWN,
+            state=_STATES.get(state, unknown) if is_fresh or last_seen != OPEN else unknown,
             up_seconds=times.up_seconds,
             down_seconds=times.down_seconds,
             unknown_seconds=times.unknown_seconds,
             off_seconds=times.off_seconds,
             availability=times.availability,
-            outages=sum(each[0] == Kind.DOWN for each in own) if times.down_seconds else 0,
+            outages=[each[0] for each in own].count(down) if times.down_seconds else 0,
             slices=slices if has_slices else (),
         )
 
