@@ -1,0 +1,44 @@
+"""The judge of the report's down time. The job is down from 100 s to 200 s."""
+
+import pytest
+from msgspec.structs import replace
+
+from compose.lab.drill.randomized import report_judge
+from compose.lab.drill.randomized.judge import judge
+from compose.lab.drill.randomized.record import JobTimes, Reported
+from compose.lab.drill.randomized.violations import Promise
+from tests.compose.drill.randomized.test_promises import END, OUTAGE, TRUE_PAGE, WEB, record
+
+
+def reported(down, unknown=(), job=WEB.key):
+    jobs = (JobTimes(job=job, down=down, unknown=unknown),)
+    return replace(record(OUTAGE, TRUE_PAGE), reports=(Reported(serve="exporter", until=END, jobs=jobs),))
+
+
+@pytest.mark.parametrize(
+    ("down", "unknown", "wrong"),
+    [
+        ([(100, 200)], [], 0),
+        ([(109, 200)], [], 0),
+        ([(130, 200)], [], 1),
+        ([(100, 230)], [], 1),
+        ([], [], 1),
+        ([(100, 150)], [(150, 250)], 0),
+        ([(100, 150)], [(300, 400)], 1),
+        ([(100, 200), (400, 420)], [], 1),
+        ([(400, 500)], [], 2),
+    ],
+)
+def test_each_outage_is_within_ten_seconds_apart_from_unknown_time(down, unknown, wrong):
+    assert [Promise.TRUE_REPORT] * wrong == [each.promise for each in judge(reported(down, unknown)).violations]
+
+
+def test_a_job_that_the_report_omits_is_wrong():
+    assert 1 == len(judge(reported([], job="prod/other")).violations)
+
+
+def test_a_settled_drill_must_get_its_report():
+    failed = replace(record(OUTAGE, TRUE_PAGE), reports=(Reported(serve="exporter", error="refused"),))
+
+    assert [0, 1] == [len(judge(replace(failed, is_settled=each)).violations) for each in (False, True)]
+    assert ["report of exporter: not read: refused"] == list(report_judge.summary(failed))
