@@ -22,8 +22,9 @@ from telemetry.history.availability import (
     Times,
     disjoint,
 )
-from telemetry.history.tables import IS_FAILURE, RUNS_EACH
+from telemetry.history.tables import IS_FAILURE
 from telemetry.jobs.judged import EVERY_NAMESPACE
+from telemetry.jobs.runs import RUNS_EACH
 from telemetry.jobs.spans import OPEN, Span, union
 
 FRESH_SECONDS = 15.0

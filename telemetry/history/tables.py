@@ -7,11 +7,11 @@ from telemetry.history.availability import FAILURES, KEPT_SECONDS, Kind, State
 from telemetry.history.logbook import Changes
 from telemetry.history.stretches import WHOLE_JOB
 from telemetry.jobs.judged import EVERY_NAMESPACE
+from telemetry.jobs.runs import RUNS_EACH
 from telemetry.jobs.spans import OPEN
 
 STRETCHES_MAX = 200_000
 RUNS_MAX = 200_000
-RUNS_EACH = 20
 FAILED_EACH_MAX = 1_000
 """A job keeps its last `RUNS_EACH` runs, and this many that did not succeed."""
 GONE_MAX = 20_000

@@ -33,6 +33,8 @@ FAILED_SECONDS = 3_600.0
 USUAL_MIN, USUAL_MAX = 3, 10
 ENDED_MAX = 1_000
 """Maximum failed runs counted per job in the last hour."""
+RUNS_EACH = 20
+"""How many of the last runs of a job the history keeps."""
 _WAIT_SECONDS_MIN = 5.0
 """Shorter waits are not exported: every run waits briefly, and each would create a new series."""
 _LAST_INDEX = 2**64
@@ -98,7 +100,7 @@ class Runs:
     is_flapping: bool = False
     timing: Timing = field(default_factory=Timing)
     results: tuple[Result, ...] = ()
-    """The results that were known at the last change, the oldest first."""
+    """The last results and the failures that were known at the last change, for the history."""
     _kept: tuple[Result, ...] = ()
     _children: int = 0
     """How many children the job has ever had, as far as they are accounted for."""
@@ -361,7 +363,8 @@ class Runs:
         good = [each for each in results if not each[0].failures and not each[0].was_stopped][-USUAL_MAX:]
         failed = [each for each in results if each[0].failures]
         recent = [each for each in failed if now - each[0].ended_at < FAILED_SECONDS][-ENDED_MAX:]
-        self._results, self.results = {}, tuple(result for result, _ in results)
+        self._results = {}
+        self.results = tuple(result for result, _ in sorted({*results[-RUNS_EACH:], *failed[-ENDED_MAX:]}))
         self._kept = tuple(result for result, _ in sorted({*good, *decided, *failed[-1:], *results[-1:]}))
         for result, job in sorted({*good, *recent, *decided, *failed[-1:], *results[-1:]}):
             self._results.setdefault(job, []).append(result)

@@ -59,8 +59,8 @@ def serving(tmp_path, monkeypatch):
         yield serving
 
 
-def run(*words, token="mine"):
-    return CliRunner().invoke(report_command, words, env={"NOMAD_TOKEN": token, "OUTRIDER_HISTORY": None})
+def run(*words, caller="mine"):
+    return CliRunner().invoke(report_command, words, env={"NOMAD_TOKEN": caller, "OUTRIDER_HISTORY": None})
 
 
 def report(serving, *words):
@@ -138,7 +138,7 @@ def test_without_acls_the_login_of_deploy_guards_the_report(serving, monkeypatch
     )
 
     assert 401 == serving.get("/report").status_code
-    assert "prod/web" in run("-f", "outrider.yaml", token="").output
+    assert "prod/web" in run("-f", "outrider.yaml", caller="").output
     assert "add `-f outrider.yaml`. With `-f`, Outrider sends your token" in run().stderr
 
 

@@ -224,7 +224,8 @@ def test_a_failure_that_nomad_retries_is_no_failed_run():
     batch.allocation(110.0, "job", "failed", created=1.0, FollowupEvalID="e", NextAllocation="second")
     batch.allocation(121.0, "job", "complete", created=110.0, name="second")
 
-    assert {key(series.RUN_START): START + 1.0, key(series.RUN_DURATION): 120.0} == batch.said(140.0)
+    times = {key(series.RUN_START): START + 1.0, key(series.RUN_SUCCESS): START + 121.0}
+    assert times | {key(series.RUN_DURATION): 120.0} == batch.said(140.0)
 
 
 @pytest.mark.parametrize("pause", [2.0, 500.0])
