@@ -111,8 +111,14 @@ def _outage(group: Group, last: Current | None, now: float) -> Current:
 
 
 def _served(group: Group) -> list[Span]:
+    """Return when the group served. A returning client reports too late an end for an allocation that Nomad stopped."""
+    spans = (
+        Span(start, end if each.client_status == "failed" else min(end, each.stopped_at))
+        for each in group.counted()
+        for start, end in each.served
+    )
     dark = union(span for spans in group.checks.dark(group.members).values() for span in spans)
-    return without(union(span for each in group.counted() for span in each.served), dark)
+    return without(union(each for each in spans if each.start < each.end), dark)
 
 
 def _steady_runs(served: list[Span], after: float) -> list[Span]:

@@ -148,6 +148,21 @@ def test_a_job_on_a_disconnected_client_is_unknown(past):
     assert (0, near(190, 15)) == (past.of(job).down_seconds, past.of(job).unknown_seconds)
 
 
+def test_a_stopped_allocation_that_a_dead_client_reports_late_is_no_recovery(past):
+    job = past.job()
+    [allocation] = job.live()
+    allocation.crash(delay=40)
+    past.run(45)
+    past.region.kill_client(allocation.client)
+    job.submit(crashes=always, restarts=1_000)
+    past.run(60)
+    past.region.start_client(allocation.client)
+    allocation.finish()
+    past.run(20)
+
+    assert [near(past.since)] == [each.start for each in past.outages(job)]
+
+
 def test_checks_that_cannot_be_read_are_unknown(past):
     job = past.job(provider="nomad")
     past.world.network.deny("checks")
