@@ -4,6 +4,7 @@ Verdicts and ages come from Nomad's timestamps, so a restarted exporter gets the
 still has. The last results are also stored, because Nomad collects finished runs.
 """
 
+import math
 import re
 from collections.abc import Container, Iterator
 from dataclasses import dataclass, field
@@ -32,6 +33,8 @@ FAILED_SECONDS = 3_600.0
 USUAL_MIN, USUAL_MAX = 3, 10
 ENDED_MAX = 1_000
 """Maximum failed runs counted per job in the last hour."""
+RUNS_EACH = 20
+"""How many of the last runs of a job the history keeps."""
 _WAIT_SECONDS_MIN = 5.0
 """Shorter waits are not exported: every run waits briefly, and each would create a new series."""
 _LAST_INDEX = 2**64
@@ -96,6 +99,8 @@ class Runs:
     """When the last failed run and the last successful run ended."""
     is_flapping: bool = False
     timing: Timing = field(default_factory=Timing)
+    results: tuple[Result, ...] = ()
+    """The last results and the failures that were known at the last change, for the history."""
     _kept: tuple[Result, ...] = ()
     _children: int = 0
     """How many children the job has ever had, as far as they are accounted for."""
@@ -114,6 +119,7 @@ class Runs:
     _is_summarised: bool = False
     _dequeued_at: float = 0.0
     _due: tuple[float, float] | None = None
+    _next_launch: float = 0.0
 
     @property
     def is_scheduled(self) -> bool:
@@ -167,6 +173,7 @@ class Runs:
                 self.problem = f"periodic: missed runs are not reported, because {error}"
         self.may_overlap = periodic is None or not periodic.ProhibitOverlap
         self.registered_at, self.known_at, self._due = registered_at, now, None
+        self._next_launch = 0.0
 
     def listed(self, job: Job | JobStub) -> None:
         """Apply the status of this job or of a descendant."""
@@ -276,6 +283,13 @@ class Runs:
         unseen_at = self._unseen_at if self._is_summarised or self.ended_at else self.known_at
         return self._overdue_seconds(since if self.open and not self.may_overlap else max(since, unseen_at), now)
 
+    def next_launch(self, now: float) -> float:
+        """Return when the schedule next launches a run; infinity if it never does."""
+        if self._next_launch <= now:
+            crons = () if self._is_parameterized else self.cron
+            self._next_launch = min((cron.next(now) for cron in crons), default=math.inf)
+        return self._next_launch
+
     def retries(self) -> tuple[int, FailedRun]:
         """Return the most failures within a run that Nomad keeps retrying, and the last of them."""
         return max((run.retries() for run in self.open.values()), default=(0, FailedRun()))
@@ -298,6 +312,8 @@ class Runs:
             yield Sampled(series.RUN_START, self.started_at, key)
         if self.duration is not None:
             yield Sampled(series.RUN_DURATION, self.duration, key)
+        if self.succeeded_at:
+            yield Sampled(series.RUN_SUCCESS, self.succeeded_at, key)
         if self.usual_seconds is not None:
             yield Sampled(series.RUN_USUAL, self.usual_seconds, key)
         if not owner.alerts:
@@ -348,6 +364,7 @@ class Runs:
         failed = [each for each in results if each[0].failures]
         recent = [each for each in failed if now - each[0].ended_at < FAILED_SECONDS][-ENDED_MAX:]
         self._results = {}
+        self.results = tuple(result for result, _ in sorted({*results[-RUNS_EACH:], *failed[-ENDED_MAX:]}))
         self._kept = tuple(result for result, _ in sorted({*good, *decided, *failed[-1:], *results[-1:]}))
         for result, job in sorted({*good, *recent, *decided, *failed[-1:], *results[-1:]}):
             self._results.setdefault(job, []).append(result)
