@@ -44,6 +44,7 @@ FORMER_NAMES = {
     "exporting.groups:WELL_SECONDS": "jobs.streaks",
     "exporting.job_bodies": "nomad.job_bodies",
     "exporting.job_bodies:Failure": "nomad.diagnosis",
+    "exporting.job_bodies:Plan": "nomad.plans",
     "exporting.job_bodies:failures": "nomad.diagnosis",
     "exporting.job_lists": "exporting.polling.job_lists",
     "exporting.job_reader": "exporting.polling.job_reader",

@@ -16,6 +16,7 @@ from telemetry.judging.book import GAP_SECONDS
 from telemetry.judging.causes import Cause, CauseKind, Signs, Visit, counted, named_clients
 from telemetry.judging.incidents import CAUSE_SECONDS
 from telemetry.judging.ledger import Ledger
+from telemetry.judging.quorum import RUNNING
 from telemetry.judging.records import Basis, Clear, Ending, Finding, Gone, Judgement, Record, Subject, listed
 from telemetry.judging.servers import Servers
 from telemetry.nomad.bodies import GONE, ListedClient, NodeCounts
@@ -231,6 +232,9 @@ class Clients:
 
     def _zones(self, now: float) -> list[Finding]:
         found, dark = [], self._servers.dark_zones()
+        if not self._servers.quorum.having(*RUNNING):
+            # This process may be cut off. Its connections to the servers then come back one by one.
+            self._ledger.restart_wait(alerts.ZONE_DOWN)
         paged = {
             zone: each.shared.since for (zone,), each in self._ledger.open(alerts.ZONE_DOWN).items() if each.shared
         }

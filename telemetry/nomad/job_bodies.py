@@ -13,7 +13,7 @@ from typing import Any, TypeVar
 import msgspec
 
 from telemetry.nomad.bodies import BodyError
-from telemetry.nomad.upstreams import services_read
+from telemetry.nomad.upstreams import Mesh, services_read
 
 NANOSECONDS = 1e9
 
@@ -165,24 +165,6 @@ class Check(msgspec.Struct, frozen=True):
     OnUpdate: str = ""
 
 
-class _Upstream(msgspec.Struct, frozen=True):
-    DestinationName: str = ""
-    DestinationPeer: str = ""
-    Datacenter: str = ""
-
-
-class _Proxy(msgspec.Struct, frozen=True):
-    Upstreams: list[_Upstream] | None = None
-
-
-class _Sidecar(msgspec.Struct, frozen=True):
-    Proxy: _Proxy | None = None
-
-
-class _Connect(msgspec.Struct, frozen=True):
-    SidecarService: _Sidecar | None = None
-
-
 class Service(msgspec.Struct, frozen=True):
     """A service of a group or task."""
 
@@ -191,7 +173,7 @@ class Service(msgspec.Struct, frozen=True):
     Checks: list[Check] | None = None
     Tags: list[str] | None = None
     CanaryTags: list[str] | None = None
-    Connect: _Connect | None = None
+    Connect: Mesh | None = None
 
     def __post_init__(self) -> None:
         if self.Tags is not None and not self.CanaryTags:  # Tags can take more memory than the rest of a job.
@@ -275,13 +257,7 @@ class TaskGroup(msgspec.Struct, frozen=True):
     def upstreams(self) -> set[tuple[str, str]]:
         """The provider and the name of each local service that a template reads, or that a Connect proxy forwards to."""
         found = {each for task in self.Tasks or () for template in task.Templates or () for each in template.services}
-        for service in self.Services or ():
-            proxy = service.Connect and service.Connect.SidecarService and service.Connect.SidecarService.Proxy
-            local = (
-                each for each in (proxy and proxy.Upstreams) or () if not (each.Datacenter or each.DestinationPeer)
-            )
-            found.update(("consul", each.DestinationName) for each in local)
-        return found
+        return found.union(*(each.Connect.services for each in self.Services or () if each.Connect))
 
     @property
     def roles(self) -> dict[str, Role]:
@@ -487,31 +463,6 @@ class PlacementFailure(msgspec.Struct, frozen=True):
             *(f"constraint {constraint}" for constraint in sorted(self.ConstraintFiltered or ())),
         ] or [f"class {name} filtered" for name in sorted(self.ClassFiltered or ())]
         return "; ".join(reasons) or ("" if self.NodesEvaluated else "no eligible client in its datacenters and pool")
-
-
-class _Updates(msgspec.Struct, frozen=True):
-    Place: int = 0
-    Migrate: int = 0
-    Canary: int = 0
-    DestructiveUpdate: int = 0
-
-
-class _Annotations(msgspec.Struct, frozen=True):
-    DesiredTGUpdates: dict[str, _Updates] | None = None
-
-
-class Plan(msgspec.Struct, frozen=True):
-    """What the scheduler would do with a job."""
-
-    FailedTGAllocs: dict[str, PlacementFailure] | None = None
-    Annotations: _Annotations | None = None
-
-    @property
-    def tried(self) -> dict[str, PlacementFailure | None]:
-        """The groups in the plan, each with its placement failure, if any."""
-        updates = (self.Annotations and self.Annotations.DesiredTGUpdates) or {}
-        placed = [group for group, each in updates.items() if each != _Updates()]
-        return {**dict.fromkeys(placed), **(self.FailedTGAllocs or {})}
 
 
 class Evaluation(msgspec.Struct, frozen=True):

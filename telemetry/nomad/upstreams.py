@@ -1,10 +1,12 @@
-"""Finds the services that a template reads. Pure.
+"""Finds the services that a template reads, or that a Connect proxy forwards to. Pure.
 
 Source: consul-template, "Templating language": `service`, `connect` and `nomadService`.
 """
 
 import re
 from collections.abc import Iterator
+
+import msgspec
 
 _NAME = r"""["`]([^"`\s]{1,300})["`]"""
 _CALL = re.compile(
@@ -13,6 +15,33 @@ _CALL = re.compile(
 _PIPE = re.compile(rf"(?:^-?|\b(?:range|with|if)|=|\()\s{{0,20}}{_NAME}\s*\|\s*(nomadService|service|connect)\b")
 _LOCAL = re.compile(r"(?:[\w=:.-]+\.)?([\w-]+)(?:[~|].*)?")
 """A query for another datacenter, namespace or peer does not match."""
+
+
+class _Upstream(msgspec.Struct, frozen=True):
+    DestinationName: str = ""
+    DestinationPeer: str = ""
+    Datacenter: str = ""
+
+
+class _Proxy(msgspec.Struct, frozen=True):
+    Upstreams: list[_Upstream] | None = None
+
+
+class _Sidecar(msgspec.Struct, frozen=True):
+    Proxy: _Proxy | None = None
+
+
+class Mesh(msgspec.Struct, frozen=True):
+    """The `connect` block of a service."""
+
+    SidecarService: _Sidecar | None = None
+
+    @property
+    def services(self) -> set[tuple[str, str]]:
+        """The provider and the name of each upstream in the same datacenter."""
+        proxy = self.SidecarService.Proxy if self.SidecarService else None
+        local = (each for each in (proxy and proxy.Upstreams) or () if not (each.Datacenter or each.DestinationPeer))
+        return {("consul", each.DestinationName) for each in local}
 
 
 def services_read(template: str) -> Iterator[tuple[str, str]]:

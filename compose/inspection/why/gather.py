@@ -28,10 +28,10 @@ from telemetry.nomad.job_bodies import (
     JobStub,
     JobVersions,
     PlacementFailure,
-    Plan,
     Registration,
     Summaries,
 )
+from telemetry.nomad.plans import Plan
 from telemetry.nomad.reader import Reader, stderr_of
 from telemetry.nomad.refusals import is_refusal
 from telemetry.shared.terminal import printable

@@ -147,6 +147,13 @@ def test_a_single_server_or_a_lost_quorum_is_no_zone(region, servers):
     assert {} == region.see(servers, 60).open(ZONE_DOWN)
 
 
+@pytest.mark.parametrize(("seconds", "zones"), [(5, []), (17, ["z2"])])
+def test_the_last_server_to_answer_after_a_cut_is_no_zone_at_once(region, seconds, zones):
+    region.listed("c d", "down").see("---", 60, clients="L")
+
+    assert zones == [*region.see("L-L", seconds).open(ZONE_DOWN)]
+
+
 def test_the_end_of_a_client_that_was_down_is_exported_before_its_series_goes(region):
     """The rules of release 0.2 remember the last value."""
     seen = [region.listed("a", each).wait(100).of(verdicts.CLIENT_DOWN) for each in ("down", "ready", "ready")]
