@@ -23,7 +23,8 @@ from telemetry.exporting.state.settings import (
 )
 from telemetry.metrics.registry import Sampled
 from telemetry.nomad.bodies import BodyError, typed
-from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, JobStub, Plan, decode_list
+from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, JobStub, decode_list
+from telemetry.nomad.plans import Plan
 
 log = logging.getLogger(__name__)
 
