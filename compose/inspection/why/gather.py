@@ -93,7 +93,7 @@ class Gatherer:
     def _evidence(self, namespace: str, name: str, threads: ThreadPoolExecutor) -> Evidence:
         # Query Nomad first, so that a token that it rejects is not sent anywhere else.
         found = self._of_job(namespace, name, "versions", JobVersions, diffs="true") or JobVersions()
-        asked = threads.submit(self._kept, namespace, name)
+        asked, stale = threads.submit(self._kept, namespace, name), threads.submit(self._staleness)
         job = found.Versions[0] if found.Versions else None
         is_parent = job is None or job.Periodic is not None or job.ParameterizedJob is not None
         notes: list[str] = []
@@ -145,7 +145,13 @@ class Gatherer:
         evidence = replace(
             evidence, nodes=nodes.result(), checks=checks, planned=planned, catalog=self._catalog(evidence, notes)
         )
-        return replace(evidence, notes=tuple(dict.fromkeys((*notes, *history.notes))))
+        return replace(evidence, notes=tuple(dict.fromkeys((*stale.result(), *notes, *history.notes))))
+
+    def _staleness(self) -> list[str]:
+        notes: list[str] = []
+        if optional("the leader", "", notes, lambda: self.nomad.find("/v1/status/leader", str)) == "":
+            notes.append("Nomad has no leader, so this is the last state that it knew. `outrider why` explains the cluster.")
+        return notes
 
     def _catalog(self, evidence: Evidence, notes: list[str]) -> tuple[Registration, ...] | None:
         job = evidence.job
