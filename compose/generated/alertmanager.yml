@@ -245,5 +245,5 @@ inhibit_rules:
   - cluster
   - region
 time_intervals:
-- name: outrider/demo/built-a1ed6574
+- name: outrider/demo/built-b2913e0e
   time_intervals: []
