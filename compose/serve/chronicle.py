@@ -1,4 +1,4 @@
-"""The incidents of a region, open and ended, and the jobs that were submitted just before each."""
+"""The incidents of a region, open and ended, with their evidence and the jobs that were submitted just before."""
 
 import logging
 from bisect import bisect_left
@@ -8,8 +8,9 @@ from pathlib import Path
 
 import msgspec
 
+from compose.serve.snapshots import Snapshot, kept, opening_of
 from telemetry.judging.causes import JobKey
-from telemetry.judging.records import Record
+from telemetry.judging.records import Record, Subject
 from telemetry.shared.whole_files import File, Way, write_files
 
 log = logging.getLogger("outrider.serve")
@@ -26,6 +27,13 @@ Submission = tuple[float, JobKey]
 class _Stored(msgspec.Struct, frozen=True, tag_field="version", tag=1):
     ended: list[Record] = []
     submissions: list[Submission] = []
+    snapshots: list[Snapshot] = []
+
+
+def culprit_of(record: Record) -> Subject:
+    """Return the job that caused the shared incident of *record*; empty if the cause is no job."""
+    kind, _, name = record.shared.key.partition(" ") if record.shared else ("", "", "")
+    return name.partition("/")[::2] if kind == "JOB" else ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,6 +46,12 @@ class Incident:
     def first(self) -> Record:
         """The record that opened it."""
         return self.records[0]
+
+    @property
+    def main(self) -> Record:
+        """The record of the job that caused it, or else the first."""
+        culprit = culprit_of(self.first)
+        return next((each for each in self.records if culprit and each.job == culprit), self.first)
 
     @property
     def ended_at(self) -> float:
@@ -58,8 +72,16 @@ class Chronicle:
         except (OSError, ValueError, msgspec.MsgspecError, RecursionError) as error:
             log.warning("cannot read the past incidents, starting without them file=%s error=%r", file, error)
 
-    def take(self, records: Iterable[Record], submitted: Mapping[JobKey, float], now: float) -> None:
-        """Store the ledger's *records* that have resolved. Raises NotWritten."""
+    def take(
+        self,
+        records: Iterable[Record],
+        submitted: Mapping[JobKey, float],
+        now: float,
+        snapshots: Iterable[Snapshot] = (),
+        *,
+        keeps_logs: bool = False,
+    ) -> None:
+        """Store the ledger's *records* that have resolved, and new *snapshots*. Raises NotWritten."""
         known = [each for each in self._with(records) if not 0 < each.ended_at < now - KEPT_SECONDS]
         starts = [*(each.opened_at for each in known), now]
 
@@ -70,6 +92,7 @@ class Chronicle:
         self._stored = _Stored(
             [each for each in known if each.ended_at][-KEPT_MAX:],
             sorted(each for each in submissions if is_needed(each[0]))[-KEPT_MAX:],
+            kept((*self._stored.snapshots, *snapshots), known, keeps_logs=keeps_logs),
         )
         if self._stored != self._written:
             write_files([File(self._file, msgspec.json.encode(self._stored), Way.REPLACE, mode=0o600)])
@@ -90,6 +113,16 @@ class Chronicle:
     def before(self, at: float) -> list[Submission]:
         """Return the submissions just before *at*, the newest first."""
         return [each for each in reversed(self._stored.submissions) if 0 <= at - each[0] <= BEFORE_SECONDS]
+
+    @property
+    def snapshots(self) -> list[Snapshot]:
+        """The stored evidence, the oldest first."""
+        return self._stored.snapshots
+
+    def evidence(self, records: Iterable[Record]) -> list[Snapshot]:
+        """Return the snapshots that explain one of *records*, the oldest first."""
+        wanted = {opening_of(each) for each in records}
+        return [each for each in self._stored.snapshots if not wanted.isdisjoint(each.openings)]
 
     def _with(self, records: Iterable[Record]) -> list[Record]:
         known = {(each.opened_at, each.alert, each.subject): each for each in (*self._stored.ended, *records)}

@@ -101,7 +101,7 @@ def _history(service: Service, query: Mapping[str, str], token: str) -> History:
             " tokens. Use an ACL token, or set serve.history.anonymous in outrider.yaml",
         )
     history = keeper.read(namespace, job)
-    if history.logs and (note := _why_no_logs(theirs, namespace)):
+    if history.logs and (note := why_no_logs(theirs, namespace)):
         history.logs.clear()
         history.notes.append(note)
     return history
@@ -129,7 +129,7 @@ def token_type(api: NomadApi) -> str:
     return str(token.get("Type", "")) if isinstance(token, dict) and token.get("AccessorID") not in _NO_ACLS else ""
 
 
-def _why_no_logs(theirs: Reader, namespace: str) -> str:
+def why_no_logs(theirs: Reader, namespace: str) -> str:
     """Return why the caller gets no log lines of *namespace*; "" if the caller may read them."""
     try:
         if theirs.ask(lambda api: _reads_logs(api, namespace)):

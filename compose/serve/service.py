@@ -10,6 +10,7 @@ from compose.serve.certificate import Certificate
 from compose.serve.chronicle import BEFORE_SECONDS, Chronicle
 from compose.serve.plan import Key, Plan, RegionPlan, discovery_of, token_from
 from compose.serve.state import RegionState
+from compose.serve.witness import Witness
 from compose.settings.serve import HistorySettings
 from compose.settings.yaml_reader import SettingsError
 from telemetry.exporting.exporter import RegionExporter
@@ -70,6 +71,7 @@ class Watched:
         self.exporter = RegionExporter(replace(plan.exporter, memory=state.memory()), clock, version)
         self.history = Keeper(Store(state.history_file), clock)
         self.chronicle = Chronicle(state.incidents_file)
+        self._witness = Witness(self.exporter, self.history, self.chronicle.snapshots, clock)
         self._is_unsaved = False
         self._state = state
         self._clock = clock
@@ -85,6 +87,7 @@ class Watched:
         """Switch to *plan*, keeping the known state of jobs and agents."""
         history = history or HistorySettings()
         self.history.follow(plan.exporter if history.enabled else None, keeps_logs=history.logs)
+        self._witness.follow(plan.exporter if history.enabled else None, keeps_logs=history.logs)
         self.exporter.watch(replace(plan.exporter, state_file=self._state.checks_file, observer=self.history.offer))
         before = self._following
         if before is not None:
@@ -101,6 +104,7 @@ class Watched:
         """Stop reading."""
         self.exporter.stop()
         self.history.stop()
+        self._witness.stop()
         if self._following is not None:
             self._following.stop()
 
@@ -110,8 +114,9 @@ class Watched:
         now = self._clock.wall()
         # Pass only recent job submissions. The chronicle has already stored the older submissions that it needs.
         submitted = board.workload.submitted(now - 2 * BEFORE_SECONDS) if board.workload else {}
+        snapshots = self._witness.hand_over()
         try:
-            self.chronicle.take(board.ledger.records(), submitted, now)
+            self.chronicle.take(board.ledger.records(), submitted, now, snapshots, keeps_logs=self._witness.keeps_logs)
         except NotWritten as error:
             if not was_unsaved:
                 log.warning("the past incidents cannot be saved error=%r", str(error))

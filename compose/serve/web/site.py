@@ -14,6 +14,7 @@ from alert_rules.alerts import BY_NAME
 from compose.inspection.why.answer import clock_time, moment, span
 from compose.serve.plan import chosen_by
 from compose.serve.service import Service
+from compose.serve.web.incident import IncidentView
 from compose.serve.web.views import RegionView
 from compose.serve.web.visitors import SESSION_SECONDS, Sessions
 from telemetry.apis.tokens import can_be_sent
@@ -23,6 +24,8 @@ POLICY = "default-src 'none'; style-src 'self'; form-action 'self'; frame-ancest
 STYLE = files(__package__).joinpath("style.css").read_bytes()
 ROWS_MAX = 100
 """The maximum number of rows in each list on a page."""
+FIRST_ROWS = 5
+"""How many jobs fit on a phone's first screen, below an incident's cause."""
 
 _COOKIE = "outrider_session"
 _TEMPLATES = Environment(
@@ -92,6 +95,7 @@ def _page(service: Service, request: Request, tokens: Mapping[str, str], error: 
         "clock": partial(clock_time, now=now),
         "span": span,
         "rows": ROWS_MAX,
+        "first_rows": FIRST_ROWS,
     }
     if not views or (request.path != "/" and query.get("alert") not in BY_NAME):
         values["error"] = "This link names an alert or a region that Outrider does not know."
@@ -99,6 +103,5 @@ def _page(service: Service, request: Request, tokens: Mapping[str, str], error: 
     if request.path == "/":
         return Response(HTTPStatus.OK, _TEMPLATES.get_template("overview.html").render(values))
     view = next((each for each in views if each.find(query)), views[0])
-    spec = BY_NAME[query["alert"]]
-    page = _TEMPLATES.get_template("incident.html").render(values, view=view, incident=view.find(query), spec=spec)
+    page = _TEMPLATES.get_template("incident.html").render(values, view=view, page=IncidentView(view, query))
     return Response(HTTPStatus.OK, page)

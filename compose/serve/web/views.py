@@ -1,30 +1,28 @@
 """What one visitor sees of one region."""
 
-import json
-from collections.abc import Mapping, Sequence
+import math
+from collections.abc import Mapping
 from functools import cached_property
-from urllib.parse import quote, urlencode
+from urllib.parse import urlencode
 
 from alert_rules.alerts import BY_NAME as SPECS
 from alert_rules.queries.series import judges_of, subject_of
-from alert_rules.texts.views import dashboard_address
 from compose.inspection.why.answer import Answer
-from compose.inspection.why.cluster import outage_commands
 from compose.inspection.why.gather import CannotExplain, Gatherer
 from compose.inspection.why.job import explain
-from compose.serve.chronicle import Incident, Submission
+from compose.serve.chronicle import Incident
 from compose.serve.history import KeptHistory
 from compose.serve.plan import Key
 from compose.serve.service import Service
+from compose.serve.web.rows import Row, rows_of
 from compose.serve.web.visitors import Rights
-from telemetry.judging.alerts import BY_NAME, JOB_DOWN
+from telemetry.judging.alerts import BY_NAME
 from telemetry.judging.causes import counted
 from telemetry.judging.quorum_texts import Seen, need, state
-from telemetry.judging.records import Ending, Record
-from telemetry.shared.address import watcher
+from telemetry.judging.records import Ending, Record, Subject
 
-CHANGES_MAX = 8
-_MATCHED = ("namespace", "exported_job", "instance", "datacenter", "server", "client", "plugin")
+FIRED_SECONDS = 300.0
+"""How far a link's time may lie outside its outage. The time is from the clock of Prometheus, and is a scrape late."""
 
 
 class RegionView:
@@ -33,15 +31,14 @@ class RegionView:
     def __init__(self, service: Service, key: Key, token: str, now: float) -> None:
         self.cluster, self.region = key
         self.is_signed_in = bool(token)
-        self._service, self._watched, self._now = service, service.regions[key], now
-        self.board = self._watched.exporter.board
-        self.status = self._watched.exporter.status()
-        self.problems = self._watched.problems()
-        own = self._watched.exporter.leader_first(service.plan.regions[key].exporter)
+        self.plan, self.watched, self.now = service.plan, service.regions[key], now
+        self.board = self.watched.exporter.board
+        self.status = self.watched.exporter.status()
+        self.problems = self.watched.problems()
+        own = self.watched.exporter.leader_first(service.plan.regions[key].exporter)
         self.rights = Rights(own, token, allows_anonymous=service.plan.history.anonymous)
-        self._all = self._watched.chronicle.incidents(self.board.ledger.records())
-        self._down = {subject[:2] for subject in self.board.ledger.open(JOB_DOWN)}
-        self._sizes = {each.first.incident: len(each.records) for each in self._all if each.first.shared}
+        history = KeptHistory(url="", cluster=self.cluster, service=service, region=self.region)
+        self.gatherer = Gatherer(self.rights.nomad, history, lambda: now)
 
     @property
     def shows_servers(self) -> bool:
@@ -52,33 +49,77 @@ class RegionView:
         """
         return self.status.quorum.tolerated is None or self.rights.reads_agents
 
+    @property
+    def is_readable(self) -> bool:
+        """Whether an empty list means that there is nothing. Otherwise the visitor must first sign in."""
+        return (self.is_signed_in or self.rights.reads_agents) and not self.rights.problem
+
+    @cached_property
+    def _all(self) -> list[Incident]:
+        return self.watched.chronicle.incidents(self.board.ledger.records())
+
+    @cached_property
+    def _sizes(self) -> dict[str, int]:
+        return {each.first.incident: len(each.records) for each in self._all if each.first.shared}
+
     @cached_property
     def incidents(self) -> list[Incident]:
-        """The incidents, each with the records that the visitor may see."""
+        """The incidents, each with the records that the visitor may see. The newest is first."""
         is_on = self.board.ledger.thresholds.is_enabled
         shown = (
             [one for one in each.records if is_on(BY_NAME[one.alert]) and self.rights.reads(one)] for each in self._all
         )
         return [Incident(records) for records in shown if records]
 
-    def find(self, query: Mapping[str, str]) -> Incident | None:
-        """Return the newest incident that a link names."""
+    @cached_property
+    def rows(self) -> list[Row]:
+        """The outages, the newest first."""
+        return rows_of(self.incidents)
+
+    @property
+    def open_rows(self) -> list[Row]:
+        """The outages that have not ended, the critical ones first."""
+        found = (row for row in self.rows if not row.main.ended_at)
+        return sorted(found, key=lambda row: self.tone(row.whole) != "critical")
+
+    def named(self, query: Mapping[str, str]) -> list[Incident]:
+        """Return the incidents that a link can mean, the newest first.
+
+        Incident numbers repeat, so only a link with a time means one outage. `at` is when its record opened, and
+        `fired` is when Prometheus began to fire.
+        """
 
         def is_named(record: Record) -> bool:
             if record.incident != query.get("incident", ""):
                 return False
-            own = self._labels(record) | {"alert": record.alert, "at": f"{record.opened_at:.0f}"}
+            own = self.labels(record) | {"alert": record.alert, "at": f"{record.opened_at:.0f}"}
             return bool(record.shared) or all(query.get(name, value) == value for name, value in own.items())
 
-        found = next((each for each in self.incidents if any(map(is_named, each.records))), None)
+        found = [each for each in self.incidents if any(map(is_named, each.records))]
+        if not (fired := query.get("fired", "")).isdecimal():
+            return found
+
+        def distance(incident: Incident) -> float:
+            return max(incident.first.opened_at - float(fired), float(fired) - (incident.ended_at or math.inf), 0.0)
+
+        return sorted((each for each in found if distance(each) <= FIRED_SECONDS), key=distance)[:1]
+
+    def find(self, query: Mapping[str, str]) -> Incident | None:
+        """Return the incident that a link names, or the newest if it fits several."""
+        found = next(iter(self.named(query)), None)
+        if found is None or not found.ended_at or found.first.incident or "at" in query:
+            return found
         # Fallback alerts have no incident number. Their link must not show an earlier, resolved outage.
-        is_stale = found and found.ended_at and "at" not in query and not found.first.incident
-        return None if found and is_stale and not self.board.ledger.is_judged(BY_NAME[found.first.alert]) else found
+        fired = query.get("fired", "")
+        is_its_own = fired.isdecimal() and float(fired) <= found.ended_at
+        return found if is_its_own or self.board.ledger.is_judged(BY_NAME[found.first.alert]) else None
 
     def title(self, incident: Incident) -> str:
         """Return the title. A shared incident's title describes all its alerts, so it requires access to all of them."""
         first = incident.first
-        if first.shared and len(incident.records) < self._sizes[first.incident]:
+        if first.shared and (
+            len(incident.records) < self._sizes[first.incident] or not self.rights.reads_culprit(first)
+        ):
             return f"{counted(len(incident.records), 'alert')} of a larger incident"
         if SPECS[first.alert].title and first.argument:
             return first.argument
@@ -94,12 +135,6 @@ class RegionView:
         """Which servers must come back now; empty with a leader."""
         return need(self.status.quorum) if self.status.quorum.is_leaderless else ""
 
-    def commands(self, incident: Incident | None, why: Answer | None) -> Sequence[str]:
-        """Return the next commands."""
-        if self.status.quorum.is_leaderless:
-            return outage_commands(self.status.quorum)
-        return (why.next if why and not (incident and not incident.first.job) else ()) or ("outrider why",)
-
     def tone(self, incident: Incident) -> str:
         """Return "resolved", "expired", "critical" or "warning"."""
         is_page = self.board.ledger.thresholds.is_page
@@ -107,93 +142,26 @@ class RegionView:
         ended = "expired" if any(each.ending is Ending.EXPIRED for each in incident.records) else "resolved"
         return "critical" if any(pages) else "warning" if pages else ended
 
-    def state(self, record: Record) -> str:
-        """Return the current state of the job of *record*. It may be down again in another incident."""
-        if record.ended_at:
-            return "is down again" if record.job in self._down else _end_of(record)
-        return BY_NAME[record.alert].phrase
-
-    def unalerted(self, incident: Incident) -> list[tuple[str, int, int]]:
-        """Return the affected jobs without an alert, each with its running and its wanted allocations."""
-        shared, workload, alerted = incident.first.shared, self.board.workload, {each.job for each in incident.records}
-        keys = (
-            [each.partition("/")[::2] for each in shared.jobs.removesuffix(" and more").split(", ")] if shared else []
-        )
-        shown = (key for key in keys if key[1] and key not in alerted and self.rights.reads_jobs(key[0]))
-        return [("/".join(key), *workload.serving(key)) for key in shown] if workload else []
+    def why(self, job: Subject) -> Answer:
+        """Return what `outrider why` says about *job* now, with the visitor's token."""
+        try:
+            return explain(self.gatherer.evidence(*job), self.gatherer.stderr)
+        except CannotExplain as error:
+            return Answer(state=f"Outrider cannot explain {'/'.join(job)}: {error}", is_well=False)
 
     def link(self, record: Record) -> str:
         """Return the relative URL of the incident page for *record*. That page explains the record's job."""
         more = {"alert": record.alert, "incident": record.incident, "at": f"{record.opened_at:.0f}"}
-        return f"incident?{urlencode(self._labels(record) | more)}"
+        return f"incident?{urlencode(self.labels(record) | more)}"
 
-    def changes(self, incident: Incident) -> list[Submission]:
-        """Return the jobs that were submitted just before *incident*."""
-        before = self._watched.chronicle.before(incident.first.opened_at)
-        return [each for each in before if self.rights.reads_jobs(each[1][0])][:CHANGES_MAX]
+    def job_link(self, job: Subject) -> str:
+        """Return the relative URL of the page of *job*."""
+        return f"job?{urlencode({'cluster': self.cluster, 'region': self.region, 'namespace': job[0], 'job': job[1]})}"
 
-    @staticmethod
-    def time_line(incident: Incident) -> list[tuple[float, str, Record]]:
-        """Return each start and end of an alert."""
-        events = (
-            (at, word, each)
-            for each in incident.records
-            for at, word in ((each.opened_at, "fired"), (each.ended_at, _end_of(each)))
-        )
-        return sorted((each for each in events if each[0]), key=lambda each: each[0])
-
-    def why(self, incident: Incident | None, query: Mapping[str, str]) -> Answer | None:
-        """Return the `outrider why` answer for the job that *query* names, or else for the incident's first job."""
-        jobs = (
-            [each.job for each in sorted(incident.records, key=lambda each: each.ended_at) if each.job]
-            if incident
-            else []
-        )
-        linked = (query.get("namespace") or "default", query["exported_job"]) if query.get("exported_job") else ()
-        job = next((each for each in (linked, *jobs) if each and self.rights.reads_jobs(each[0])), ())
-        if not job:
-            return None
-        history = KeptHistory(url="", cluster=self.cluster, service=self._service, region=self.region)
-        reader = Gatherer(self.rights.nomad, history, lambda: self._now)
-        try:
-            return explain(reader.evidence(*job), reader.stderr)
-        except CannotExplain as error:
-            return Answer(state=f"Outrider cannot explain {'/'.join(job)}: {error}", is_well=False)
-
-    def actions(self, incident: Incident | None, query: Mapping[str, str]) -> dict[str, str]:
-        """Return the addresses of the runbook, the dashboard and a new silence."""
-        settings, first = self._service.plan.settings, incident.first if incident else None
-        links, dialect, alert = settings.rules.links, settings.rules.dialect, first.alert if first else query["alert"]
-        place = {"cluster": self.cluster, "region": self.region}
-        labels = self._labels(first) if first else place | {name: query[name] for name in _MATCHED if query.get(name)}
-        silenced = place | {"incident": first.incident} if first and first.shared else labels | {"alertname": alert}
-        matchers = (
-            f"{dialect.label(name)}={json.dumps(value, ensure_ascii=False)}"
-            for name, value in silenced.items()
-            if dialect.label(name)
-        )
-        alertmanager = links.alertmanager_url or watcher(settings.description.alertmanagers[0]).url
-        owners = first.owner[2] if first and not first.shared else ""
-        return {
-            "Runbook": owners
-            if owners.startswith(("http://", "https://"))
-            else f"runbooks/{alert}.md?{urlencode(labels)}",
-            "Dashboard": dashboard_address(SPECS[alert].dashboard, links.dashboard_url, labels),
-            "Silence": f"{alertmanager}/#/silences/new?filter={quote('{' + ','.join(matchers) + '}', safe='')}",
-        }
-
-    def _labels(self, record: Record) -> dict[str, str]:
+    def labels(self, record: Record) -> dict[str, str]:
+        """Return the labels that identify the alert of *record* in Prometheus, without its task group."""
         alert = BY_NAME[record.alert]
         named = zip(subject_of(alert)[len(judges_of(alert)) :], record.subject, strict=True)
         return {"cluster": self.cluster, "region": self.region} | {
             name: value for name, value in named if name != "task_group"
         }
-
-
-def _end_of(record: Record) -> str:
-    """Return how a record ended, in words."""
-    if record.ending is Ending.EXPIRED:
-        return "expired without a recovery"
-    return (
-        "resolved" if record.ending in {None, Ending.RECOVERED} else f"ended ({record.ending and record.ending.value})"
-    )

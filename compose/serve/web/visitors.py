@@ -4,6 +4,7 @@ import secrets
 import threading
 from dataclasses import replace
 
+from compose.serve.chronicle import culprit_of
 from compose.serve.history import token_type
 from telemetry.apis.nomad_api import ApiFailure
 from telemetry.exporting.state.settings import ExporterSettings
@@ -90,7 +91,12 @@ class Rights:
 
     def cause(self, record: Record) -> str:
         """Return the cause of a visible *record*; empty if it could name a job that the visitor may not see."""
-        return "" if BY_NAME[record.alert].names_any_job and not self._is_management() else record.cause
+        is_hidden = BY_NAME[record.alert].names_any_job and not self._is_management()
+        return "" if is_hidden or not self.reads_culprit(record) else record.cause
+
+    def reads_culprit(self, record: Record) -> bool:
+        """Return False if another job caused *record*, and the visitor may not see that job."""
+        return not (culprit := culprit_of(record)) or self.reads_jobs(culprit[0])
 
     def _is_management(self) -> bool:
         return self._allows("/v1/acl/tokens")

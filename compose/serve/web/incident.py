@@ -1,0 +1,156 @@
+"""What one visitor sees of one incident: what was known when it fired, and apart from that, the present state."""
+
+import json
+from collections.abc import Mapping, Sequence
+from functools import cached_property
+from urllib.parse import quote, urlencode
+
+from msgspec.structs import replace
+
+from alert_rules.alerts import BY_NAME as SPECS
+from alert_rules.texts.views import dashboard_address
+from compose.inspection.why.answer import Answer
+from compose.inspection.why.cluster import outage_commands
+from compose.serve.chronicle import Incident, Submission, culprit_of
+from compose.serve.history import why_no_logs
+from compose.serve.snapshots import Snapshot
+from compose.serve.web.views import RegionView
+from telemetry.judging.alerts import BY_NAME, JOB_DOWN
+from telemetry.judging.records import AND_MORE, Ending, Record, Subject
+from telemetry.shared.address import watcher
+
+CHANGES_MAX = 8
+_MATCHED = ("namespace", "exported_job", "instance", "datacenter", "server", "client", "plugin")
+
+
+class IncidentView:
+    """The page that the link *query* opens. *incident* is None if the visitor can see no record of it."""
+
+    def __init__(self, view: RegionView, query: Mapping[str, str]) -> None:
+        self._view, self._query = view, query
+        self.spec = SPECS[query["alert"]]
+        self.incident = view.find(query)
+        self._records = self.incident.records if self.incident else []
+        self._down = {subject[:2] for subject in view.board.ledger.open(JOB_DOWN)}
+
+    @property
+    def namesakes(self) -> list[Incident]:
+        """The earlier incidents that the link fits too, because it has no time."""
+        return self._view.named(self._query)[1:] if self.incident else []
+
+    @cached_property
+    def related(self) -> list[Incident]:
+        """The other incidents of the same outage."""
+        rows = ((row.main, *row.others) for row in (self._view.rows if self.incident else ()))
+        row = next((row for row in rows if any(each is self.incident for each in row)), ())
+        return [each for each in row if each is not self.incident]
+
+    @cached_property
+    def jobs(self) -> list[Record]:
+        """One record for each job: the job that caused the incident, and then those that are still in trouble."""
+        found: dict[Subject, Record] = {}
+        for each in sorted(self._records, key=lambda each: (bool(each.ended_at), each.alert != JOB_DOWN.name)):
+            if each.job:
+                found.setdefault(each.job, each)
+        return sorted(found.values(), key=lambda each: each.job != culprit_of(each))
+
+    @cached_property
+    def unalerted(self) -> list[Subject]:
+        """The affected jobs without an alert."""
+        shared, alerted = self.incident and self.incident.first.shared, {each.job for each in self._records}
+        names = shared.jobs.removesuffix(AND_MORE).split(", ") if shared else []
+        keys = (each.partition("/")[::2] for each in names)
+        return [key for key in keys if key[1] and key not in alerted and self._view.rights.reads_jobs(key[0])]
+
+    @cached_property
+    def job(self) -> Subject:
+        """The job to explain. A notification's link names any job of its incident, so the culprit comes first there."""
+        query, culprit = self._query, culprit_of(self.incident.first) if self.incident else ()
+        linked = (query.get("namespace") or "default", query["exported_job"]) if query.get("exported_job") else ()
+        jobs = (() if "at" in query else culprit, linked, *(each.job for each in self.jobs))
+        return next((each for each in jobs if each and self._view.rights.reads_jobs(each[0])), ())
+
+    @cached_property
+    def evidence(self) -> Snapshot | None:
+        """What was known about `job` when it fired. A large incident has that for only some jobs, so any one will do."""
+        view = self._view
+        stored = view.watched.chronicle.evidence(self._records) if view.plan.history.enabled else []
+        found = min(stored, key=lambda each: (bool(each.problem), each.job != self.job), default=None)
+        if found is None or not found.stderr:
+            return found
+        if not view.plan.history.logs:
+            return replace(found, stderr=())
+        note = why_no_logs(view.rights.nomad, found.job[0])
+        return replace(found, stderr=(), notes=(*found.notes, note)) if note else found
+
+    @cached_property
+    def why(self) -> Answer | None:
+        """The present state of `job`."""
+        return self._view.why(self.job) if self.job else None
+
+    @property
+    def commands(self) -> Sequence[str]:
+        """The next commands."""
+        if (quorum := self._view.status.quorum).is_leaderless:
+            return outage_commands(quorum)
+        is_about_a_job = not self.incident or self.incident.main.job
+        return (self.why.next if self.why and is_about_a_job else ()) or ("outrider why",)
+
+    def state(self, record: Record) -> str:
+        """Return the current state of the job of *record*. It may be down again in another incident."""
+        if record.ended_at:
+            return "is down again" if record.job in self._down else _end_of(record)
+        return BY_NAME[record.alert].phrase
+
+    @property
+    def changes(self) -> list[Submission]:
+        """The submissions of the incident's jobs just before it."""
+        if self.incident is None:
+            return []
+        first, view = self.incident.first, self._view
+        jobs = {culprit_of(first), *self.unalerted, *(each.job for each in self.jobs)}
+        before = view.watched.chronicle.before(first.opened_at)
+        return [(at, job) for at, job in before if job in jobs and view.rights.reads_jobs(job[0])][:CHANGES_MAX]
+
+    @property
+    def time_line(self) -> list[tuple[float, str, Record]]:
+        """Each start and end of an alert."""
+        events = (
+            (at, word, each)
+            for each in self._records
+            for at, word in ((each.opened_at, "fired"), (each.ended_at, _end_of(each)))
+        )
+        return sorted((each for each in events if each[0]), key=lambda each: each[0])
+
+    @property
+    def actions(self) -> dict[str, str]:
+        """The addresses of the runbook, the dashboard and a new silence."""
+        view, query, first = self._view, self._query, self.incident.first if self.incident else None
+        settings = view.plan.settings
+        links, dialect, alert = settings.rules.links, settings.rules.dialect, first.alert if first else query["alert"]
+        place = {"cluster": view.cluster, "region": view.region}
+        labels = view.labels(first) if first else place | {name: query[name] for name in _MATCHED if query.get(name)}
+        silenced = place | {"incident": first.incident} if first and first.shared else labels | {"alertname": alert}
+        matchers = (
+            f"{dialect.label(name)}={json.dumps(value, ensure_ascii=False)}"
+            for name, value in silenced.items()
+            if dialect.label(name)
+        )
+        alertmanager = links.alertmanager_url or watcher(settings.description.alertmanagers[0]).url
+        owners = first.owner[2] if first and not first.shared else ""
+        return {
+            "Runbook": owners
+            if owners.startswith(("http://", "https://"))
+            else f"runbooks/{alert}.md?{urlencode(labels)}",
+            "Dashboard": dashboard_address(SPECS[alert].dashboard, links.dashboard_url, labels),
+            "Silence": f"{alertmanager}/#/silences/new?filter={quote('{' + ','.join(matchers) + '}', safe='')}",
+        }
+
+
+def _end_of(record: Record) -> str:
+    """Return how a record ended, in words."""
+    if record.ending is Ending.EXPIRED:
+        return "expired without a recovery"
+    return (
+        "resolved" if record.ending in {None, Ending.RECOVERED} else f"ended ({record.ending and record.ending.value})"
+    )

@@ -1,0 +1,100 @@
+"""Folds the incidents of one outage into one row. Pure.
+
+An incident is what was notified together. One outage can have several: a job's page and its warnings, or a lost quorum
+and the alerts that it inhibits.
+"""
+
+import math
+from bisect import bisect_right, insort
+from collections import defaultdict
+from collections.abc import Iterable, Iterator
+from typing import NamedTuple
+
+from alert_rules.alerts import BY_NAME as SPECS
+from compose.serve.chronicle import BEFORE_SECONDS, Incident
+from telemetry.judging.alerts import BY_NAME
+from telemetry.judging.incidents import CAUSE_SECONDS
+from telemetry.judging.records import Record
+
+
+class Row(NamedTuple):
+    """The incident that gives an outage its title, and the other incidents of that outage."""
+
+    main: Incident
+    others: list[Incident]
+
+    @property
+    def whole(self) -> Incident:
+        """All records of the outage."""
+        return Incident([record for each in (self.main, *self.others) for record in each.records])
+
+
+_Index = dict[object, list[tuple[Record, Row]]]
+"""The records of each row's main incident, by job, alert and shared cause, the oldest first."""
+
+
+def rows_of(incidents: Iterable[Incident]) -> list[Row]:
+    """Return one row for each outage, the newest first."""
+    rows: list[Row] = []
+    index: _Index = defaultdict(list)
+    for incident in sorted(incidents, key=_rank):
+        if (row := _row_of(incident, index)) is not None:
+            row.others.append(incident)
+            continue
+        rows.append(Row(incident, []))
+        for record in incident.records:
+            insort(index[record.job or record.alert], (record, rows[-1]), key=_start)
+        if key := _cause_of(incident.first):
+            insort(index[key], (max(incident.records, key=_end), rows[-1]), key=_start)
+    return sorted(rows, key=lambda row: -row.main.first.opened_at)
+
+
+def _rank(incident: Incident) -> tuple[bool, int, bool, float]:
+    """Sort causes before their consequences."""
+    is_critical = any(BY_NAME[each.alert].is_critical for each in incident.records)
+    inhibitors = min(len(SPECS[each.alert].silenced_by) for each in incident.records)
+    return not is_critical, inhibitors, not incident.first.shared, incident.first.opened_at
+
+
+def _row_of(incident: Incident, index: _Index) -> Row | None:
+    """Return the row that explains every record of *incident*."""
+    for row in _explaining(incident.first, index):
+        if all(any(each is row for each in _explaining(record, index)) for record in incident.records):
+            return row
+    return None
+
+
+def _explaining(record: Record, index: _Index) -> Iterator[Row]:
+    """Yield the rows with an alert at the same time that has the job or the cause of *record*, or inhibits it."""
+    for key in (_cause_of(record), *((record.job,) if record.job else SPECS[record.alert].silenced_by)):
+        entries = index.get(key, [])
+        place = bisect_right(entries, record.opened_at, key=_start)
+        for cause, row in entries[max(place - 1, 0) : place + 1]:
+            overlaps = cause.opened_at <= _end(record) and record.opened_at <= _end(cause)
+            # An open alert must not hide in a resolved row.
+            is_shown = bool(record.ended_at) or not cause.ended_at
+            if overlaps and is_shown and _belongs(record, cause):
+                yield row
+
+
+def _cause_of(record: Record) -> str:
+    """Return the key of a known shared cause. An incident without one has its alert's name as the key."""
+    return record.shared.key if record.shared and record.shared.key not in BY_NAME else ""
+
+
+def _belongs(record: Record, cause: Record) -> bool:
+    if record.shared and cause.shared and _cause_of(record) == cause.shared.key:
+        return abs(record.shared.since - cause.shared.since) <= CAUSE_SECONDS
+    if not record.job:
+        return not (record.zone and cause.zone) or record.zone == cause.zone
+    # A warning that is much older than the other alert is about another fault.
+    is_during_page = BY_NAME[cause.alert].is_critical and cause.opened_at <= record.opened_at
+    return is_during_page or abs(cause.opened_at - record.opened_at) <= BEFORE_SECONDS
+
+
+def _start(entry: tuple[Record, Row]) -> float:
+    return entry[0].opened_at
+
+
+def _end(record: Record) -> float:
+    return record.ended_at or math.inf
