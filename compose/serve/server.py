@@ -23,9 +23,9 @@ VISITORS_MAX = 16
 """The limit on concurrent page requests. More are rejected at once, so that Prometheus always gets a connection."""
 FORM_BYTES_MAX = 8_192
 
-_PAGES = ("/", "/incident")
+_PAGES = ("/", "/incident", "/jobs", "/job")
 _PRIVATE = {"Cache-Control": "no-store", "Referrer-Policy": "same-origin"}
-_PATHS = f"Outrider: see /, /metrics, /targets, /history, {RUNBOOKS_PATH}, /healthz and /livez.\n"
+_PATHS = f"Outrider: see /, /jobs, /metrics, /targets, /history, {RUNBOOKS_PATH}, /healthz and /livez.\n"
 
 
 class Server(BoundedServer):

@@ -7,7 +7,7 @@ from pathlib import Path
 
 USER = "outrider"
 FILE_VARIABLE = "OUTRIDER_PASSWORD_FILE"
-_GUARDED = ("/", "/incident", "/metrics", "/state", "/targets")
+_GUARDED = ("/", "/incident", "/jobs", "/job", "/metrics", "/state", "/targets")
 """The paths that require the login. Without ACLs, they would show every job to anyone.
 
 The other paths show no job, or ask for a Nomad token.

@@ -86,7 +86,7 @@ class IncidentView:
     @cached_property
     def why(self) -> Answer | None:
         """The present state of `job`."""
-        return self._view.why(self.job) if self.job else None
+        return self._view.why(self.job)[0] if self.job else None
 
     @property
     def commands(self) -> Sequence[str]:

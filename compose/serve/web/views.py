@@ -8,6 +8,7 @@ from urllib.parse import urlencode
 from alert_rules.alerts import BY_NAME as SPECS
 from alert_rules.queries.series import judges_of, subject_of
 from compose.inspection.why.answer import Answer
+from compose.inspection.why.evidence import Evidence
 from compose.inspection.why.gather import CannotExplain, Gatherer
 from compose.inspection.why.job import explain
 from compose.serve.chronicle import Incident
@@ -38,7 +39,7 @@ class RegionView:
         own = self.watched.exporter.leader_first(service.plan.regions[key].exporter)
         self.rights = Rights(own, token, allows_anonymous=service.plan.history.anonymous)
         history = KeptHistory(url="", cluster=self.cluster, service=service, region=self.region)
-        self.gatherer = Gatherer(self.rights.nomad, history, lambda: now)
+        self._gatherer = Gatherer(self.rights.nomad, history, lambda: now)
 
     @property
     def shows_servers(self) -> bool:
@@ -142,12 +143,13 @@ class RegionView:
         ended = "expired" if any(each.ending is Ending.EXPIRED for each in incident.records) else "resolved"
         return "critical" if any(pages) else "warning" if pages else ended
 
-    def why(self, job: Subject) -> Answer:
-        """Return what `outrider why` says about *job* now, with the visitor's token."""
+    def why(self, job: Subject) -> tuple[Answer, Evidence | None]:
+        """Return what `outrider why` says about *job* now, and what it read with the visitor's token."""
         try:
-            return explain(self.gatherer.evidence(*job), self.gatherer.stderr)
+            evidence = self._gatherer.evidence(*job)
         except CannotExplain as error:
-            return Answer(state=f"Outrider cannot explain {'/'.join(job)}: {error}", is_well=False)
+            return Answer(state=f"Outrider cannot explain {'/'.join(job)}: {error}", is_well=False), None
+        return explain(evidence, self._gatherer.stderr), evidence
 
     def link(self, record: Record) -> str:
         """Return the relative URL of the incident page for *record*. That page explains the record's job."""

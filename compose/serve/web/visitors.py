@@ -2,11 +2,12 @@
 
 import secrets
 import threading
+from collections.abc import Collection
 from dataclasses import replace
 
 from compose.serve.chronicle import culprit_of
 from compose.serve.history import token_type
-from telemetry.apis.nomad_api import ApiFailure
+from telemetry.apis.nomad_api import ApiError, ApiFailure, NomadApi
 from telemetry.exporting.state.settings import ExporterSettings
 from telemetry.judging.alerts import BY_NAME
 from telemetry.judging.figures import FIGURES
@@ -15,6 +16,7 @@ from telemetry.nomad.refusals import is_refusal
 
 SESSION_SECONDS = 12 * 3_600
 SESSIONS_MAX = 1_000
+_READ_JOB = "/v1/job/-/allocations"
 _UNVERIFIED = "No Nomad server can verify your rights now, so jobs and clients are hidden."
 
 
@@ -80,7 +82,14 @@ class Rights:
 
         The request names a job that does not exist. Nomad returns an empty list if the token has the capability.
         """
-        return self._allows("/v1/job/-/allocations", namespace)
+        return self._allows(_READ_JOB, namespace)
+
+    def readable(self, namespaces: Collection[str]) -> set[str]:
+        """Return the *namespaces* in which the token has `read-job`."""
+        if self._is_management():
+            return set(namespaces)
+        self._verify(_READ_JOB, namespaces)
+        return {each for each in namespaces if self._answers.get((_READ_JOB, each))}
 
     def reads(self, record: Record) -> bool:
         """Return whether the visitor may see *record*."""
@@ -102,14 +111,27 @@ class Rights:
         return self._allows("/v1/acl/tokens")
 
     def _allows(self, path: str, namespace: str = "default") -> bool:
-        if not self.problem and (path, namespace) not in self._answers:
-            try:
-                self.nomad.ask(
-                    lambda api: api.get(path, {"namespace": namespace, "per_page": 1}, stale=True, decode=len)
-                )
-            except ApiFailure as error:
-                self._answers[path, namespace] = "ACL support disabled" in str(error)
-                self.problem = "" if is_refusal(error) or self._answers[path, namespace] else _UNVERIFIED
-            else:
-                self._answers[path, namespace] = True
+        if (path, namespace) not in self._answers:
+            self._verify(path, (namespace,))
         return self._answers.get((path, namespace), False)
+
+    def _verify(self, path: str, namespaces: Collection[str]) -> None:
+        """Ask Nomad about all *namespaces* on one connection."""
+
+        def ask(api: NomadApi) -> None:
+            for namespace in (each for each in namespaces if (path, each) not in self._answers):
+                try:
+                    api.get(path, {"namespace": namespace, "per_page": 1}, stale=True, decode=len)
+                except ApiError as error:
+                    has_no_acls = "ACL support disabled" in str(error)
+                    if not has_no_acls and not is_refusal(error):
+                        raise
+                    self._answers[path, namespace] = has_no_acls
+                else:
+                    self._answers[path, namespace] = True
+
+        try:
+            if not self.problem:
+                self.nomad.ask(ask)
+        except ApiFailure:
+            self.problem = _UNVERIFIED

@@ -1,0 +1,171 @@
+"""What one visitor sees of the list of jobs, and of one job."""
+
+import math
+from collections.abc import Callable, Mapping, Sequence
+from functools import cached_property
+from typing import NamedTuple, TypeVar
+from urllib.parse import quote, urlencode
+
+from compose.inspection.why.changes import changes_of
+from compose.serve.chronicle import Incident
+from compose.serve.web.month import Month, Months
+from compose.serve.web.views import RegionView
+from telemetry.history.availability import JobAvailability, JobRuns, Outage, State
+from telemetry.history.keeper import Keeper
+from telemetry.history.store import StoreError
+from telemetry.judging.alerts import BY_NAME, JOB_DOWN
+from telemetry.judging.records import Subject
+from telemetry.nomad.job_bodies import NANOSECONDS
+
+PAGE_JOBS = 50
+CHANGES_MAX = 4
+
+_OFF = "Outrider keeps no availability, outages or runs, because serve.history.enabled is off in outrider.yaml."
+_UNREADABLE = (
+    "The history cannot be read, so availability, outages and runs are unknown. The log of `outrider serve` has the"
+    " reason."
+)
+_RANKS = {state: place for place, state in enumerate(State)}
+_WARNED = _RANKS[State.UNKNOWN] - 0.5
+
+T = TypeVar("T")
+
+
+class Entry(NamedTuple):
+    """A job in a list. *alert* is the phrase of an open warning about it."""
+
+    view: RegionView
+    month: Month
+    job: JobAvailability
+    alert: str
+
+    @property
+    def tone(self) -> str:
+        """The style of its card."""
+        if self.job.state is State.DOWN:
+            return "critical"
+        if self.alert or self.job.state in {State.FAILED, State.MISSED}:
+            return "warning"
+        return "resolved" if self.job.state in {State.UP, State.OK} else "expired"
+
+
+class Version(NamedTuple):
+    """A version of a job, and how it differs from the one before."""
+
+    number: int
+    submitted: float
+    is_stable: bool
+    changes: list[str]
+
+
+class Past:
+    """Reads the history of a region for one page, and collects in *problems* what the page must say about it."""
+
+    def __init__(self, view: RegionView, months: Months) -> None:
+        self.view, self._months = view, months
+        self.problems = dict.fromkeys(each.text for each in view.watched.history.troubles())
+
+    def read(self, question: Callable[[Keeper], T]) -> T | None:
+        """Return the answer to *question*, or None if the history is off or unreadable."""
+        if not self.view.plan.history.enabled:
+            self.problems[_OFF] = None
+            return None
+        try:
+            return question(self.view.watched.history)
+        except StoreError:
+            self.problems[_UNREADABLE] = None
+            return None
+
+    def entries(self, only: Subject = ()) -> list[Entry]:
+        """Return the jobs that the visitor may read."""
+        view, month = self.view, self.read(self._months.of)
+        if month is None:
+            return []
+        jobs = [each for each in month.jobs if (each.namespace, each.job) == only] if only else month.jobs
+        readable, ledger = view.rights.readable({each.namespace for each in jobs}), view.board.ledger
+        warnings = (each for each in BY_NAME.values() if each.phrase and each is not JOB_DOWN)
+        alerts = {subject[:2]: each.phrase for each in warnings for subject in ledger.notified(each)}
+        return [
+            Entry(view, month, each, alerts.get((each.namespace, each.job), ""))
+            for each in jobs
+            if each.namespace in readable
+        ]
+
+
+class JobList:
+    """One page of the jobs of all regions that match the search, the worst first."""
+
+    def __init__(self, views: Sequence[RegionView], months: Months, query: Mapping[str, str]) -> None:
+        self._query = query
+        self.pasts = [Past(view, months) for view in views]
+        found = [each for past in self.pasts for each in past.entries()]
+        for word in set(query.get("q", "").casefold().split()):
+            found = [each for each in found if word in _text(each)]
+        self.count, self.pages = len(found), max(1, math.ceil(len(found) / PAGE_JOBS))
+        asked = query.get("page", "")
+        self.number = max(1, int(min(float(asked), self.pages))) if asked.isdecimal() else 1
+        self.entries = sorted(found, key=_rank)[(self.number - 1) * PAGE_JOBS :][:PAGE_JOBS]
+
+    def link(self, number: int) -> str:
+        """Return the relative URL of another page of the same search."""
+        return f"jobs?{urlencode({**self._query, 'page': number})}"
+
+
+class JobView:
+    """The page of one job that the visitor may read."""
+
+    def __init__(self, view: RegionView, months: Months, job: Subject) -> None:
+        self._view, self.job = view, job
+        self.past = Past(view, months)
+        self.entry = next(iter(self.past.entries(job)), None)
+        self.why, self._evidence = view.why(job)
+        self.runs: JobRuns | None = self.past.read(lambda keeper: keeper.runs(*job))
+        found = self.past.read(lambda keeper: keeper.outages(job[0], job[1], months.of(keeper).since, keeper.now()))
+        self.outages = None if found is None else [(each, self._incident_of(each)) for each in found]
+
+    @cached_property
+    def incidents(self) -> list[Incident]:
+        """The incidents that the job was in, each with only the job's records. The newest is first."""
+        own = ([record for record in each.records if record.job == self.job] for each in self._view.incidents)
+        return [Incident(records) for records in own if records]
+
+    def _incident_of(self, outage: Outage) -> Incident | None:
+        """Return the incident that paged for *outage*. A short outage has none."""
+        pages = (each for each in self.incidents if any(record.alert == JOB_DOWN.name for record in each.records))
+        return next(
+            (
+                each
+                for each in pages
+                if each.first.opened_at <= (outage.end or math.inf) and outage.start < (each.ended_at or math.inf)
+            ),
+            None,
+        )
+
+    @property
+    def versions(self) -> list[Version] | None:
+        """The versions that Nomad has, the newest first; None if they could not be read."""
+        if self._evidence is None:
+            return None
+        found, diffs = [], iter(self._evidence.diffs)
+        for job in self._evidence.versions:
+            changes = [str(each) for each in changes_of(next(diffs, {}))]
+            more = [f"and {len(changes) - CHANGES_MAX} more"] if len(changes) > CHANGES_MAX else []
+            found.append(Version(job.Version, job.SubmitTime / NANOSECONDS, job.Stable, changes[:CHANGES_MAX] + more))
+        return found
+
+    @property
+    def in_nomad(self) -> str:
+        """The address of the job in Nomad's UI, on a server that answers."""
+        name = f"{quote(self.job[1], safe='')}@{quote(self.job[0], safe='')}"
+        return f"{self._view.rights.nomad.api.address}/ui/jobs/{name}"
+
+
+def _text(entry: Entry) -> str:
+    job = entry.job
+    return f"{job.namespace}/{job.job} {job.team} {job.type} {job.state.value} {entry.alert}".casefold()
+
+
+def _rank(entry: Entry) -> tuple[float, float]:
+    """The sort is stable, so equal jobs stay in the order of their names."""
+    rank, share = _RANKS[entry.job.state], entry.job.availability
+    return min(rank, _WARNED) if entry.alert else rank, 1.0 if share is None else share
