@@ -4,6 +4,7 @@ import threading
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from http import HTTPStatus
+from typing import Any
 from urllib.parse import quote
 
 import msgspec
@@ -154,8 +155,13 @@ def _reads_logs(api: NomadApi, namespace: str) -> bool:
     """
     if token_type(api) == "management" or _has_no_acls(api):
         return True
-    params: dict[str, str | int] = {"namespace": namespace, "per_page": 50, "filter": 'ClientStatus == "running"'}
-    allocations = api.get("/v1/allocations", params, stale=True).value or []
+
+    def having(status: str) -> list[Any]:
+        params: dict[str, str | int] = {"namespace": namespace, "per_page": 50, "filter": f'ClientStatus == "{status}"'}
+        return api.get("/v1/allocations", params, stale=True).value or []
+
+    # In an outage, nothing may run. An allocation is pending between the restarts of its task.
+    allocations = having("running") or having("pending") or having("failed")
     tasks = [(each["ID"], task) for each in allocations for task in list(each.get("TaskStates") or ())[:1]]
     for allocation, task in tasks[:_PROBES_MAX]:
         try:
