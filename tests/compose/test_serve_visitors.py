@@ -38,6 +38,7 @@ def test_the_login_of_the_monitoring_job_also_guards_the_pages(running, tmp_path
 
     assert "Basic" in page.headers["WWW-Authenticate"]
     assert [401, 401] == [each.status_code for each in (running.get("/incident"), requests.post(page.url))]
+    assert [401, 401] == [running.get(each).status_code for each in ("/jobs", "/job")]
     assert requests.get(page.url, auth=("outrider", "right")).ok
 
 

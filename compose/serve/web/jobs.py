@@ -40,11 +40,16 @@ class Entry(NamedTuple):
     alert: str
 
     @property
+    def has_bad_run(self) -> bool:
+        """Whether its last run failed or was missed."""
+        return self.job.state in {State.FAILED, State.MISSED}
+
+    @property
     def tone(self) -> str:
         """The style of its card."""
         if self.job.state is State.DOWN:
             return "critical"
-        if self.alert or self.job.state in {State.FAILED, State.MISSED}:
+        if self.alert or self.has_bad_run:
             return "warning"
         return "resolved" if self.job.state in {State.UP, State.OK} else "expired"
 
@@ -148,7 +153,7 @@ class JobView:
             return None
         found, diffs = [], iter(self._evidence.diffs)
         for job in self._evidence.versions:
-            changes = [str(each) for each in changes_of(next(diffs, {}))]
+            changes = list(map(str, changes_of(diff))) if (diff := next(diffs, None)) else []
             more = [f"and {len(changes) - CHANGES_MAX} more"] if len(changes) > CHANGES_MAX else []
             found.append(Version(job.Version, job.SubmitTime / NANOSECONDS, job.Stable, changes[:CHANGES_MAX] + more))
         return found

@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from alert_rules.alerts import BY_NAME as SPECS
 from compose.serve.chronicle import BEFORE_SECONDS, Incident
-from telemetry.judging.alerts import BY_NAME
+from telemetry.judging.alerts import BY_NAME, ZONE_DOWN
 from telemetry.judging.incidents import CAUSE_SECONDS
 from telemetry.judging.records import Record
 
@@ -86,7 +86,7 @@ def _belongs(record: Record, cause: Record) -> bool:
     if record.shared and cause.shared and _cause_of(record) == cause.shared.key:
         return abs(record.shared.since - cause.shared.since) <= CAUSE_SECONDS
     if not record.job:
-        return not (record.zone and cause.zone) or record.zone == cause.zone
+        return cause.alert != ZONE_DOWN.name or record.zone in {"", *cause.subject}
     # A warning that is much older than the other alert is about another fault.
     is_during_page = BY_NAME[cause.alert].is_critical and cause.opened_at <= record.opened_at
     return is_during_page or abs(cause.opened_at - record.opened_at) <= BEFORE_SECONDS

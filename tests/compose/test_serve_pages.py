@@ -1,0 +1,316 @@
+"""The web pages of `outrider serve`, with a faked Nomad that has ACLs. No reader runs, so each test sets the state."""
+
+import json
+import re
+import time
+from html import unescape
+from urllib.parse import urlsplit
+
+import pytest
+from msgspec.structs import replace
+
+from compose.serve.plan import Options, read_plan
+from compose.serve.service import Service
+from compose.serve.snapshots import Snapshot
+from compose.serve.web import jobs, month
+from compose.serve.web.site import Request, Site
+from telemetry.apis.nomad_api import ApiSettings
+from telemetry.exporting.exporter import RegionExporter
+from telemetry.history.availability import JobAvailability, JobRuns, Outage, Outcome, Run, State, Times
+from telemetry.judging.records import Record, Shared
+from telemetry.scrape.endpoint import query_of
+from telemetry.shared.clock import SystemClock
+from tests.harness.waiting import wait_until
+from tests.telemetry.exporting.fake_nomad import FakeNomad
+from tests.why.bodies import recorded, show
+
+NOW, DAY = float(int(time.time())), 86_400.0
+ODD = "a\"b'/<script>{{7*7}}&c"
+LINK = "incident?alert=NomadJobDown&namespace=default&exported_job=bad"
+DENIED = 403, {}, b"Permission denied"
+
+
+class AclNomad(FakeNomad):
+    """The token "root" may do anything, and "serve" may read anything. Any other may read the jobs of one namespace."""
+
+    def answer(self, path, query):
+        token, namespace = self.requests[-1][1].get("X-Nomad-Token", ""), query.get("namespace", [""])[0]
+        if path == "/v1/acl/token/self" and token:
+            kind = "management" if token == "root" else "client"
+            return 200, {}, json.dumps({"AccessorID": "a", "Type": kind}).encode()
+        is_own = token == namespace != "" and path.startswith(("/v1/job", "/v1/allocations"))
+        if token not in {"root", "serve"} and not is_own:
+            return DENIED
+        if path == "/v1/allocations":
+            return 200, {}, b'[{"ID": "1", "TaskStates": {"t": {}}}]'
+        if path.startswith("/v1/client/fs/logs/"):
+            return 200, {}, b"the password is hunter2\n"
+        is_probe = path == "/v1/acl/tokens" or (path.endswith("/allocations") and path not in self.answers)
+        return (200, {}, b"[]") if is_probe else super().answer(path, query)
+
+
+class Pages:
+    def __init__(self, folder, nomad, history):
+        file = folder / "o.yaml"
+        file.write_text(
+            f'cluster: c\nservers: [{{name: s1, address: "{nomad.target.address}"}}]\nserve: {{history: {history}}}'
+        )
+        self.service = Service(read_plan(Options(file=file, api=ApiSettings(token="serve"))), folder, SystemClock())
+        self.watched, self.site = self.service.regions["c", "global"], Site()
+
+    def store(self, *records, snapshots=(), submitted=None):
+        """Store ended records. The ledger gets the open ones, and no snapshot is taken of them."""
+        self.watched._witness.stop()
+        self.watched.exporter.board.ledger.learn([each for each in records if not each.ended_at], NOW)
+        self.watched.chronicle.take(records, submitted or {}, NOW, snapshots, keeps_logs=True)
+
+    def answer(self, link, visitor="root"):
+        form = {"cluster": "c", "token": visitor}
+        cookie = self.site.answer(self.service, Request("/", {}, "", NOW, is_secure=True, form=form)).headers
+        parts = urlsplit(unescape(link))
+        request = Request(f"/{parts.path}", query_of(parts.query), cookie["Set-Cookie"], NOW, is_secure=True)
+        return self.site.answer(self.service, request)
+
+    def get(self, link, visitor="root"):
+        return self.answer(link, visitor).body
+
+    def has(self, *found, outages=(), runs=None):
+        keeper = self.watched.history
+        keeper.availability = lambda *_, **__: list(found)
+        keeper.outages, keeper.runs = lambda *_: list(outages), lambda *_: runs or JobRuns()
+
+
+@pytest.fixture
+def nomad():
+    fake = AclNomad("s1", leads=True)
+    show(fake, "bad")
+    yield fake
+    fake.close()
+
+
+@pytest.fixture
+def serve(tmp_path, nomad, monkeypatch):
+    monkeypatch.setattr(RegionExporter, "watch", lambda *_: None)
+    monkeypatch.setattr("compose.serve.witness.PAUSE_SECONDS", 0.02)
+    monkeypatch.setattr(month, "FRESH_SECONDS", -1.0)
+    started = []
+
+    def start(history="{}"):
+        started.append(Pages(tmp_path, nomad, history))
+        return started[-1]
+
+    yield start
+    for each in started:
+        each.service.stop()
+
+
+def down(job="bad", ago=100.0, lasted=0.0, namespace="default", shared=None, **more):
+    more = {"about": shared.title if shared else f"Job {namespace}/{job} is down.", "shared": shared} | more
+    ended_at, incident = lasted and NOW - ago + lasted, shared.incident if shared else ""
+    return Record("NomadJobDown", (namespace, job, "g"), NOW - ago, 1, incident, ended_at=ended_at, **more)
+
+
+def entry(job, state=State.UP, share=1.0, namespace="default", days=(), **more):
+    slices = (*days, *(Times(DAY),) * (30 - len(days)))
+    fields = {"team": "", "type": "service", "up_seconds": DAY, "down_seconds": 0.0, "unknown_seconds": 0.0} | more
+    return JobAvailability(
+        namespace=namespace, job=job, state=state, off_seconds=0.0, availability=share, slices=slices, **fields
+    )
+
+
+def section(page, name):
+    return unescape(re.search(rf'(?s)<section id="{name}">.*?</section>', page)[0])
+
+
+def names(page):
+    return [unescape(each) for each in re.findall(r'<a class="card[^>]*><b>([^<]*)', page)]
+
+
+def witnessed(pages, record):
+    pages.watched.exporter.board.ledger.learn([record], NOW)
+    wait_until(lambda: pages.service.tend() or pages.watched.chronicle.snapshots, 30, "the evidence is stored")
+
+
+@pytest.mark.parametrize("keeps_logs", [True, False])
+def test_an_incident_keeps_its_evidence_when_the_job_changes(serve, nomad, tmp_path, keeps_logs):
+    """Logs are read only if they may be stored, and shown only to a token that may read them."""
+    pages = serve(f"{{logs: {keeps_logs}}}")
+    [failed] = [each["ID"][:8] for each in recorded()["bad"]["allocations"] if each["ClientStatus"] == "failed"]
+    witnessed(pages, down())
+    show(nomad, "room", "bad")
+
+    page = pages.get(LINK)
+
+    for words in ("exited with code 3", "Terminated", f"{failed} failed", "Version 1 was submitted", "job revert"):
+        assert (True, False) == (words in section(page, "evidence"), words in section(page, "now")), words
+    assert "No client has room" in section(page, "now")
+    assert keeps_logs == ("hunter2" in page) == ("hunter2" in (tmp_path / "incidents@c@global.json").read_text())
+    assert keeps_logs == any("/logs/" in each for each in nomad.asked_with("serve"))
+    without_logs = section(pages.get(LINK, "default"), "evidence")
+    assert (True, False, keeps_logs) == tuple(each in without_logs for each in (failed, "hunter2", "read-logs"))
+    assert not any("exited" in pages.get(LINK, each) for each in ("other", ""))
+
+
+def test_evidence_has_nothing_from_outside_the_namespace(serve, nomad):
+    """`why` would suggest jobs of a similar name in any namespace."""
+    pages = serve()
+
+    witnessed(pages, down("purged"))
+
+    assert {"default"} == {query_of(urlsplit(each).query).get("namespace") for each in nomad.seen if "/job" in each}
+    assert "Outrider could not read the job" in pages.get(LINK.replace("bad", "purged"))
+
+
+def test_a_refused_token_of_serve_is_named_in_place_of_the_evidence(serve, nomad):
+    nomad.answers["/v1/job/bad/versions"] = DENIED
+    pages = serve()
+
+    witnessed(pages, down())
+
+    assert "Nomad refused the token of `outrider serve`" in section(pages.get(LINK), "evidence")
+
+
+def test_an_old_link_opens_its_own_outage(serve):
+    """All three outages have the same incident number. A link without a time offers the earlier ones."""
+    pages = serve()
+    records = [
+        down(ago=9 * DAY, lasted=60, cause="first"),
+        down(ago=200, lasted=60, cause="second"),
+        down(cause="third"),
+    ]
+    pages.store(*records)
+
+    def cause(more):
+        return re.findall(r'id="cause">(\w+)', pages.get(LINK + more))
+
+    for each in records:
+        assert [each.cause] == cause(f"&fired={each.opened_at + 8:.0f}") == cause(f"&at={each.opened_at:.0f}")
+    assert ["third"] == cause("") == cause("&fired=soon")
+    assert [] == cause(f"&fired={NOW - 5 * DAY:.0f}")
+    assert f"at={records[0].opened_at:.0f}" in pages.get(LINK)
+
+
+def test_an_incident_begins_with_its_culprit_and_lists_only_its_own_changes(serve):
+    pages, shared = (
+        serve(),
+        Shared("1f", "Job db is down, and 1 job", "JOB data/db", NOW - 130, NOW - 100, is_page=True),
+    )
+    records = down(shared=shared, cause="It needs data/db."), down("db", 99, 0, "data", shared, cause="Disk error.")
+    submitted = dict.fromkeys((("data", "db"), ("default", "bad"), ("default", "unrelated")), NOW - 200)
+    snapshots = [Snapshot(each.job, (each.opened_at,), NOW, f"State of {each.job[1]}") for each in records]
+    pages.store(*records, snapshots=snapshots, submitted=submitted)
+
+    page, partly = (pages.get(f"{LINK}&incident=1f", each) for each in ("root", "default"))
+
+    assert re.search(r"(?s)Disk error.*>data/db<.*>default/bad<.*Runbook<.*Next command.*State of db", page)
+    assert {"data/db", "default/bad"} == set(re.findall(r"Job (\S+) was submitted", page))
+    assert (True, None) == ("State of bad" in partly, re.search(r"\bdb\b|Disk error", partly))
+
+
+def test_the_first_page_begins_with_what_is_open(serve):
+    pages, warning = serve(), {"alert": "NomadJobCrashLooping", "about": "Job x keeps failing."}
+    pages.store(down("old", 900, 60), down(), replace(down(), **warning), replace(down("x", 10), **warning))
+
+    page = pages.get("")
+
+    assert ["Job default/bad is down", "Job x keeps failing", "Job default/old is down"] == names(page)
+    assert page.index("2 alerts") < page.index("Leader")
+    assert "Other alerts of this outage" in pages.get(LINK)
+    assert "No incident" not in pages.get("", "")
+
+
+def test_jobs_are_listed_worst_first_and_paged_and_searched(serve, monkeypatch):
+    monkeypatch.setattr(jobs, "PAGE_JOBS", 4)
+    pages = serve()
+    pages.store(replace(down("warned"), alert="NomadJobCrashLooping"))
+    pages.has(
+        entry("calm", team="Shop"),
+        entry("gone", State.GONE),
+        entry("shaky", share=0.99999),
+        entry("unseen", State.UNKNOWN, None),
+        entry("warned"),
+        entry("web", State.DOWN, namespace="prod", team="shop"),
+    )
+
+    assert ["prod/web", "default/warned", "default/unseen", "default/shaky"] == names(pages.get("jobs?page=x"))
+    assert (
+        ["default/calm", "default/gone"]
+        == names(pages.get("jobs?page=2"))
+        == names(pages.get("jobs?page=" + "9" * 5_000))
+    )
+    assert ["prod/web", "default/calm"] == names(pages.get("jobs?q=SHOP"))
+    assert ["prod/web"] == names(pages.get("jobs?q=shop+down")) == names(pages.get("jobs", "prod"))
+    assert "1 job, worst first" in pages.get("jobs", "prod")
+    assert all(each in pages.get("jobs?q=default") for each in ("99.99 %", 'href="jobs?q=default&amp;page=2"'))
+    assert ([], True) == (names(pages.get("jobs", "")), "Sign in" in pages.get("jobs", ""))
+
+
+def test_a_day_that_was_not_seen_is_not_drawn_as_up(serve):
+    pages = serve()
+    pages.has(entry("web", days=(Times(0, 0, DAY), Times(9, 0, 900), Times(DAY, 0.2), Times(), Times(DAY, 0, 20))))
+
+    days = re.findall(r'<i class="(\w+)" title="[\d-]+: ([^"]*)', pages.get("jobs"))
+
+    assert ["unknown", "partly", "down", "off", *["up"] * 26] == [style for style, _ in days]
+    assert ("unknown 1d 0h", "up 1d 0h, down 1s") == (days[0][1], days[2][1])
+
+
+def test_the_page_of_a_job_links_each_outage_to_its_incident(serve, nomad):
+    pages = serve()
+    pages.store(down(ago=900, lasted=90, cause="first"), down(cause="second"))
+    outages = Outage(NOW - 130, None, 130), Outage(NOW - 500, NOW - 495, 5), Outage(NOW - 930, NOW - 840, 90)
+    pages.has(entry("bad", State.DOWN), outages=outages)
+
+    page = pages.get("job?namespace=default&job=bad", "default")
+
+    links = re.findall(r'href="([^"]*)">Incident', page)
+    assert ["second", "first"] == [re.search(r'id="cause">(\w+)', pages.get(each))[1] for each in links]
+    for words in ("Down for 5s", "No incident", "Version 1, current", "sleep 300", f"{nomad.url}/ui/jobs/bad@default"):
+        assert words in page
+    assert "Version" not in pages.get("job?namespace=default&job=bad", "other")
+    assert 404 == pages.answer("job?namespace=default").status
+
+
+def test_the_page_of_a_periodic_job_has_its_runs(serve):
+    pages = serve()
+    runs = Run(NOW - 60, NOW - 55, Outcome.FAILED, "exit code 7"), Run(NOW - 120, None, Outcome.MISSED)
+    pages.has(entry("backup", State.FAILED, None, type="periodic"), runs=JobRuns(runs, NOW - 170, NOW + 30))
+
+    page = pages.get("job?namespace=default&job=backup")
+
+    assert re.search(
+        r"(?s)Last success.*2m 50s ago.*Next launch.*in 30s.*Failed</b> after 5s.*exit code 7.*Missed", page
+    )
+
+
+@pytest.mark.parametrize(
+    ("history", "words"), [("{enabled: false}", "serve.history.enabled"), ("{}", "cannot be read")]
+)
+def test_a_history_that_is_off_or_unreadable_is_not_an_empty_one(serve, tmp_path, history, words):
+    (tmp_path / "history@c@global.sqlite").mkdir()
+    pages = serve(history)
+
+    for page in (pages.get("jobs"), pages.get("job?namespace=default&job=bad")):
+        assert (True, None) == (words in page, re.search("knows of no job|has seen no|has not seen", page))
+
+
+def test_rights_that_cannot_be_verified_hide_the_jobs_and_say_so(serve, nomad):
+    pages = serve()
+    pages.has(entry("web"))
+    nomad.answers["/v1/job/-/allocations"] = 500, b"broken"
+
+    page = pages.get("jobs", "default")
+
+    assert ([], True, False) == (names(page), "can verify your rights" in page, "knows of no job" in page)
+
+
+def test_odd_names_stay_text_and_their_links_work(serve):
+    pages, record = serve(), down(ODD, cause=ODD)
+    pages.store(record, snapshots=[Snapshot(record.job, (record.opened_at,), NOW, ODD, ODD, events=(ODD,))])
+    pages.has(entry(ODD, team=ODD), outages=[Outage(NOW - 130, None, 130)])
+
+    for start in ("", "jobs?q=<script>"):
+        [link] = re.findall(r'<a class="card[^>]*href="([^"]*)', pages.get(start))
+        for page in (pages.get(start), pages.get(link)):
+            assert (True, False) == (ODD in unescape(page), "<script" in page)
+        assert re.search('id="cause"|>Incident<', pages.get(link))

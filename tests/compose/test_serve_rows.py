@@ -1,0 +1,65 @@
+"""One outage is one row of the page `/`."""
+
+import pytest
+
+from compose.serve.chronicle import Chronicle
+from compose.serve.web.rows import rows_of
+from telemetry.judging.records import Record, Shared
+
+DOWN, LOOP = "NomadJobDown", "NomadJobCrashLooping"
+
+
+def job(alert, start, end=0, name="web", group="a", shared=None):
+    return Record(alert, ("ns", name, group), start, 1, shared.incident if shared else "", ended_at=end, shared=shared)
+
+
+def agent(alert, start, end=0, *subject, **more):
+    return Record(alert, subject, start, 1, ended_at=end, **more)
+
+
+def incident(number, key, since=90.0):
+    return Shared(number, "title", key, since, 100.0, is_page=True)
+
+
+LOST, WARNED, LATER = incident("1", "CLIENTS "), incident("2", "CLIENTS "), incident("3", "CLIENTS ", 900.0)
+CASES = {
+    "groups and a warning": ([job(LOOP, 90), job(DOWN, 100), job(DOWN, 101, group="b")], [(DOWN, 3)]),
+    "a warning late in the outage": ([job(DOWN, 100), job(LOOP, 9_000)], [(DOWN, 2)]),
+    "an old warning": ([job("NomadJobAtMaximum", 1), job(DOWN, 9_000)], [(DOWN, 1), ("NomadJobAtMaximum", 1)]),
+    "a warning that is still open": ([job(DOWN, 100, 200), job(LOOP, 110)], [(LOOP, 1), (DOWN, 1)]),
+    "a warning that ended later": ([job(DOWN, 100, 200), job(LOOP, 110, 800)], [(DOWN, 2)]),
+    "two outages": ([job(DOWN, 100, 200), job(LOOP, 110, 800), job(DOWN, 500, 600)], [(DOWN, 1), (DOWN, 2)]),
+    "another job": ([job(DOWN, 100), job(LOOP, 110, name="db")], [(LOOP, 1), (DOWN, 1)]),
+    "a warning of a job in a shared incident": (
+        [job(DOWN, 100, shared=LOST), job(DOWN, 100, name="db", shared=LOST), job(LOOP, 90, name="db")],
+        [(DOWN, 3)],
+    ),
+    "a page and warnings with one cause": (
+        [job(LOOP, 95, name="db", shared=WARNED), job(DOWN, 100, shared=LOST), job(DOWN, 900, name="x", shared=LATER)],
+        [(DOWN, 1), (DOWN, 2)],
+    ),
+    "a lost quorum": (
+        [
+            agent("NomadQuorumAtRisk", 50),
+            agent("NomadServerDown", 60, 0, "s1"),
+            agent("NomadQuorumLost", 100),
+            agent("NomadServerDown", 230, 0, "s2"),
+        ],
+        [("NomadQuorumLost", 4)],
+    ),
+    "a server that stays down": (
+        [agent("NomadQuorumAtRisk", 50), agent("NomadServerDown", 60, 0, "s1"), agent("NomadQuorumLost", 100, 200)],
+        [("NomadQuorumLost", 1), ("NomadQuorumAtRisk", 2)],
+    ),
+    "a client in another zone": (
+        [agent("NomadZoneDown", 50, 0, "a"), *(agent("NomadClientDown", 60, 0, each, zone=each) for each in "ab")],
+        [("NomadClientDown", 1), ("NomadZoneDown", 2)],
+    ),
+}
+
+
+@pytest.mark.parametrize(("records", "expected"), CASES.values(), ids=CASES)
+def test_each_outage_has_one_row_with_all_its_alerts(tmp_path, records, expected):
+    rows = rows_of(Chronicle(tmp_path / "f").incidents(records))
+
+    assert expected == [(row.main.first.alert, len(row.whole.records)) for row in rows]
