@@ -118,8 +118,10 @@ class LargeNomad(FakeNomad):
                 return 200, {}, json.dumps([{"AllocID": _id(first + at)} for at in range(ALLOCATIONS_EACH)]).encode()
             case ["job", job, "versions"]:
                 return 200, {}, json.dumps({"Versions": [self.jobs[unquote(job)]]}).encode()
-            case ["job", _, "evaluations"]:
+            case ["job", _, "evaluations"] | ["job", "-", "allocations"]:
                 return 200, {}, b"[]"
+            case ["acl", *_]:
+                return 400, {}, b"ACL support disabled"
             case _:
                 return super().answer(path, query)
 

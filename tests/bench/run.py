@@ -31,6 +31,7 @@ BENCHES = {
     "clients": "tests.bench.clients_bench",
     "jobs": "tests.bench.jobs_bench",
     "why": "tests.bench.why_bench",
+    "pages": "tests.bench.pages_bench",
 }
 TIMEOUT_SECONDS = 3_600
 SILENT_SECONDS_MAX = 30
