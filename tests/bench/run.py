@@ -32,6 +32,7 @@ BENCHES = {
     "jobs": "tests.bench.jobs_bench",
     "why": "tests.bench.why_bench",
     "pages": "tests.bench.pages_bench",
+    "report": "tests.bench.report_bench",
 }
 TIMEOUT_SECONDS = 3_600
 SILENT_SECONDS_MAX = 30
