@@ -20,6 +20,7 @@ nav:
   - On call:
       - When you are paged: on-call/paged.md
       - Incidents: on-call/incidents.md
+      - The web pages: on-call/web.md
       - The quorum: on-call/quorum.md
       - When an alert ends: on-call/ends.md
       - Find the cause: on-call/why.md

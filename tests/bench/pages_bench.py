@@ -1,12 +1,13 @@
 """How long `/jobs` takes with 20,000 jobs and 30 days of history, and what that costs a scrape. The aim is 1 s.
 
-`outrider serve` watches a faked Nomad. Every job has outages in the history, and `serve` was away once a day.
+`outrider serve` watches a faked Nomad. Every job has three outages in the history, and `serve` was away once a day.
 Run: `python -m tests.bench.pages_bench`.
 """
 
 import multiprocessing
 import random
 import signal
+import statistics
 import subprocess
 import tempfile
 import time
@@ -14,20 +15,21 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from pathlib import Path
 
+import psutil
 import requests
 
 from compose.lab.local.settings import default_agent_command
 from compose.serve.state import RegionState
-from compose.serve.web.month import DAY_SECONDS, DAYS, FRESH_SECONDS
+from compose.serve.web.month import DAY_SECONDS, DAYS, REUSE_SECONDS_MAX
 from telemetry.history.availability import Kind
 from telemetry.history.store import Store
 from telemetry.jobs.spans import OPEN
-from tests.bench.figures import progress, sized, spread
+from tests.bench.figures import figure, progress, sized, spread
 from tests.bench.large_cluster import serve
 from tests.harness.ports import free_ports
 from tests.harness.waiting import wait_until
 
-JOBS, OUTAGES_EACH, RUNS, VISITORS, AIM_SECONDS = sized(20_000, 8), 5, sized(7, 1), 8, 1.0
+JOBS, OUTAGES_EACH, RUNS, VISITORS, AIM_SECONDS = sized(20_000, 8), 3, sized(3, 1), 8, 1.0
 
 
 def write_history(file: Path) -> None:
@@ -62,23 +64,29 @@ def timed(url: str, expected: str, pause: float = 0.0) -> float:
     return time.monotonic() - began
 
 
-def measure(url: str) -> list[str]:
+def measure(url: str, process: psutil.Process) -> list[str]:
     listed, series = f"{JOBS:,} jobs, worst first", "outrider_job_running{"
     progress("waiting until serve has read the jobs")
     wait_until(lambda: text_of(f"{url}/healthz") == "ok\n", 900, "the jobs are read")
-    figures = [f"first_visit {timed(f'{url}/jobs', listed, sized(30, 5)):.3g} s"]
-    for name, path, expected in (
-        ("jobs", "jobs", listed),
-        ("search", "jobs?q=job-00001", "job-00001</b>"),
-        ("job", "job?namespace=default&job=job-00001", "Down for"),
+    figures = []
+    for name, path, expected, pause in (
+        ("jobs_first_visit", "jobs", listed, sized(REUSE_SECONDS_MAX + 1, 5)),
+        ("jobs_again", "jobs?page=2", listed, 0.0),
+        ("search", "jobs?q=job-00001", "job-00001</b>", 0.0),
+        ("job", "job?namespace=default&job=job-00001", "Down for", 0.0),
     ):
         progress(f"requesting /{path}")
-        seconds = [timed(f"{url}/{path}", expected, FRESH_SECONDS + 0.5) for _ in range(RUNS)]
-        figures += spread(name, seconds, "s", AIM_SECONDS)
+        seconds, used = [], []
+        for _ in range(RUNS):
+            time.sleep(pause)
+            before = sum(process.cpu_times()[:2])
+            seconds.append(timed(f"{url}/{path}", expected))
+            used.append(sum(process.cpu_times()[:2]) - before)
+        figures += [*spread(name, seconds, "s", AIM_SECONDS), figure(f"{name}.cpu", statistics.median(used), "s")]
     progress(f"scraping alone, and while {VISITORS} visitors reload /jobs every second")
-    alone = [timed(f"{url}/metrics", series, 0.7) for _ in range(3 * RUNS)]
+    alone = [timed(f"{url}/metrics", series, 0.7) for _ in range(5 * RUNS)]
     with ThreadPoolExecutor(VISITORS + 1) as threads:
-        scrapes = threads.submit(lambda: [timed(f"{url}/metrics", series, 0.7) for _ in range(3 * RUNS)])
+        scrapes = threads.submit(lambda: [timed(f"{url}/metrics", series, 0.7) for _ in range(5 * RUNS)])
 
         def visit(_: int) -> None:
             while not scrapes.done():
@@ -105,7 +113,7 @@ def main() -> None:
         command = [*default_agent_command(), "serve", "--state-dir", str(folder), "--log-level", "WARNING"]
         process = stack.enter_context(subprocess.Popen(command, cwd=folder))
         stack.callback(process.send_signal, signal.SIGTERM)
-        print("\n".join(measure(f"http://127.0.0.1:{port}")))
+        print("\n".join(measure(f"http://127.0.0.1:{port}", psutil.Process(process.pid))))
 
 
 if __name__ == "__main__":

@@ -92,7 +92,7 @@ def nomad():
 def serve(tmp_path, nomad, monkeypatch):
     monkeypatch.setattr(RegionExporter, "watch", lambda *_: None)
     monkeypatch.setattr("compose.serve.witness.PAUSE_SECONDS", 0.02)
-    monkeypatch.setattr(month, "FRESH_SECONDS", -1.0)
+    monkeypatch.setattr(month, "REUSE", 0)
     started = []
 
     def start(history="{}"):
@@ -243,6 +243,18 @@ def test_jobs_are_listed_worst_first_and_paged_and_searched(serve, monkeypatch):
     assert "1 job, worst first" in pages.get("jobs", "prod")
     assert all(each in pages.get("jobs?q=default") for each in ("99.99 %", 'href="jobs?q=default&amp;page=2"'))
     assert ([], True) == (names(pages.get("jobs", "")), "Sign in" in pages.get("jobs", ""))
+
+
+def test_visitors_share_one_read_and_a_new_page_shows_at_once(serve, monkeypatch):
+    monkeypatch.setattr(month, "REUSE", 10**9)
+    pages = serve()
+    pages.has(entry("a"), entry("web"))
+    pages.get("jobs")
+    pages.has()
+
+    pages.store(down("web"))
+
+    assert ["default/web", "default/a"] == names(pages.get("jobs"))
 
 
 def test_a_day_that_was_not_seen_is_not_drawn_as_up(serve):

@@ -6,6 +6,8 @@ from functools import cached_property
 from typing import NamedTuple, TypeVar
 from urllib.parse import quote, urlencode
 
+from msgspec.structs import replace
+
 from compose.inspection.why.changes import changes_of
 from compose.serve.chronicle import Incident
 from compose.serve.web.month import Month, Months
@@ -90,10 +92,12 @@ class Past:
         readable, ledger = view.rights.readable({each.namespace for each in jobs}), view.board.ledger
         warnings = (each for each in BY_NAME.values() if each.phrase and each is not JOB_DOWN)
         alerts = {subject[:2]: each.phrase for each in warnings for subject in ledger.notified(each)}
+        # The history may be some seconds old, and a job that has just paged must not look healthy.
+        paged = {subject[:2] for subject in ledger.open(JOB_DOWN)}
+        keyed = (((each.namespace, each.job), each) for each in jobs if each.namespace in readable)
         return [
-            Entry(view, month, each, alerts.get((each.namespace, each.job), ""))
-            for each in jobs
-            if each.namespace in readable
+            Entry(view, month, replace(job, state=State.DOWN) if key in paged else job, alerts.get(key, ""))
+            for key, job in keyed
         ]
 
 

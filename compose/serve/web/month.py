@@ -9,11 +9,13 @@ from weakref import WeakKeyDictionary
 from compose.inspection.why.answer import span
 from telemetry.history.availability import JobAvailability, Times
 from telemetry.history.keeper import Keeper
+from telemetry.shared.clock import Clock
 
 DAYS = 30
 DAY_SECONDS = 86_400
-FRESH_SECONDS = 3.0
-"""The history is written this often, so a second read within that time would find little."""
+REUSE = 20
+REUSE_SECONDS_MAX = 30.0
+"""A read of t seconds is reused for 20t, so that visitors take little of the time of a process with many jobs."""
 GAP_SECONDS = 60.0
 """A day with less unknown time, such as a restart of `serve`, is drawn as up. Its text still has that time."""
 
@@ -34,19 +36,21 @@ class Month(NamedTuple):
 class Months:
     """Reads one history at a time and shares the result, so that many visitors cannot slow a scrape. Thread-safe."""
 
-    def __init__(self) -> None:
+    def __init__(self, clock: Clock) -> None:
+        self._clock = clock
         self._lock = threading.Lock()
         self._last: WeakKeyDictionary[Keeper, tuple[float, Month]] = WeakKeyDictionary()
 
     def of(self, keeper: Keeper) -> Month:
         """Return the last 30 days, today included. Raises StoreError."""
         with self._lock:
-            now, last = keeper.now(), self._last.get(keeper)
-            if last is None or abs(now - last[0]) > FRESH_SECONDS:
+            began, now, last = self._clock.monotonic(), keeper.now(), self._last.get(keeper)
+            if last is None or last[0] <= began:
                 until = (now // DAY_SECONDS + 1) * DAY_SECONDS
                 since = until - DAYS * DAY_SECONDS
                 month = Month(now, since, keeper.availability(since, until, slices=DAYS))
-                last = self._last[keeper] = keeper.now(), month
+                ended = self._clock.monotonic()
+                last = self._last[keeper] = ended + min(REUSE * (ended - began), REUSE_SECONDS_MAX), month
             return last[1]
 
 

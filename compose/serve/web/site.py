@@ -21,6 +21,7 @@ from compose.serve.web.views import RegionView
 from compose.serve.web.visitors import SESSION_SECONDS, Sessions
 from telemetry.apis.tokens import can_be_sent
 from telemetry.history.availability import FAILURES, SERVING_TYPES
+from telemetry.shared.clock import SystemClock
 
 HTML = "text/html; charset=utf-8"
 POLICY = "default-src 'none'; style-src 'self'; form-action 'self'; frame-ancestors 'none'"
@@ -69,7 +70,7 @@ class Site:
 
     def __init__(self) -> None:
         self._sessions = Sessions()
-        self._months = Months()
+        self._months = Months(SystemClock())
 
     def answer(self, service: Service, request: Request) -> Response:
         """Handle a request; thread-safe."""
