@@ -45,9 +45,13 @@ class Turns:
         self._explained = set(explained)
         self._seen_at: dict[Opening, float] = {}
         self._tried_at: dict[Opening, float] = {}
+        self._settled: list[Record] = []
+        """The last records of which none needed a turn. Comparing is much faster than looking through them."""
 
-    def next(self, records: Iterable[Record], now: float) -> tuple[Subject, tuple[float, ...]] | None:
+    def next(self, records: list[Record], now: float) -> tuple[Subject, tuple[float, ...]] | None:
         """Return a job, and when those of its open *records* opened that have no snapshot."""
+        if records == self._settled:
+            return None
         of_jobs = [(opening_of(each), each) for each in records if each.job]
         self._seen_at = {key: self._seen_at.get(key, now) for key, each in of_jobs if not each.ended_at}
         self._tried_at = {key: at for key, at in self._tried_at.items() if now - at < RETRY_SECONDS}
@@ -61,6 +65,7 @@ class Turns:
             if key not in self._explained and key not in self._tried_at
             if not each.shared or counts[each.incident] < EACH_INCIDENT_MAX or each.job == culprit_of(each)
         ]
+        self._settled = [] if due or self._tried_at else records
         if not due:
             return None
 
