@@ -8,6 +8,7 @@ from pathlib import Path
 
 from compose.serve.certificate import Certificate
 from compose.serve.chronicle import BEFORE_SECONDS, Chronicle
+from compose.serve.month import MonthReader
 from compose.serve.plan import Key, Plan, RegionPlan, discovery_of, token_from
 from compose.serve.state import RegionState
 from compose.serve.witness import Witness
@@ -70,6 +71,7 @@ class Watched:
     def __init__(self, plan: RegionPlan, state: RegionState, clock: Clock, version: str) -> None:
         self.exporter = RegionExporter(replace(plan.exporter, memory=state.memory()), clock, version)
         self.history = Keeper(Store(state.history_file), clock)
+        self.month = MonthReader(self.history, clock)
         self.chronicle = Chronicle(state.incidents_file)
         self._witness = Witness(self.exporter, self.history, self.chronicle.snapshots, clock)
         self._is_unsaved = False
@@ -165,6 +167,8 @@ class Service:
         self.certificate.follow(self.plan.settings.serve.tls if self.plan.settings.serve else None)
         for watched in self.regions.values():
             watched.keep_incidents()
+            if self.plan.history.enabled:
+                watched.month.renew()
 
     def renew_token(self) -> None:
         """Reload the token if its file has changed. Keep the old token while the file is unreadable."""

@@ -19,8 +19,8 @@ import psutil
 import requests
 
 from compose.lab.local.settings import default_agent_command
+from compose.serve.month import DAY_SECONDS, DAYS, REUSE_SECONDS_MAX
 from compose.serve.state import RegionState
-from compose.serve.web.month import DAY_SECONDS, DAYS, REUSE_SECONDS_MAX
 from telemetry.history.availability import Kind
 from telemetry.history.store import Store
 from telemetry.jobs.spans import OPEN
@@ -68,15 +68,17 @@ def measure(url: str, process: psutil.Process) -> list[str]:
     listed, series = f"{JOBS:,} jobs, worst first", "outrider_job_running{"
     progress("waiting until serve has read the jobs")
     wait_until(lambda: text_of(f"{url}/healthz") == "ok\n", 900, "the jobs are read")
-    figures = []
+    time.sleep(sized(20, 5))  # The history is written every few seconds.
+    figures = [figure("jobs_first_visit", timed(f"{url}/jobs", listed), "s", AIM_SECONDS)]
     for name, path, expected, pause in (
-        ("jobs_first_visit", "jobs", listed, sized(REUSE_SECONDS_MAX + 1, 5)),
+        ("jobs_after_a_pause", "jobs", listed, sized(REUSE_SECONDS_MAX + 10, 0)),
         ("jobs_again", "jobs?page=2", listed, 0.0),
         ("search", "jobs?q=job-00001", "job-00001</b>", 0.0),
         ("job", "job?namespace=default&job=job-00001", "Down for", 0.0),
     ):
         progress(f"requesting /{path}")
         seconds, used = [], []
+        time.sleep(sized(5, 0))
         for _ in range(RUNS):
             time.sleep(pause)
             before = sum(process.cpu_times()[:2])

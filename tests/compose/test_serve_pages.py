@@ -2,6 +2,7 @@
 
 import json
 import re
+import threading
 import time
 from html import unescape
 from urllib.parse import urlsplit
@@ -9,10 +10,11 @@ from urllib.parse import urlsplit
 import pytest
 from msgspec.structs import replace
 
+from compose.serve import month
 from compose.serve.plan import Options, read_plan
 from compose.serve.service import Service
 from compose.serve.snapshots import Snapshot
-from compose.serve.web import jobs, month
+from compose.serve.web import jobs
 from compose.serve.web.site import Request, Site
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.exporting.exporter import RegionExporter
@@ -93,6 +95,7 @@ def serve(tmp_path, nomad, monkeypatch):
     monkeypatch.setattr(RegionExporter, "watch", lambda *_: None)
     monkeypatch.setattr("compose.serve.witness.PAUSE_SECONDS", 0.02)
     monkeypatch.setattr(month, "REUSE", 0)
+    monkeypatch.setattr(month, "PATIENCE_SECONDS", 60.0)
     started = []
 
     def start(history="{}"):
@@ -255,6 +258,21 @@ def test_visitors_share_one_read_and_a_new_page_shows_at_once(serve, monkeypatch
     pages.store(down("web"))
 
     assert ["default/web", "default/a"] == names(pages.get("jobs"))
+
+
+def test_a_slow_read_delays_no_visitor_and_is_renewed_without_one(serve, monkeypatch):
+    monkeypatch.setattr(month, "PATIENCE_SECONDS", 0.0)
+    pages, began, may_end = serve(), threading.Event(), threading.Event()
+    pages.has(entry("old"))
+    pages.get("jobs")
+    pages.watched.history.availability = lambda *_, **__: (began.set(), may_end.wait(60)) and [entry("new")]
+    pages.watched.month._renew_at = 0.0
+
+    pages.service.tend()
+
+    assert (True, ["default/old"]) == (began.wait(60), names(pages.get("jobs")))
+    may_end.set()
+    wait_until(lambda: names(pages.get("jobs")) == ["default/new"], 30, "the new read is shown")
 
 
 def test_a_day_that_was_not_seen_is_not_drawn_as_up(serve):

@@ -1,7 +1,7 @@
 """What one visitor sees of the list of jobs, and of one job."""
 
 import math
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import cached_property
 from typing import NamedTuple, TypeVar
 from urllib.parse import quote, urlencode
@@ -10,9 +10,9 @@ from msgspec.structs import replace
 
 from compose.inspection.why.changes import changes_of
 from compose.serve.chronicle import Incident
-from compose.serve.web.month import Month, Months
+from compose.serve.month import RANKS, Month, rank_of
 from compose.serve.web.views import RegionView
-from telemetry.history.availability import JobAvailability, JobRuns, Outage, State
+from telemetry.history.availability import KEPT_SECONDS, JobAvailability, JobRuns, Outage, State
 from telemetry.history.keeper import Keeper
 from telemetry.history.store import StoreError
 from telemetry.judging.alerts import BY_NAME, JOB_DOWN
@@ -27,8 +27,7 @@ _UNREADABLE = (
     "The history cannot be read, so availability, outages and runs are unknown. The log of `outrider serve` has the"
     " reason."
 )
-_RANKS = {state: place for place, state in enumerate(State)}
-_WARNED = _RANKS[State.UNKNOWN] - 0.5
+_WARNED = RANKS[State.UNKNOWN] - 0.5
 
 T = TypeVar("T")
 
@@ -68,8 +67,8 @@ class Version(NamedTuple):
 class Past:
     """Reads the history of a region for one page, and collects in *problems* what the page must say about it."""
 
-    def __init__(self, view: RegionView, months: Months) -> None:
-        self.view, self._months = view, months
+    def __init__(self, view: RegionView) -> None:
+        self.view = view
         self.problems = dict.fromkeys(each.text for each in view.watched.history.troubles())
 
     def read(self, question: Callable[[Keeper], T]) -> T | None:
@@ -83,37 +82,46 @@ class Past:
             self.problems[_UNREADABLE] = None
             return None
 
-    def entries(self, only: Subject = ()) -> list[Entry]:
-        """Return the jobs that the visitor may read."""
-        view, month = self.view, self.read(self._months.of)
+    def entries(self, limit: int, words: Collection[str] = (), only: Subject = ()) -> tuple[int, list[Entry]]:
+        """Return how many jobs that the visitor may read match *words*, and at least the worst *limit* of them."""
+        view, month = self.view, self.read(lambda _: self.view.watched.month.get())
         if month is None:
-            return []
+            return 0, []
         jobs = [each for each in month.jobs if (each.namespace, each.job) == only] if only else month.jobs
         readable, ledger = view.rights.readable({each.namespace for each in jobs}), view.board.ledger
         warnings = (each for each in BY_NAME.values() if each.phrase and each is not JOB_DOWN)
         alerts = {subject[:2]: each.phrase for each in warnings for subject in ledger.notified(each)}
-        # The history may be some seconds old, and a job that has just paged must not look healthy.
         paged = {subject[:2] for subject in ledger.open(JOB_DOWN)}
-        keyed = (((each.namespace, each.job), each) for each in jobs if each.namespace in readable)
-        return [
-            Entry(view, month, replace(job, state=State.DOWN) if key in paged else job, alerts.get(key, ""))
-            for key, job in keyed
-        ]
+        count, found = 0, list[Entry]()
+        for stored in jobs:
+            if stored.namespace not in readable:
+                continue
+            key = stored.namespace, stored.job
+            # The month may be minutes old, and a job that has just paged must not look healthy.
+            job, alert = replace(stored, state=State.DOWN) if key in paged else stored, alerts.get(key, "")
+            if words and not _matches(job, alert, words):
+                continue
+            count += 1
+            # The month is sorted, so only an alert can move a later job to the front.
+            if count <= limit or alert or job is not stored:
+                found.append(Entry(view, month, job, alert))
+        return count, found
 
 
 class JobList:
     """One page of the jobs of all regions that match the search, the worst first."""
 
-    def __init__(self, views: Sequence[RegionView], months: Months, query: Mapping[str, str]) -> None:
+    def __init__(self, views: Sequence[RegionView], query: Mapping[str, str]) -> None:
         self._query = query
-        self.pasts = [Past(view, months) for view in views]
-        found = [each for past in self.pasts for each in past.entries()]
-        for word in set(query.get("q", "").casefold().split()):
-            found = [each for each in found if word in _text(each)]
-        self.count, self.pages = len(found), max(1, math.ceil(len(found) / PAGE_JOBS))
-        asked = query.get("page", "")
-        self.number = max(1, int(min(float(asked), self.pages))) if asked.isdecimal() else 1
-        self.entries = sorted(found, key=_rank)[(self.number - 1) * PAGE_JOBS :][:PAGE_JOBS]
+        self.pasts = [Past(view) for view in views]
+        words, page = set(query.get("q", "").casefold().split()), query.get("page", "")
+        asked = max(1, int(page[:9])) if page.isdecimal() else 1
+        found = [past.entries(asked * PAGE_JOBS, words) for past in self.pasts]
+        self.count = sum(count for count, _ in found)
+        self.pages = max(1, math.ceil(self.count / PAGE_JOBS))
+        self.number = min(asked, self.pages)
+        entries = sorted((each for _, own in found for each in own), key=_rank)
+        self.entries = entries[(self.number - 1) * PAGE_JOBS :][:PAGE_JOBS]
 
     def link(self, number: int) -> str:
         """Return the relative URL of another page of the same search."""
@@ -123,13 +131,13 @@ class JobList:
 class JobView:
     """The page of one job that the visitor may read."""
 
-    def __init__(self, view: RegionView, months: Months, job: Subject) -> None:
+    def __init__(self, view: RegionView, job: Subject) -> None:
         self._view, self.job = view, job
-        self.past = Past(view, months)
-        self.entry = next(iter(self.past.entries(job)), None)
+        self.past = Past(view)
+        self.entry = next(iter(self.past.entries(1, only=job)[1]), None)
         self.why, self._evidence = view.why(job)
         self.runs: JobRuns | None = self.past.read(lambda keeper: keeper.runs(*job))
-        found = self.past.read(lambda keeper: keeper.outages(job[0], job[1], months.of(keeper).since, keeper.now()))
+        found = self.past.read(lambda keeper: keeper.outages(job[0], job[1], view.now - KEPT_SECONDS, keeper.now()))
         self.outages = None if found is None else [(each, self._incident_of(each)) for each in found]
 
     @cached_property
@@ -169,12 +177,11 @@ class JobView:
         return f"{self._view.rights.nomad.api.address}/ui/jobs/{name}"
 
 
-def _text(entry: Entry) -> str:
-    job = entry.job
-    return f"{job.namespace}/{job.job} {job.team} {job.type} {job.state.value} {entry.alert}".casefold()
+def _matches(job: JobAvailability, alert: str, words: Collection[str]) -> bool:
+    text = f"{job.namespace}/{job.job} {job.team} {job.type} {job.state.value} {alert}".casefold()
+    return all(word in text for word in words)
 
 
-def _rank(entry: Entry) -> tuple[float, float]:
-    """The sort is stable, so equal jobs stay in the order of their names."""
-    rank, share = _RANKS[entry.job.state], entry.job.availability
-    return min(rank, _WARNED) if entry.alert else rank, 1.0 if share is None else share
+def _rank(entry: Entry) -> tuple[float, float, str, str]:
+    rank, share = rank_of(entry.job)
+    return min(rank, _WARNED) if entry.alert else rank, share, entry.job.namespace, entry.job.job

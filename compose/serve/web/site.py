@@ -16,12 +16,11 @@ from compose.serve.plan import chosen_by
 from compose.serve.service import Service
 from compose.serve.web.incident import IncidentView
 from compose.serve.web.jobs import JobList, JobView
-from compose.serve.web.month import Months, percent, words
+from compose.serve.web.strip import days, percent, words
 from compose.serve.web.views import RegionView
 from compose.serve.web.visitors import SESSION_SECONDS, Sessions
 from telemetry.apis.tokens import can_be_sent
 from telemetry.history.availability import FAILURES, SERVING_TYPES
-from telemetry.shared.clock import SystemClock
 
 HTML = "text/html; charset=utf-8"
 POLICY = "default-src 'none'; style-src 'self'; form-action 'self'; frame-ancestors 'none'"
@@ -35,7 +34,7 @@ _COOKIE = "outrider_session"
 _TEMPLATES = Environment(
     loader=PackageLoader(__package__, ""), autoescape=True, undefined=StrictUndefined, trim_blocks=True
 )
-_TEMPLATES.globals.update(percent=percent, words=words, serving_types=SERVING_TYPES, failures=FAILURES)
+_TEMPLATES.globals.update(days=days, percent=percent, words=words, serving_types=SERVING_TYPES, failures=FAILURES)
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,25 +69,24 @@ class Site:
 
     def __init__(self) -> None:
         self._sessions = Sessions()
-        self._months = Months(SystemClock())
 
     def answer(self, service: Service, request: Request) -> Response:
         """Handle a request; thread-safe."""
         tokens = self._sessions.tokens(request.session, request.now)
         if request.form is None:
-            return _page(service, self._months, request, tokens)
+            return _page(service, request, tokens)
         cluster, token = request.form.get("cluster", ""), request.form.get("token", "").strip()
         regions = (RegionView(service, key, token, request.now) for key in service.regions if key[0] == cluster)
         if token and not (can_be_sent(token) and any(each.rights.has_token() for each in regions)):
             error = "Nomad did not accept this token. Enter the Secret ID of an ACL token, not its Accessor ID."
-            return Response(HTTPStatus.FORBIDDEN, _page(service, self._months, request, tokens, error).body)
+            return Response(HTTPStatus.FORBIDDEN, _page(service, request, tokens, error).body)
         name = self._sessions.replace(request.session, tokens | {cluster: token} if token else {}, request.now)
         cookie = f"{_COOKIE}={name}; Max-Age={SESSION_SECONDS * bool(name)}; HttpOnly; SameSite=Lax{'; Secure' * request.is_secure}"
         back = f".{request.path}?{urlencode(request.query)}".removesuffix("?")
         return Response(HTTPStatus.SEE_OTHER, headers={"Set-Cookie": cookie, "Location": back})
 
 
-def _page(service: Service, months: Months, request: Request, tokens: Mapping[str, str], error: str = "") -> Response:
+def _page(service: Service, request: Request, tokens: Mapping[str, str], error: str = "") -> Response:
     now, query = request.now, request.query
     views = [RegionView(service, key, tokens.get(key[0], ""), now) for key in chosen_by(query, service.regions)]
     values = {
@@ -112,10 +110,10 @@ def _page(service: Service, months: Months, request: Request, tokens: Mapping[st
         case "/" if views:
             return rendered("overview.html")
         case "/jobs" if views:
-            return rendered("jobs.html", page=JobList(views, months, query))
+            return rendered("jobs.html", page=JobList(views, query))
         case "/job" if len(views) == 1 and all(job):
             [view] = views
-            return rendered("job.html", view=view, page=view.rights.reads_jobs(job[0]) and JobView(view, months, job))
+            return rendered("job.html", view=view, page=view.rights.reads_jobs(job[0]) and JobView(view, job))
         case "/job":
             error = "This link must name a namespace, a job, and one region that Outrider knows."
         case "/incident" if views and query.get("alert") in BY_NAME:
