@@ -245,5 +245,5 @@ inhibit_rules:
   - cluster
   - region
 time_intervals:
-- name: outrider/demo/built-b2913e0e
+- name: outrider/demo/built-c731e55b
   time_intervals: []

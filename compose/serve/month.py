@@ -68,7 +68,7 @@ class MonthReader:
         since = until - DAYS * DAY_SECONDS
         try:
             month = Month(now, since, sorted(self._keeper.availability(since, until, slices=DAYS), key=rank_of))
-        except Exception as error:
+        except Exception as error:  # noqa: BLE001 - `get` raises it
             self._end(began, None)
             reading.set_exception(error)
         else:

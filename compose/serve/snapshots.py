@@ -8,7 +8,7 @@ import msgspec
 from msgspec.structs import replace
 
 from compose.inspection.why.answer import Answer
-from compose.inspection.why.evidence import Evidence
+from telemetry.explaining.evidence import Evidence
 from telemetry.judging.records import Record, Subject
 
 SNAPSHOTS_MAX = 1_000

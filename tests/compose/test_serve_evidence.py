@@ -8,11 +8,11 @@ import pytest
 from msgspec.structs import replace
 
 from compose.inspection.why.answer import Answer
-from compose.inspection.why.evidence import Evidence
 from compose.serve import snapshots
 from compose.serve.chronicle import KEPT_SECONDS, Chronicle
 from compose.serve.snapshots import EACH_JOB_MAX, Snapshot, kept, snapshot_of
 from compose.serve.witness import DUE_SECONDS, EACH_INCIDENT_MAX, RETRY_SECONDS, Turns
+from telemetry.explaining.evidence import Evidence
 from telemetry.judging.records import Record, Shared
 from tests.why.bodies import allocation
 

@@ -8,7 +8,6 @@ from urllib.parse import urlencode
 from alert_rules.alerts import BY_NAME as SPECS
 from alert_rules.queries.series import judges_of, subject_of
 from compose.inspection.why.answer import Answer
-from compose.inspection.why.evidence import Evidence
 from compose.inspection.why.gather import CannotExplain, Gatherer
 from compose.inspection.why.job import explain
 from compose.serve.chronicle import Incident
@@ -17,6 +16,7 @@ from compose.serve.plan import Key
 from compose.serve.service import Service
 from compose.serve.web.rows import Row, rows_of
 from compose.serve.web.visitors import Rights
+from telemetry.explaining.evidence import Evidence
 from telemetry.judging.alerts import BY_NAME
 from telemetry.judging.causes import counted
 from telemetry.judging.quorum_texts import Seen, need, state
