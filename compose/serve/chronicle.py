@@ -11,6 +11,7 @@ import msgspec
 from compose.serve.snapshots import Snapshot, kept, opening_of
 from telemetry.judging.causes import JobKey
 from telemetry.judging.records import Record, Subject
+from telemetry.shared.compiled import compiled
 from telemetry.shared.whole_files import File, Way, write_files
 
 log = logging.getLogger("outrider.serve")
@@ -66,7 +67,7 @@ class Chronicle:
         self._file = file
         self._stored = self._written = _Stored()
         try:
-            self._stored = self._written = msgspec.json.decode(file.read_bytes(), type=_Stored)
+            self._stored = self._written = msgspec.json.decode(file.read_bytes(), type=compiled(_Stored))
         except FileNotFoundError:
             pass
         except (OSError, ValueError, msgspec.MsgspecError, RecursionError) as error:

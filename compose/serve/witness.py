@@ -8,6 +8,8 @@ from dataclasses import dataclass
 from http import HTTPStatus
 from typing import TypeVar
 
+from msgspec.structs import replace
+
 from compose.inspection.why.gather import CannotExplain, Gatherer
 from compose.inspection.why.history import HistorySource, noted
 from compose.inspection.why.job import explain
@@ -15,6 +17,7 @@ from compose.serve.chronicle import culprit_of
 from compose.serve.snapshots import LETTERS_MAX, Opening, Snapshot, opening_of, snapshot_of
 from telemetry.apis.nomad_api import ApiError, ApiSettings, Params
 from telemetry.exporting.exporter import RegionExporter
+from telemetry.exporting.state.board import Board
 from telemetry.exporting.state.settings import ExporterSettings
 from telemetry.history.keeper import Keeper
 from telemetry.history.records import History
@@ -99,13 +102,16 @@ class _OneNamespace(Reader):
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _OwnHistory(HistorySource):
     keeper: Keeper
+    board: Board
 
     def read(self, nomad: ApiSettings, region: str, namespace: str, job: str) -> History:  # noqa: ARG002
         """Return the history of a job. If it cannot be read, it is empty and has a note."""
         try:
-            return self.keeper.read(namespace, job)
+            history = self.keeper.read(namespace, job)
         except StoreError:
-            return noted("The job history was not read. The log of `outrider serve` has the reason.")
+            history = noted("The job history was not read. The log of `outrider serve` has the reason.")
+        workload = self.board.workload
+        return replace(history, culprit=workload.culprit((namespace, job)) if workload else "")
 
 
 class Witness:
@@ -113,7 +119,7 @@ class Witness:
 
     def __init__(self, exporter: RegionExporter, keeper: Keeper, stored: Iterable[Snapshot], clock: Clock) -> None:
         self._exporter, self._clock = exporter, clock
-        self._history = _OwnHistory(url="", keeper=keeper)
+        self._history = _OwnHistory(url="", keeper=keeper, board=exporter.board)
         self._turns = Turns(key for each in stored if not each.problem for key in each.openings)
         self._lock = threading.Lock()
         self._taken: list[Snapshot] = []

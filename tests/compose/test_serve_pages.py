@@ -200,7 +200,7 @@ def test_an_incident_begins_with_its_culprit_and_lists_only_its_own_changes(serv
     )
     records = down(shared=shared, cause="It needs data/db."), down("db", 99, 0, "data", shared, cause="Disk error.")
     submitted = dict.fromkeys((("data", "db"), ("default", "bad"), ("default", "unrelated")), NOW - 200)
-    snapshots = [Snapshot(each.job, (each.opened_at,), NOW, f"State of {each.job[1]}") for each in records]
+    snapshots = [Snapshot(each.job, (each.opened_at,), NOW, f"State of {each.job[1]}", each.cause) for each in records]
     pages.store(*records, snapshots=snapshots, submitted=submitted)
 
     page, partly = (pages.get(f"{LINK}&incident=1f", each) for each in ("root", "default"))

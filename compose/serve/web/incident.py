@@ -76,6 +76,8 @@ class IncidentView:
         view = self._view
         stored = view.watched.chronicle.evidence(self._records) if view.plan.history.enabled else []
         found = min(stored, key=lambda each: (bool(each.problem), each.job != self.job), default=None)
+        if found and not view.rights.reads_culprit(self._records[0]):
+            found = replace(found, cause="A job failed that your token may not read.")
         if found is None or not found.stderr:
             return found
         if not view.plan.history.logs:

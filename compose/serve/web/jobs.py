@@ -8,10 +8,10 @@ from urllib.parse import quote, urlencode
 
 from msgspec.structs import replace
 
-from compose.inspection.why.changes import changes_of
 from compose.serve.chronicle import Incident
 from compose.serve.month import RANKS, Month, rank_of
 from compose.serve.web.views import RegionView
+from telemetry.explaining.changes import changes_of
 from telemetry.history.availability import KEPT_SECONDS, JobAvailability, JobRuns, Outage, State
 from telemetry.history.keeper import Keeper
 from telemetry.history.store import StoreError
