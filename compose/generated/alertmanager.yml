@@ -245,5 +245,5 @@ inhibit_rules:
   - cluster
   - region
 time_intervals:
-- name: outrider/demo/built-dbd2f7ea
+- name: outrider/demo/built-3b7a874d
   time_intervals: []

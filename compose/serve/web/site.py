@@ -14,20 +14,27 @@ from alert_rules.alerts import BY_NAME
 from compose.inspection.why.answer import clock_time, moment, span
 from compose.serve.plan import chosen_by
 from compose.serve.service import Service
+from compose.serve.web.incident import IncidentView
+from compose.serve.web.jobs import JobList, JobView
+from compose.serve.web.strip import days, percent, words
 from compose.serve.web.views import RegionView
 from compose.serve.web.visitors import SESSION_SECONDS, Sessions
 from telemetry.apis.tokens import can_be_sent
+from telemetry.history.availability import FAILURES, SERVING_TYPES
 
 HTML = "text/html; charset=utf-8"
 POLICY = "default-src 'none'; style-src 'self'; form-action 'self'; frame-ancestors 'none'"
 STYLE = files(__package__).joinpath("style.css").read_bytes()
 ROWS_MAX = 100
 """The maximum number of rows in each list on a page."""
+FIRST_ROWS = 5
+"""How many jobs fit on a phone's first screen, below an incident's cause."""
 
 _COOKIE = "outrider_session"
 _TEMPLATES = Environment(
     loader=PackageLoader(__package__, ""), autoescape=True, undefined=StrictUndefined, trim_blocks=True
 )
+_TEMPLATES.globals.update(days=days, percent=percent, words=words, serving_types=SERVING_TYPES, failures=FAILURES)
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,7 +65,7 @@ class Response:
 
 
 class Site:
-    """The pages `/` and `/incident`. A form on either one signs in or out."""
+    """The pages `/`, `/incident`, `/jobs` and `/job`. A form on each one signs in or out."""
 
     def __init__(self) -> None:
         self._sessions = Sessions()
@@ -92,13 +99,26 @@ def _page(service: Service, request: Request, tokens: Mapping[str, str], error: 
         "clock": partial(clock_time, now=now),
         "span": span,
         "rows": ROWS_MAX,
+        "first_rows": FIRST_ROWS,
     }
-    if not views or (request.path != "/" and query.get("alert") not in BY_NAME):
-        values["error"] = "This link names an alert or a region that Outrider does not know."
-        return Response(HTTPStatus.NOT_FOUND, _TEMPLATES.get_template("layout.html").render(values))
-    if request.path == "/":
-        return Response(HTTPStatus.OK, _TEMPLATES.get_template("overview.html").render(values))
-    view = next((each for each in views if each.find(query)), views[0])
-    spec = BY_NAME[query["alert"]]
-    page = _TEMPLATES.get_template("incident.html").render(values, view=view, incident=view.find(query), spec=spec)
-    return Response(HTTPStatus.OK, page)
+
+    def rendered(template: str, status: HTTPStatus = HTTPStatus.OK, **more: object) -> Response:
+        return Response(status, _TEMPLATES.get_template(template).render(values | more))
+
+    job = query.get("namespace", ""), query.get("job", "")
+    match request.path:
+        case "/" if views:
+            return rendered("overview.html")
+        case "/jobs" if views:
+            return rendered("jobs.html", page=JobList(views, query))
+        case "/job" if len(views) == 1 and all(job):
+            [view] = views
+            return rendered("job.html", view=view, page=view.rights.reads_jobs(job[0]) and JobView(view, job))
+        case "/job":
+            error = "This link must name a namespace, a job, and one region that Outrider knows."
+        case "/incident" if views and query.get("alert") in BY_NAME:
+            view = next((each for each in views if each.find(query)), views[0])
+            return rendered("incident.html", view=view, page=IncidentView(view, query))
+        case _:
+            error = "This link names an alert or a region that Outrider does not know."
+    return rendered("layout.html", HTTPStatus.NOT_FOUND, error=error)
