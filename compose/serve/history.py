@@ -16,12 +16,14 @@ from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, NomadApi
 from telemetry.apis.tokens import can_be_sent
 from telemetry.history.records import History
 from telemetry.history.store import StoreError
+from telemetry.judging.causes import namespaces_in
 from telemetry.nomad.reader import Reader, stderr_of
 from telemetry.nomad.refusals import is_refusal
 from telemetry.shared.bounded_http import PLAIN
 
 REQUESTS_MAX = 8
 """The limit on concurrent requests. Requests that wait for Nomad or the disk must leave connections for Prometheus."""
+HIDDEN_CULPRIT = "A job failed that your token may not read."
 _PROBES_MAX = 3
 _NO_ACLS = frozenset({"anonymous", "acls-disabled"})
 """The accessors that Nomad reports for a request without a token, and for any request while ACLs are off."""
@@ -105,7 +107,15 @@ def _history(service: Service, query: Mapping[str, str], token: str) -> History:
         history.logs.clear()
         history.notes.append(note)
     workload = watched.exporter.board.workload
-    return msgspec.structs.replace(history, culprit=workload.culprit((namespace, job)) if workload else "")
+    culprit = workload.culprit((namespace, job)) if workload else ""
+    try:
+        for other in namespaces_in(culprit) - {namespace}:
+            theirs.get(path, list[object], {"namespace": other, "per_page": 1})
+    except ApiFailure as error:
+        if not is_refusal(error):
+            raise
+        culprit = HIDDEN_CULPRIT
+    return msgspec.structs.replace(history, culprit=culprit)
 
 
 def _region(service: Service, query: Mapping[str, str]) -> Key:

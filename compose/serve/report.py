@@ -181,7 +181,7 @@ def _incident(whole: Incident, records: list[Record], rights: Rights, now: float
     """Return the part of an incident that *records* are. A shared title can name any of its jobs and clients."""
     first, ended_at = records[0], Incident(records).ended_at
     title = first.about.removesuffix(".") or " ".join((first.alert, *first.subject[:1]))
-    if first.shared and not all(map(rights.reads, whole.records)):
+    if first.shared and not (all(map(rights.reads, whole.records)) and rights.reads_culprit(first)):
         title = f"{counted(len(records), 'alert')} of a larger incident"
     return ReportedIncident(
         title=title,

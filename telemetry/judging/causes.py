@@ -15,6 +15,7 @@ JobKey = tuple[str, str]
 _NAME_LETTERS_MAX = 80
 _CLIENT_LETTERS_MAX = 45
 _CLIENTS_NAMED = 2
+_NAMESPACED = re.compile(r"(?:Job|depends on) ([\w-]+)/|in namespace ([\w-]+) was changed")
 _NO_DOCKER = re.compile(r"connect to the docker (daemon|API)|dial unix \S*docker\.sock", re.IGNORECASE)
 _IMAGE = re.compile(
     r"(?:Failed to pull `|docker auth for repo \"|failed to create image: )(?:\w+://)?(?:(localhost|[\w-]+[.:][\w.:-]+)/)?"
@@ -152,6 +153,11 @@ def sentence(cause: Cause | None) -> str:
     when = f" at {datetime.fromtimestamp(cause.since, UTC):%H:%M:%S} UTC" if cause.kind is CauseKind.VARIABLE else ""
     link = f" This job depends on {cause.through:.200}." if cause.through else ""
     return f"{cause.text}{when}.{link}"
+
+
+def namespaces_in(text: str) -> set[str]:
+    """Return the namespaces of the jobs and variables that a `sentence` names. Consul's services cross namespaces."""
+    return {job or variable for job, variable in _NAMESPACED.findall(text)}
 
 
 def named_clients(names: Collection[str]) -> str:

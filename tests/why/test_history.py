@@ -11,7 +11,7 @@ import pytest
 import requests
 
 from compose.serve.files import POLICY_FILE, serve_files
-from compose.serve.history import REQUESTS_MAX
+from compose.serve.history import HIDDEN_CULPRIT, REQUESTS_MAX
 from compose.serve.plan import Options, read_plan
 from compose.serve.server import Server
 from compose.serve.service import Service
@@ -131,6 +131,18 @@ def test_nomad_is_asked_with_the_callers_token_alone(serving):
     path = "/v1/job/web/allocations"
     assert [True, True, False] == [path in serving.nomad.asked_with(each) for each in ("mine", None, "of-serve")]
     assert not any("/fs/logs/" in each for each in serving.nomad.paths())
+
+
+@pytest.mark.parametrize("namespace", ["prod", "other", "hidden"])
+def test_a_culprit_is_named_only_to_a_caller_who_may_read_it(serving, namespace):
+    answer, culprit = serving.nomad.answer, f"Client c1 is lost. This job depends on {namespace}/db."
+    serving.nomad.answer = lambda *words: (403, {}, b"Permission denied") if "hidden" in str(words) else answer(*words)
+    serving.start()
+    serving.until(FAILED.ID)
+    [watched] = serving.server.service.regions.values()
+    watched.exporter.board.workload.culprit = lambda _: culprit
+
+    assert (HIDDEN_CULPRIT if namespace == "hidden" else culprit) == serving.get().json()["culprit"]
 
 
 @pytest.mark.parametrize(

@@ -287,6 +287,14 @@ def test_without_alerts_the_cluster_is_explained_from_nomad(nomad, why):
     assert "is based only on Nomad's API" in "".join(answer["notes"])
 
 
+@pytest.mark.parametrize("leader", ["", "s1:4647"])
+def test_a_job_is_said_to_be_out_of_date_without_a_leader(nomad, why, leader):
+    show(nomad, "room")
+    nomad.leader = leader
+
+    assert (not leader) == ("Nomad has no leader" in why("room").output)
+
+
 def test_the_suggested_command_reads_the_same_sources(nomad, other, why, tmp_path):
     """NOMAD_ADDR names another cluster, which does not have the job."""
     show(other, "room")

@@ -150,7 +150,9 @@ class Gatherer:
     def _staleness(self) -> list[str]:
         notes: list[str] = []
         if optional("the leader", "", notes, lambda: self.nomad.find("/v1/status/leader", str)) == "":
-            notes.append("Nomad has no leader, so this is the last state that it knew. `outrider why` explains the cluster.")
+            notes.append(
+                "Nomad has no leader, so this is the last state that it knew. `outrider why` explains the cluster."
+            )
         return notes
 
     def _catalog(self, evidence: Evidence, notes: list[str]) -> tuple[Registration, ...] | None:

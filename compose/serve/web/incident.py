@@ -12,10 +12,11 @@ from alert_rules.texts.views import dashboard_address
 from compose.inspection.why.answer import Answer
 from compose.inspection.why.cluster import outage_commands
 from compose.serve.chronicle import Incident, Submission, culprit_of
-from compose.serve.history import why_no_logs
+from compose.serve.history import HIDDEN_CULPRIT, why_no_logs
 from compose.serve.snapshots import Snapshot
 from compose.serve.web.views import RegionView
 from telemetry.judging.alerts import BY_NAME, JOB_DOWN
+from telemetry.judging.causes import namespaces_in
 from telemetry.judging.records import AND_MORE, Ending, Record, Subject
 from telemetry.shared.address import watcher
 
@@ -76,8 +77,10 @@ class IncidentView:
         view = self._view
         stored = view.watched.chronicle.evidence(self._records) if view.plan.history.enabled else []
         found = min(stored, key=lambda each: (bool(each.problem), each.job != self.job), default=None)
-        if found and not view.rights.reads_culprit(self._records[0]):
-            found = replace(found, cause="A job failed that your token may not read.")
+        if found and not (
+            view.rights.reads_culprit(self._records[0]) and all(map(view.rights.reads_jobs, namespaces_in(found.cause)))
+        ):
+            found = replace(found, cause=HIDDEN_CULPRIT)
         if found is None or not found.stderr:
             return found
         if not view.plan.history.logs:

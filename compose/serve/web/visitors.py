@@ -10,6 +10,7 @@ from compose.serve.history import token_type
 from telemetry.apis.nomad_api import ApiError, ApiFailure, NomadApi
 from telemetry.exporting.state.settings import ExporterSettings
 from telemetry.judging.alerts import BY_NAME
+from telemetry.judging.causes import namespaces_in
 from telemetry.judging.figures import FIGURES
 from telemetry.judging.records import Record
 from telemetry.nomad.refusals import is_refusal
@@ -105,7 +106,7 @@ class Rights:
 
     def reads_culprit(self, record: Record) -> bool:
         """Return False if another job caused *record*, and the visitor may not see that job."""
-        return not (culprit := culprit_of(record)) or self.reads_jobs(culprit[0])
+        return all(map(self.reads_jobs, {*culprit_of(record)[:1], *namespaces_in(record.cause)}))
 
     def _is_management(self) -> bool:
         return self._allows("/v1/acl/tokens")
