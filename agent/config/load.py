@@ -263,12 +263,17 @@ def _files(paths: Sequence[Path]) -> tuple[Path, ...]:
     """Return the files behind *paths*. Raises ConfigError for a path that is not there."""
     files: list[Path] = []
     for path in paths:
-        if path.is_dir():
-            files += _directory(path)
-        elif path.is_file():
-            files.append(path)
-        else:
-            raise ConfigError(f"{path}: there is no such file or directory: check the path given to -config.")
+        try:
+            if path.is_dir():
+                files += _directory(path)
+            elif path.is_file():
+                files.append(path)
+            else:
+                raise ConfigError(f"{path}: there is no such file or directory: check the path given to -config.")
+        except OSError as error:
+            raise ConfigError(
+                f"{path}: cannot be read ({error.strerror}): check the owner and mode of it and of its folders."
+            ) from None
     return tuple(files)
 
 
@@ -277,13 +282,9 @@ def _directory(path: Path) -> list[Path]:
 
     Source: Nomad's LoadConfigDir.
     """
-    try:
-        entries = sorted(path.iterdir())
-    except OSError as error:
-        raise ConfigError(f"{path}: cannot be read ({error.strerror}): check its owner and mode.") from None
     return [
         entry
-        for entry in entries
+        for entry in sorted(path.iterdir())
         if entry.suffix in {".hcl", ".json"} and not entry.name.startswith((".", "#")) and entry.is_file()
     ]
 

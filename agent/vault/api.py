@@ -184,6 +184,7 @@ def _decoded(data: bytes, kind: type[T]) -> T:
 
 def _context(settings: VaultSettings) -> ssl.SSLContext:
     context = ssl.create_default_context(cafile=settings.ca_file, cadata=_authorities(settings))
+    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # Go trusts an intermediate in the CA file
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT  # Python 3.13 would refuse certificates that Vault accepts
     if settings.tls_skip_verify:
         context.check_hostname, context.verify_mode = False, ssl.CERT_NONE

@@ -4,8 +4,9 @@ import json
 import re
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 from html import unescape
-from urllib.parse import urlsplit
+from urllib.parse import unquote, urlsplit
 
 import pytest
 from msgspec.structs import replace
@@ -15,7 +16,9 @@ from compose.serve.plan import Options, read_plan
 from compose.serve.service import Service
 from compose.serve.snapshots import Snapshot
 from compose.serve.web import jobs
+from compose.serve.web.lazy import lazy
 from compose.serve.web.site import Request, Site
+from compose.serve.web.visitors import SESSIONS_MAX, Sessions
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.exporting.exporter import RegionExporter
 from telemetry.history.availability import JobAvailability, JobRuns, Outage, Outcome, Run, State, Times
@@ -208,6 +211,45 @@ def test_an_incident_begins_with_its_culprit_and_lists_only_its_own_changes(serv
     assert re.search(r"(?s)Disk error.*>data/db<.*>default/bad<.*Runbook<.*Next command.*State of db", page)
     assert {"data/db", "default/bad"} == set(re.findall(r"Job (\S+) was submitted", page))
     assert (True, None) == ("State of bad" in partly, re.search(r"\bdb\b|Disk error", partly))
+
+
+@pytest.mark.parametrize(("visitor", "more"), [("root", ""), ("default", ',namespace=~"default"')])
+def test_the_silence_of_a_shared_incident_covers_only_what_the_visitor_sees(serve, visitor, more):
+    pages, shared = serve(), Shared("1f", "2 jobs failed", "NomadJobDown", NOW - 130, NOW - 100, is_page=True)
+    pages.store(down(shared=shared), down("payroll", 99, 0, "hr", shared))
+
+    [link] = re.findall(r'silences/new\?filter=([^"]*)', pages.get(f"{LINK}&incident=1f", visitor))
+
+    assert f'{{cluster="c",region="global",incident="1f"{more}}}' == unquote(link)
+
+
+def test_a_token_that_cannot_be_verified_is_not_called_wrong(serve, nomad):
+    pages, form = serve(), {"cluster": "c", "token": "root"}
+    nomad.close()
+
+    answer = pages.site.answer(pages.service, Request("/", {}, "", NOW, is_secure=True, form=form))
+
+    assert (503, True, False) == (answer.status, "cannot be verified" in answer.body, "did not accept" in answer.body)
+
+
+def test_a_script_that_keeps_signing_in_signs_nobody_else_out():
+    sessions = Sessions()
+    mine = sessions.replace("", {"c": "operator"}, NOW)
+    first, *_ = (sessions.replace("", {"c": "script"}, NOW) for _ in range(SESSIONS_MAX + 5))
+
+    assert ({"c": "operator"}, {}) == (sessions.tokens(mine, NOW), sessions.tokens(first, NOW))
+
+
+def test_visitors_do_not_wait_for_each_other():
+    both = threading.Barrier(2, timeout=20)
+
+    class View:
+        @lazy
+        def rows(self):
+            return both.wait()
+
+    with ThreadPoolExecutor(2) as threads:
+        assert [(0, 0), (1, 1)] == sorted(threads.map(lambda view: (view.rows, view.rows), (View(), View())))
 
 
 def test_the_first_page_begins_with_what_is_open(serve):

@@ -3,14 +3,18 @@
 import http.server
 import ssl
 import threading
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from datetime import UTC, datetime, timedelta
+from http.client import HTTPSConnection
 
 import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
+from agent.config.schema import ConsulSettings, VaultSettings
+from agent.consul import api as consul
+from agent.vault import api as vault
 from compose.alertmanager.api import AlertmanagerError, Alertmanagers
 from compose.api_access import client_name, named
 from compose.grafana_api import Grafana, GrafanaError
@@ -100,3 +104,12 @@ def test_the_name_for_the_servers_is_not_expected_of_a_client():
 
     assert "client.eu.nomad" == named(given, client_name(given)).tls_server_name
     assert given == named(given, "")
+
+
+@pytest.mark.parametrize(("api", "settings"), [(consul, ConsulSettings), (vault, VaultSettings)])
+def test_the_agent_trusts_an_intermediate_for_consul_and_vault(chain, api, settings):
+    context = api._context(settings(ca_file=chain / "issuing"))
+
+    with secured(chain) as url, closing(HTTPSConnection(url.removeprefix("https://"), context=context)) as connection:
+        connection.request("GET", "/")
+        assert 200 == connection.getresponse().status

@@ -111,7 +111,7 @@ def test_the_answer_has_every_part_and_logs_stay_text(nomad, why):
     assert "Terminated: Exit Code: 3" in said
     assert "Stderr   boom\\x1b]0;title\\x07\ufffd\n" in said
     assert said.endswith("Next     nomad job revert -namespace default -- bad 0\n")
-    assert all(path.startswith(("/v1/job/bad/", "/v1/client/")) for path in nomad.paths())
+    assert all(path.startswith(("/v1/job/bad/", "/v1/client/", "/v1/status/leader")) for path in nomad.paths())
 
 
 def test_a_failing_check_is_read_from_the_client(nomad, why):

@@ -13,7 +13,7 @@ from pathlib import Path
 PACKAGES = ("agent", "alert_rules", "compose", "dashboards", "telemetry")
 _OURS = find_spec("alert_rules")
 """Locates our packages: this name is unlikely to clash."""
-_HOME = Path((_OURS and _OURS.origin) or __file__).parent.parent
+HOME = Path((_OURS and _OURS.origin) or __file__).parent.parent
 
 
 class _OwnPackages:
@@ -22,8 +22,8 @@ class _OwnPackages:
     def find_spec(self, name: str, _path: Sequence[str] | None = None, _target: object = None) -> ModuleSpec | None:
         if name == "compose.cli":
             # docker-compose has a folder of this name, which Python would prefer to our file.
-            return spec_from_file_location(name, _HOME / "compose/cli.py")
-        return PathFinder.find_spec(name, [str(_HOME)]) if name in PACKAGES else None
+            return spec_from_file_location(name, HOME / "compose/cli.py")
+        return PathFinder.find_spec(name, [str(HOME)]) if name in PACKAGES else None
 
 
 def main() -> None:
@@ -45,12 +45,12 @@ def _clash() -> str:
     """Return which other distribution has files in our packages; empty if none has."""
     from importlib.metadata import distributions  # noqa: PLC0415, only after a failure
 
-    for each in distributions(path=[str(_HOME)]):
+    for each in distributions(path=[str(HOME)]):
         shared = sorted({file.parts[0] for file in each.files or ()}.intersection(PACKAGES))
         if shared and each.name != "outrider":
-            return f"{each.name} is installed into the same package `{shared[0]}` as Outrider, in {_HOME}"
-    missing = [name for name in PACKAGES if not (_HOME / name / "__init__.py").exists()]
-    return f"files of Outrider's package `{missing[0]}` in {_HOME} were removed with another package" if missing else ""
+            return f"{each.name} is installed into the same package `{shared[0]}` as Outrider, in {HOME}"
+    missing = [name for name in PACKAGES if not (HOME / name / "__init__.py").exists()]
+    return f"files of Outrider's package `{missing[0]}` in {HOME} were removed with another package" if missing else ""
 
 
 if __name__ == "__main__":

@@ -14,6 +14,10 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Literal
 
+# isort: split
+from . import _shadowed  # noqa: F401
+
+# isort: split
 from alert_rules.choices.settings import RuleSettings
 from alert_rules.output.yaml_files import GENERATED, to_yaml
 from alert_rules.queries.dialect import CLUSTER, INCIDENT

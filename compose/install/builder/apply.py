@@ -79,7 +79,7 @@ def apply(
             f"{merged.program} cannot see {', '.join(merged.beside)}, {restored()}. Add this mount to its container: {mount}"
         )
     yield f"{'updated' if changed else 'unchanged:'} {merged.theirs}" + "".join(
-        f"; your old file is {each.path}" for each in kept
+        f"; your old {'file' if each.path == merged.backup else 'template file'} is {each.path}" for each in kept
     )
     for number, url in enumerate(urls, start=1):
         try:

@@ -348,7 +348,12 @@ def _too_old(settings: Settings) -> Check | None:
     try:
         program = find_tool(Tool.AMTOOL)
         finished = subprocess.run(
-            [program, "--version"], capture_output=True, text=True, timeout=_CHECK_TIMEOUT_SECONDS, check=False
+            [program, "--version"],
+            capture_output=True,
+            encoding="utf-8",
+            errors="replace",
+            timeout=_CHECK_TIMEOUT_SECONDS,
+            check=False,
         )
         version = parse_version((finished.stdout + finished.stderr).partition("version ")[2].split("+")[0].split()[0])
     except (ToolError, ValueError, IndexError):
@@ -394,6 +399,11 @@ def _run(tool: Tool, subject: str, *arguments: str) -> Check:
             subject, None, f"{tool.value[0]} was not found, so Outrider ran only its built-in checks on {subject}"
         )
     result = subprocess.run(
-        [program, *arguments], capture_output=True, text=True, timeout=_CHECK_TIMEOUT_SECONDS, check=False
+        [program, *arguments],
+        capture_output=True,
+        encoding="utf-8",
+        errors="replace",
+        timeout=_CHECK_TIMEOUT_SECONDS,
+        check=False,
     )
     return Check(subject, result.returncode == 0, (result.stdout + result.stderr).strip())

@@ -119,7 +119,8 @@ def _rendered(text: str, files: list[Path], data: dict[str, object]) -> str:
             done = subprocess.run(
                 [amtool, "template", "render", *globs, f"--template.data={file.name}", f"--template.text={text}"],
                 capture_output=True,
-                text=True,
+                encoding="utf-8",
+                errors="replace",
                 timeout=_RENDER_SECONDS,
                 check=False,
             )

@@ -2,7 +2,6 @@
 
 import json
 from collections.abc import Mapping, Sequence
-from functools import cached_property
 from urllib.parse import quote, urlencode
 
 from msgspec.structs import replace
@@ -14,6 +13,7 @@ from compose.inspection.why.cluster import outage_commands
 from compose.serve.chronicle import Incident, Submission, culprit_of
 from compose.serve.history import HIDDEN_CULPRIT, why_no_logs
 from compose.serve.snapshots import Snapshot
+from compose.serve.web.lazy import lazy
 from compose.serve.web.views import RegionView
 from telemetry.judging.alerts import BY_NAME, JOB_DOWN
 from telemetry.judging.causes import namespaces_in
@@ -39,14 +39,14 @@ class IncidentView:
         """The earlier incidents that the link fits too, because it has no time."""
         return self._view.named(self._query)[1:] if self.incident else []
 
-    @cached_property
+    @lazy
     def related(self) -> list[Incident]:
         """The other incidents of the same outage."""
         rows = ((row.main, *row.others) for row in (self._view.rows if self.incident else ()))
         row = next((row for row in rows if any(each is self.incident for each in row)), ())
         return [each for each in row if each is not self.incident]
 
-    @cached_property
+    @lazy
     def jobs(self) -> list[Record]:
         """One record for each job: the job that caused the incident, and then those that are still in trouble."""
         found: dict[Subject, Record] = {}
@@ -55,7 +55,7 @@ class IncidentView:
                 found.setdefault(each.job, each)
         return sorted(found.values(), key=lambda each: each.job != culprit_of(each))
 
-    @cached_property
+    @lazy
     def unalerted(self) -> list[Subject]:
         """The affected jobs without an alert."""
         shared, alerted = self.incident and self.incident.first.shared, {each.job for each in self._records}
@@ -63,7 +63,7 @@ class IncidentView:
         keys = (each.partition("/")[::2] for each in names)
         return [key for key in keys if key[1] and key not in alerted and self._view.rights.reads_jobs(key[0])]
 
-    @cached_property
+    @lazy
     def job(self) -> Subject:
         """The job to explain. A notification's link names any job of its incident, so the culprit comes first there."""
         query, culprit = self._query, culprit_of(self.incident.first) if self.incident else ()
@@ -71,7 +71,7 @@ class IncidentView:
         jobs = (() if "at" in query else culprit, linked, *(each.job for each in self.jobs))
         return next((each for each in jobs if each and self._view.rights.reads_jobs(each[0])), ())
 
-    @cached_property
+    @lazy
     def evidence(self) -> Snapshot | None:
         """What was known about `job` when it fired. A large incident has that for only some jobs, so any one will do."""
         view = self._view
@@ -88,7 +88,7 @@ class IncidentView:
         note = why_no_logs(view.rights.nomad, found.job[0])
         return replace(found, stderr=(), notes=(*found.notes, note)) if note else found
 
-    @cached_property
+    @lazy
     def why(self) -> Answer | None:
         """The present state of `job`."""
         return self._view.why(self.job)[0] if self.job else None
@@ -136,11 +136,15 @@ class IncidentView:
         place = {"cluster": view.cluster, "region": view.region}
         labels = view.labels(first) if first else place | {name: query[name] for name in _MATCHED if query.get(name)}
         silenced = place | {"incident": first.incident} if first and first.shared else labels | {"alertname": alert}
-        matchers = (
+        matchers = [
             f"{dialect.label(name)}={json.dumps(value, ensure_ascii=False)}"
             for name, value in silenced.items()
             if dialect.label(name)
-        )
+        ]
+        if first and first.shared and not view.rights.is_management():
+            # The incident can have jobs that the visitor does not see, also later. Its other alerts have no namespace.
+            seen = {each[0] for each in (*self.unalerted, *(record.job for record in self.jobs))}
+            matchers.append(f'namespace=~"{"|".join([*sorted(seen), *[""] * view.rights.reads_agents])}"')
         alertmanager = links.alertmanager_url or watcher(settings.description.alertmanagers[0]).url
         owners = first.owner[2] if first and not first.shared else ""
         return {

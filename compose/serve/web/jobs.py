@@ -2,7 +2,6 @@
 
 import math
 from collections.abc import Callable, Collection, Mapping, Sequence
-from functools import cached_property
 from typing import NamedTuple, TypeVar
 from urllib.parse import quote, urlencode
 
@@ -10,6 +9,7 @@ from msgspec.structs import replace
 
 from compose.serve.chronicle import Incident
 from compose.serve.month import RANKS, Month, rank_of
+from compose.serve.web.lazy import lazy
 from compose.serve.web.views import RegionView
 from telemetry.explaining.changes import changes_of
 from telemetry.history.availability import KEPT_SECONDS, JobAvailability, JobRuns, Outage, State
@@ -140,7 +140,7 @@ class JobView:
         found = self.past.read(lambda keeper: keeper.outages(job[0], job[1], view.now - KEPT_SECONDS, keeper.now()))
         self.outages = None if found is None else [(each, self._incident_of(each)) for each in found]
 
-    @cached_property
+    @lazy
     def incidents(self) -> list[Incident]:
         """The incidents that the job was in, each with only the job's records. The newest is first."""
         own = ([record for record in each.records if record.job == self.job] for each in self._view.incidents)

@@ -76,8 +76,11 @@ class Site:
         if request.form is None:
             return _page(service, request, tokens)
         cluster, token = request.form.get("cluster", ""), request.form.get("token", "").strip()
-        regions = (RegionView(service, key, token, request.now) for key in service.regions if key[0] == cluster)
+        regions = [RegionView(service, key, token, request.now) for key in service.regions if key[0] == cluster]
         if token and not (can_be_sent(token) and any(each.rights.has_token() for each in regions)):
+            if can_be_sent(token) and any(each.rights.is_unverified for each in regions):
+                error = "This token cannot be verified, because no Nomad server answers. Try again later."
+                return Response(HTTPStatus.SERVICE_UNAVAILABLE, _page(service, request, tokens, error).body)
             error = "Nomad did not accept this token. Enter the Secret ID of an ACL token, not its Accessor ID."
             return Response(HTTPStatus.FORBIDDEN, _page(service, request, tokens, error).body)
         name = self._sessions.replace(request.session, tokens | {cluster: token} if token else {}, request.now)

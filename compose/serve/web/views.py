@@ -2,7 +2,6 @@
 
 import math
 from collections.abc import Mapping
-from functools import cached_property
 from urllib.parse import urlencode
 
 from alert_rules.alerts import BY_NAME as SPECS
@@ -14,6 +13,7 @@ from compose.serve.chronicle import Incident
 from compose.serve.history import KeptHistory
 from compose.serve.plan import Key
 from compose.serve.service import Service
+from compose.serve.web.lazy import lazy
 from compose.serve.web.rows import Row, rows_of
 from compose.serve.web.visitors import Rights
 from telemetry.explaining.evidence import Evidence
@@ -55,15 +55,15 @@ class RegionView:
         """Whether an empty list means that there is nothing. Otherwise the visitor must first sign in."""
         return (self.is_signed_in or self.rights.reads_agents) and not self.rights.problem
 
-    @cached_property
+    @lazy
     def _all(self) -> list[Incident]:
         return self.watched.chronicle.incidents(self.board.ledger.records())
 
-    @cached_property
+    @lazy
     def _sizes(self) -> dict[str, int]:
         return {each.first.incident: len(each.records) for each in self._all if each.first.shared}
 
-    @cached_property
+    @lazy
     def incidents(self) -> list[Incident]:
         """The incidents, each with the records that the visitor may see. The newest is first."""
         is_on = self.board.ledger.thresholds.is_enabled
@@ -72,7 +72,7 @@ class RegionView:
         )
         return [Incident(records) for records in shown if records]
 
-    @cached_property
+    @lazy
     def rows(self) -> list[Row]:
         """The outages, the newest first."""
         return rows_of(self.incidents)

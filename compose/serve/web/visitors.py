@@ -2,6 +2,7 @@
 
 import secrets
 import threading
+from collections import Counter
 from collections.abc import Collection
 from dataclasses import replace
 
@@ -44,7 +45,10 @@ class Sessions:
             if not tokens:
                 return ""
             if len(self._sessions) >= SESSIONS_MAX:
-                del self._sessions[next(iter(self._sessions))]
+                # A script that keeps signing in loses its own sessions.
+                owners = {key: min(each[1].values()) for key, each in self._sessions.items()}
+                [(most, _)] = Counter(owners.values()).most_common(1)
+                del self._sessions[next(key for key, token in owners.items() if token == most)]
             name = secrets.token_urlsafe(32)
             self._sessions[name] = now + SESSION_SECONDS, tokens
             return name
@@ -74,6 +78,11 @@ class Rights:
             return False
 
     @property
+    def is_unverified(self) -> bool:
+        """Whether Nomad could not be asked."""
+        return self.problem == _UNVERIFIED
+
+    @property
     def reads_agents(self) -> bool:
         """Whether the visitor may see servers and clients, which requires `node:read`."""
         return self._allows("/v1/nodes")
@@ -87,7 +96,7 @@ class Rights:
 
     def readable(self, namespaces: Collection[str]) -> set[str]:
         """Return the *namespaces* in which the token has `read-job`."""
-        if self._is_management():
+        if self.is_management():
             return set(namespaces)
         self._verify(_READ_JOB, namespaces)
         return {each for each in namespaces if self._answers.get((_READ_JOB, each))}
@@ -101,14 +110,15 @@ class Rights:
 
     def cause(self, record: Record) -> str:
         """Return the cause of a visible *record*; empty if it could name a job that the visitor may not see."""
-        is_hidden = BY_NAME[record.alert].names_any_job and not self._is_management()
+        is_hidden = BY_NAME[record.alert].names_any_job and not self.is_management()
         return "" if is_hidden or not self.reads_culprit(record) else record.cause
 
     def reads_culprit(self, record: Record) -> bool:
         """Return False if another job caused *record*, and the visitor may not see that job."""
         return all(map(self.reads_jobs, {*culprit_of(record)[:1], *namespaces_in(record.cause)}))
 
-    def _is_management(self) -> bool:
+    def is_management(self) -> bool:
+        """Return whether the visitor may see everything."""
         return self._allows("/v1/acl/tokens")
 
     def _allows(self, path: str, namespace: str = "default") -> bool:
