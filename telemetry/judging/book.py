@@ -246,8 +246,8 @@ class Book:
         last = self.ended.get(finding.subject)
         if not steady or last is None or last.ending is not Ending.RECOVERED:
             return False
-        keys = (each.key for each in (finding.origin, last.shared) if each)
-        is_of_jobs = all(key == self.alert.name or key.startswith(f"{CauseKind.JOB.name} ") for key in keys)
+        keys = {each.key for each in (finding.origin, last.shared) if each}
+        is_of_jobs = keys <= {self.alert.name} or (len(keys) == 1 and min(keys).startswith(f"{CauseKind.JOB.name} "))
         return is_of_jobs and self.pending[finding.subject].since - last.ended_at < steady
 
     def is_taken_over(self, subject: Subject) -> bool:

@@ -123,6 +123,19 @@ def test_jobs_that_fail_again_page_at_once_and_withdraw_the_waiting_resolved():
     assert ([False, True, False], [False] * 3) == (incidents(250), incidents(450))
 
 
+@pytest.mark.parametrize(("first", "is_flapping"), [("da", True), ("abc", False)])
+def test_jobs_flap_with_their_dependency_but_not_after_another_cause(first, is_flapping):
+    region = Region({"d": "", "a": "d", "b": "", "c": ""})
+    region.until(140, dict.fromkeys(first, 100))
+    for name in first:
+        region.allocation(140.0, "running", name=f"{name}2", job=name, created=140.0)
+    region.until(250)
+    for name in "da":
+        region.allocation(250.0, "failed", name=name + "2" * (name in first), job=name, created=140.0 * (name in first))
+
+    assert [is_flapping] * 2 == [each.is_flapping for each in region.until(290).values()]
+
+
 def drained(region, *, at):
     region.allocation(
         at, "complete", name="a2", job="a", NodeID="n2", NodeName="c2", desired="stop", migrate=True, created=110.0

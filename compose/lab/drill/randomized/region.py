@@ -52,11 +52,17 @@ class Region(Stage):
             second_exporter_port=self._settings.ports + 17,
         )
         if stand_ins := self._settings.stand_ins:
-            local = replace(local, vault_url=stand_ins.vault.url, docker_socket=stand_ins.docker.path)
+            # Cascades break the same jobs every few minutes. A page about flapping would stay open through all of them.
+            steady = {"rules": {"NomadJobDown": {"steady": "0s"}}}
+            local = replace(
+                local, vault_url=stand_ins.vault.url, docker_socket=stand_ins.docker.path, more_settings=steady
+            )
         if self._settings.consul:
             ports = ConsulPorts(self._settings.ports)
             checks = {"consul_checks": {"server": f"{LOOPBACK}:{ports.server}"}}
-            local = replace(local, consul_address=f"{LOOPBACK}:{ports.agent}", more_settings=checks)
+            local = replace(
+                local, consul_address=f"{LOOPBACK}:{ports.agent}", more_settings={**local.more_settings, **checks}
+            )
         if self._settings.story is Story.CASCADES:
             local = replace(local, client_collection_seconds=10.0)  # A client measures its disk in this interval.
         if self._settings.firewall is None:
