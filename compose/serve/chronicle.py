@@ -104,7 +104,7 @@ class Chronicle:
         found: list[Incident] = []
         latest: dict[object, Incident] = {}
         for each in self._with(records):
-            key = each.incident if each.shared else (each.alert, each.job or each.subject)
+            key = each.shared.incident if each.shared else (each.alert, each.job or each.subject)
             if key not in latest or (not each.shared and 0 < latest[key].ended_at < each.opened_at):
                 latest[key] = Incident([])
                 found.append(latest[key])

@@ -180,12 +180,14 @@ def _notes(
 def _incident(whole: Incident, records: list[Record], rights: Rights, now: float) -> ReportedIncident:
     """Return the part of an incident that *records* are. A shared title can name any of its jobs and clients."""
     first, ended_at = records[0], Incident(records).ended_at
-    title = first.about.removesuffix(".") or " ".join((first.alert, *first.subject[:1]))
+    title = (first.shared.title if first.shared else first.about.removesuffix(".")) or " ".join(
+        (first.alert, *first.subject[:1])
+    )
     if first.shared and not (all(map(rights.reads, whole.records)) and rights.reads_culprit(first)):
         title = f"{counted(len(records), 'alert')} of a larger incident"
     return ReportedIncident(
         title=title,
-        cause=rights.cause(first),
+        cause=rights.cause(Incident(records).main),
         alerts=sorted({each.alert for each in records}),
         jobs=sorted({(each.job[0], each.job[1]) for each in records if each.job}),
         opened_at=first.opened_at,

@@ -23,7 +23,7 @@ from telemetry.judging.records import (
     Record,
     Subject,
 )
-from telemetry.nomad.diagnosis import NO_IMAGE
+from telemetry.nomad.diagnosis import CLIENT_LOST, NO_IMAGE
 
 _ROOM = CAUSE_LETTERS_MAX - 120
 """Leaves room for the sentences on flapping and on the revert."""
@@ -86,6 +86,8 @@ class JobCase:
         """Return a finding. *shares* is False for a fault that cannot have a cause outside the job."""
         text, origin, version = self.culprit() if shares else Culprit()
         cause = " ".join(filter(None, (text and CULPRIT + text, *sentences)))
+        if origin and origin.kind is CauseKind.CLIENTS and not origin.through:
+            cause = cause.replace(f" {CLIENT_LOST}", "")
         return Finding(
             self.subject,
             f"{cause[:_ROOM]} {REVERT}{version.good}." if version and not self.reverted else cause,

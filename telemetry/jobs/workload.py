@@ -37,6 +37,7 @@ from telemetry.judging import alerts, figures
 from telemetry.judging.causes import UNSEEN_BY_THE_JOB, Signs
 from telemetry.judging.incidents import WAVE_SECONDS
 from telemetry.judging.ledger import Ledger
+from telemetry.judging.records import Subject
 from telemetry.metrics import exposition
 from telemetry.metrics.registry import Sampled
 from telemetry.nomad.job_bodies import (
@@ -194,6 +195,12 @@ class Workload(JobTable):
             groups = (group for key in self._restless for group in self._jobs[key].groups.values())
             recovering = (group for group in groups if group.verdict.state is GroupState.RECOVERING)
             return {each.node for group in recovering for each in group.members.values() if each.serves}
+
+    def is_down(self, key: Subject) -> bool:
+        """Return False only if the job is known, and none of its groups has an outage that pages."""
+        with self._lock:
+            known = self._jobs.get((key[0], key[1]))
+            return known is None or any(each.verdict.state.is_paged for each in known.groups.values())
 
     def serving(self, key: JobKey) -> tuple[int, int]:
         """Return how many allocations of a job serve, and how many should."""

@@ -233,7 +233,8 @@ class Book:
             record = Record(alert.name, each.subject, now, number, "", "", each.owner, cause, each.argument)
             record = replace(record, zone=each.zone, basis=each.basis, is_flapping=is_flapping)
             if shared is not None:
-                record = replace(record, incident=shared.incident, together="yes", about=shared.title, shared=shared)
+                incident, about = shared.sent_as or (shared.incident, shared.title)
+                record = replace(record, incident=incident, together="yes", about=about, shared=shared)
             elif not self.is_taken_over(each.subject):
                 about = alert.phrase and f"Job {'/'.join(record.job):.200} {alert.phrase}."
                 record = replace(record, incident="" if number == 1 or alert.is_own else str(number), about=about)

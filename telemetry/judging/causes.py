@@ -15,7 +15,7 @@ JobKey = tuple[str, str]
 _NAME_LETTERS_MAX = 80
 _CLIENT_LETTERS_MAX = 45
 _CLIENTS_NAMED = 2
-_NAMESPACED = re.compile(r"(?:Job|depends on) ([\w-]+)/|in namespace ([\w-]+) was changed")
+_NAMESPACED = re.compile(r"(?:Job|depends on|it through) ([\w-]+)/|in namespace ([\w-]+) was changed")
 _NO_DOCKER = re.compile(r"connect to the docker (daemon|API)|dial unix \S*docker\.sock", re.IGNORECASE)
 _IMAGE = re.compile(
     r"(?:Failed to pull `|docker auth for repo \"|failed to create image: )(?:\w+://)?(?:(localhost|[\w-]+[.:][\w.:-]+)/)?"
@@ -151,8 +151,10 @@ def sentence(cause: Cause | None) -> str:
     if cause is None:
         return ""
     when = f" at {datetime.fromtimestamp(cause.since, UTC):%H:%M:%S} UTC" if cause.kind is CauseKind.VARIABLE else ""
-    link = f" This job depends on {cause.through:.200}." if cause.through else ""
-    return f"{cause.text}{when}.{link}"
+    needed = f"{cause.through:.200}"
+    if cause.kind is CauseKind.JOB:
+        needed = "it" if cause.through == cause.name else f"it through {needed}"
+    return f"{cause.text}{when}." + f" This job depends on {needed}." * bool(cause.through)
 
 
 def namespaces_in(text: str) -> set[str]:

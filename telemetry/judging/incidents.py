@@ -10,6 +10,8 @@ from collections.abc import Collection, Iterable
 from itertools import groupby, zip_longest
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from telemetry.judging.alerts import JOB_DOWN
 from telemetry.judging.causes import Cause, CauseKind, counted
 from telemetry.judging.definition import Alert
@@ -55,7 +57,7 @@ class Grouping:
         self._alert = alert
         self._now = now
         self._open = {each.incident for each in records if each.shared and not each.ended_at}
-        recent = (each.shared for each in records if each.shared)
+        recent = (replace(each.shared, sent_as=None) for each in records if each.shared)
         self._recent = sorted(
             {each for each in recent if now - each.opened_at <= JOIN_SECONDS}, key=lambda each: each.opened_at
         )
@@ -95,9 +97,9 @@ class Grouping:
         return self._recent[-1]
 
     def _unfinished(self, new: Shared, finding: Finding) -> Shared | None:
-        """Return an ended incident that had the job and the cause of *new*, and whose "resolved" is still waiting.
+        """Return *new* with the labels of an ended incident of the same job and cause, if its "resolved" is waiting.
 
-        One job continues it, which withdraws that message. The other jobs page in *new*, which also names this one.
+        One job takes these labels, which withdraws that message. The other jobs page in *new*, which also names this one.
         """
         cause = finding.origin.text if finding.origin else ""
         for each in self._recent:
@@ -105,7 +107,7 @@ class Grouping:
             is_waiting = each.incident not in self._open and self._now - each.opened_at < UPDATE_SECONDS - WAVE_SECONDS
             if is_same and is_waiting and each.opened_at < new.opened_at and each.names(finding.subject[:2]):
                 self._open.add(each.incident)
-                return each
+                return replace(new, sent_as=(each.incident, each.title))
         return None
 
     def _place(self, origin: Cause | None, start: float) -> tuple[str, float]:

@@ -120,6 +120,8 @@ class Shared(msgspec.Struct, frozen=True):
     opened_at: float
     is_page: bool
     jobs: str = ""
+    sent_as: tuple[str, str] | None = None
+    """The number and title of an earlier incident whose labels this one record has, to withdraw its "resolved"."""
 
     def names(self, job: Subject) -> bool:
         """Return whether the incident's first message names *job*. A truncated list counts as naming every job."""

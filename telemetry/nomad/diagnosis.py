@@ -41,6 +41,7 @@ NO_SECRET = "no secret from Vault"  # noqa: S105
 """The failure reason for a failed Vault login, or for a template that cannot read its secret."""
 SETUP = "setup failure"
 """The failure reason for a failed set-up of the allocation. Nomad reports it for each task."""
+CLIENT_LOST = "Its client was lost."
 BY_TEMPLATE = "restarted by a template"
 NO_IMAGE = "does not exist"
 """Ends the failure reason that names a missing image."""
@@ -115,7 +116,7 @@ def diagnose(allocation: Allocation) -> list[Fault]:
     client, at = allocation.NodeName or allocation.NodeID[:8], allocation.ModifyTime / NANOSECONDS
     is_moved = allocation.DesiredTransition is not None and allocation.DesiredTransition.Migrate
     if allocation.was_lost or allocation.ClientStatus == "unknown":
-        kind, reason = Kind.LOST_CLIENT, "Its client was lost." if allocation.was_lost else ""
+        kind, reason = Kind.LOST_CLIENT, CLIENT_LOST if allocation.was_lost else ""
         text = f'Client "{client}" stopped sending heartbeats.'
     elif allocation.DesiredStatus == "evict":
         kind, reason = Kind.PREEMPTED, "A job with a higher priority took its place."

@@ -22,6 +22,7 @@ from compose.serve.web.visitors import SESSIONS_MAX, Sessions
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.exporting.exporter import RegionExporter
 from telemetry.history.availability import JobAvailability, JobRuns, Outage, Outcome, Run, State, Times
+from telemetry.jobs.workload import Workload
 from telemetry.judging.records import Record, Shared
 from telemetry.scrape.endpoint import query_of
 from telemetry.shared.clock import SystemClock
@@ -315,6 +316,31 @@ def test_a_slow_read_delays_no_visitor_and_is_renewed_without_one(serve, monkeyp
     assert (True, ["default/old"]) == (began.wait(60), names(pages.get("jobs")))
     may_end.set()
     wait_until(lambda: names(pages.get("jobs")) == ["default/new"], 30, "the new read is shown")
+
+
+@pytest.mark.parametrize(("is_down", "words"), [(True, ">Down<"), (False, ">Up</b>, is flapping")])
+def test_a_flapping_job_that_serves_is_not_listed_as_down(serve, is_down, words):
+    pages = serve()
+    pages.has(entry("bad"))
+    pages.watched.exporter.board.workload = workload = Workload()
+    workload.is_down = lambda _: is_down
+    pages.store(down(is_flapping=True))
+
+    assert words in pages.get("jobs")
+
+
+def test_the_job_that_holds_back_a_resolved_is_shown_in_its_new_incident(serve):
+    pages = serve()
+    old, new = (
+        Shared(name, "2 jobs failed", "NomadJobDown", at, at, is_page=True)
+        for name, at in (("1f", NOW - 250), ("2f", NOW - 100))
+    )
+    held = replace(down("held", 99, shared=replace(new, sent_as=("1f", old.title))), incident="1f")
+    pages.store(down(ago=250, lasted=60, shared=old), down(shared=new), held)
+
+    found = pages.watched.chronicle.incidents(pages.watched.exporter.board.ledger.records())
+
+    assert [(2, 0), (1, NOW - 190)] == [(len(each.records), each.ended_at) for each in found]
 
 
 def test_a_day_that_was_not_seen_is_not_drawn_as_up(serve):

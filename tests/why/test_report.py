@@ -24,7 +24,7 @@ from tests.why.test_past import DAY, WEB, write
 SECRET, BACKUP = ("hidden", "payroll"), ("prod", "backup")
 ODD = ("=1+1", "+1", "-1", "@SUM(1)", "007", "1e5", "mar-1", "TRUE", " =1", 'a,"b"', "a;=1", "a\n\x1b[2J\x9b\u202e")
 MARKUP = ("a|b", "<img src=x>", "[a](http://b)", "*a*_b_", "`a`", "a\\|b", "&lt;")
-SHARED = Shared("1", "", "key", NOW - 600, NOW - 600, is_page=True)
+SHARED = Shared("1", "Job payroll broke 2 jobs", "key", NOW - 600, NOW - 600, is_page=True)
 
 
 def down(key, team):

@@ -119,6 +119,8 @@ def _state(evidence: Evidence, verdicts: list[GroupReport]) -> Answer:
         since = f" since {moment(max(each.working_since for each in verdicts), now)}"
         word = "healthy" if any(each.is_wanted for each in evidence.allocations) else "complete"
         word, since = (word, since) if wanted else ("paused", "")
+        # Nomad keeps no history of checks, so the start of the tasks says nothing about their health.
+        since = "" if any(each.checked_services for each in job.TaskGroups or ()) else since
     else:
         since = (
             f" since {moment(first.since, now)}" if (first.is_current or first.state.is_paged) and first.since else ""

@@ -57,7 +57,7 @@ def _their_files(existing: Path) -> list[Path]:
 
 def default_files(amtool: Path) -> list[Path]:
     """Return Alertmanager's default templates if they are a file. Debian's amtool does not load them by itself."""
-    file = amtool.parent.parent / "share/prometheus/alertmanager/default.tmpl"
+    file = amtool.resolve().parent.parent / "share/prometheus/alertmanager/default.tmpl"
     return [file] if file.exists() else []
 
 
@@ -126,6 +126,8 @@ def _rendered(text: str, files: list[Path], data: dict[str, object]) -> str:
             )
         except (ToolError, subprocess.TimeoutExpired):
             return "cannot be shown without a working amtool; `outrider alert test` sends a real example"
+    if done.returncode and re.search(r'template "(\w+\.default\.|__)\w+" not defined', done.stderr):
+        return "Alertmanager's default, which this amtool cannot show"
     if done.returncode:
         return f"cannot be shown: {printable(done.stderr.strip())}"
     return "\n    ".join(map(printable, done.stdout.strip().splitlines()[:_LINES_MAX])) or "(empty)"

@@ -135,7 +135,9 @@ class IncidentView:
         links, dialect, alert = settings.rules.links, settings.rules.dialect, first.alert if first else query["alert"]
         place = {"cluster": view.cluster, "region": view.region}
         labels = view.labels(first) if first else place | {name: query[name] for name in _MATCHED if query.get(name)}
-        silenced = place | {"incident": first.incident} if first and first.shared else labels | {"alertname": alert}
+        silenced = (
+            place | {"incident": first.shared.incident} if first and first.shared else labels | {"alertname": alert}
+        )
         matchers = [
             f"{dialect.label(name)}={json.dumps(value, ensure_ascii=False)}"
             for name, value in silenced.items()

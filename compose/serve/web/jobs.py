@@ -91,7 +91,10 @@ class Past:
         readable, ledger = view.rights.readable({each.namespace for each in jobs}), view.board.ledger
         warnings = (each for each in BY_NAME.values() if each.phrase and each is not JOB_DOWN)
         alerts = {subject[:2]: each.phrase for each in warnings for subject in ledger.notified(each)}
-        paged = {subject[:2] for subject in ledger.open(JOB_DOWN)}
+        pages, workload = ledger.open(JOB_DOWN).values(), view.board.workload
+        # The page of a flapping job stays open while the job serves.
+        held = {each.job for each in pages if each.is_flapping and workload and not workload.is_down(each.job)}
+        paged, alerts = {each.job for each in pages} - held, alerts | dict.fromkeys(held, "is flapping")
         count, found = 0, list[Entry]()
         for stored in jobs:
             if stored.namespace not in readable:

@@ -61,7 +61,7 @@ class RegionView:
 
     @lazy
     def _sizes(self) -> dict[str, int]:
-        return {each.first.incident: len(each.records) for each in self._all if each.first.shared}
+        return {each.first.shared.incident: len(each.records) for each in self._all if each.first.shared}
 
     @lazy
     def incidents(self) -> list[Incident]:
@@ -119,12 +119,16 @@ class RegionView:
         """Return the title. A shared incident's title describes all its alerts, so it requires access to all of them."""
         first = incident.first
         if first.shared and (
-            len(incident.records) < self._sizes[first.incident] or not self.rights.reads_culprit(first)
+            len(incident.records) < self._sizes[first.shared.incident] or not self.rights.reads_culprit(first)
         ):
             return f"{counted(len(incident.records), 'alert')} of a larger incident"
         if SPECS[first.alert].title and first.argument:
             return first.argument
-        return first.about.removesuffix(".") or " ".join((first.alert, *first.subject[:1]))
+        return (
+            first.shared.title
+            if first.shared
+            else first.about.removesuffix(".") or " ".join((first.alert, *first.subject[:1]))
+        )
 
     def servers(self) -> list[tuple[str, str]]:
         """Return the name and the state of each server."""

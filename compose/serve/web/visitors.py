@@ -13,7 +13,7 @@ from telemetry.exporting.state.settings import ExporterSettings
 from telemetry.judging.alerts import BY_NAME
 from telemetry.judging.causes import namespaces_in
 from telemetry.judging.figures import FIGURES
-from telemetry.judging.records import Record
+from telemetry.judging.records import CULPRIT, Record
 from telemetry.nomad.refusals import is_refusal
 
 SESSION_SECONDS = 12 * 3_600
@@ -111,7 +111,7 @@ class Rights:
     def cause(self, record: Record) -> str:
         """Return the cause of a visible *record*; empty if it could name a job that the visitor may not see."""
         is_hidden = BY_NAME[record.alert].names_any_job and not self.is_management()
-        return "" if is_hidden or not self.reads_culprit(record) else record.cause
+        return "" if is_hidden or not self.reads_culprit(record) else record.cause.replace(CULPRIT, "", 1)
 
     def reads_culprit(self, record: Record) -> bool:
         """Return False if another job caused *record*, and the visitor may not see that job."""

@@ -47,9 +47,9 @@ def test_a_chain_is_one_incident_that_names_its_root():
 
     assert dict.fromkeys("dawc", "Job default/d is down, and 3 jobs that depend on it") == titles(pages)
     assert 1 == len({pages[name].incident for name in "dawc"})
-    assert pages["w"].cause.startswith("Cause: Job default/d is down. This job depends on default/a. ")
+    assert pages["w"].cause.startswith("Cause: Job default/d is down. This job depends on it through default/a. ")
     assert "Cause" not in pages["d"].cause + pages["x"].cause
-    assert ("", "Job default/d is down. This job depends on default/a.") == tuple(
+    assert ("", "Job default/d is down. This job depends on it through default/a.") == tuple(
         region.workload.culprit(("default", name)) for name in "dw"
     )
 
@@ -117,6 +117,7 @@ def test_jobs_that_fail_again_page_at_once_and_withdraw_the_waiting_resolved():
             for name in "abc":
                 region.allocation(at, status, name=f"{name}2", job=name, created=140.0)
         pages = region.until(again + 31)
+        assert 1 == len({each.shared.incident for each in pages.values()} - {first})
         assert all(pages["a"].shared.names(("default", name)) for name in "abc")
         return [each.incident == first for each in pages.values()]
 
