@@ -7,7 +7,7 @@ from telemetry.history.availability import Kind, State
 from telemetry.jobs.groups import Group
 from telemetry.jobs.jobs import Known
 from telemetry.jobs.members import RECOVERED_SECONDS
-from telemetry.jobs.outages import GroupState
+from telemetry.jobs.outages import GroupState, grace_until
 from telemetry.jobs.service_checks import UNREADABLE_SECONDS
 from telemetry.jobs.spans import OPEN, Span, union, without
 
@@ -26,6 +26,8 @@ class Current(NamedTuple):
     is_paged: bool = False
     floor: float = 0.0
     """The end of the unknown stretch that it follows."""
+    stopped_at: float = 0.0
+    """The end of a steady run during the page. Unless that was a failure, a grace period follows."""
 
 
 Parts = Mapping[str, Current]
@@ -100,14 +102,22 @@ def _outage(group: Group, last: Current | None, now: float) -> Current:
     verdict, floor = group.verdict, last.floor if last else 0.0
     start = max(floor, verdict.since, verdict.due_at - group.down_after_seconds)
     if last and last.is_paged:
-        start = last.start  # A new `outrider_down_after` must not move it.
+        start = last.stopped_at or last.start  # A new `outrider_down_after` must not move it.
     served = _served(group)
-    start = max([start, *(each.end for each in _steady_runs(served, start))])
+    stopped_at = max((each.end for each in _steady_runs(served, start)), default=last.stopped_at if last else 0.0)
+    start = _after_grace(group, stopped_at) if stopped_at else start
     end = served[-1].start if served and served[-1].end == OPEN else OPEN
     if verdict.state.is_paged and end <= start:
         # Nomad keeps no history of checks, so after a restart the group seems to have served all along.
         end = min(last.end if last else OPEN, now)
-    return Current(Kind.DOWN, start, end, verdict.since, verdict.state.is_paged, floor)
+    return Current(Kind.DOWN, start, end, verdict.since, verdict.state.is_paged, floor, stopped_at)
+
+
+def _after_grace(group: Group, stopped_at: float) -> float:
+    """Return the end of the grace period after a run that `_served` ends at *stopped_at*, or else that time."""
+    ends = (each.spans[-1].end for each in group.counted() if each.spans and each.stopped_at <= stopped_at)
+    history, end = group.while_paged, min((each for each in ends if each >= stopped_at), default=stopped_at)
+    return max(stopped_at, grace_until(history, end)) if history else stopped_at
 
 
 def _served(group: Group) -> list[Span]:

@@ -102,6 +102,7 @@ class Group:
     unplaced_at: float = OPEN
     verdict: Verdict = field(default_factory=lambda: Verdict(GroupState.STARTING))
     may_page: bool = False
+    while_paged: History | None = None
     streaks: dict[str, Streak] = field(default_factory=dict)
     ooms: list[float] = field(default_factory=list)
     loop: Loop | None = None
@@ -558,6 +559,7 @@ class Group:
         )
         self.verdict = advance(replace(self.verdict, since=self.verdict.since or history.began_at), history)
         self.may_page = may_page(self.verdict, history)
+        self.while_paged = history if self.verdict.state.is_paged else None
 
     def _forget_collected(self) -> None:
         """Forget garbage-collected allocations, unless they show how a current problem began."""

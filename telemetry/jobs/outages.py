@@ -201,10 +201,10 @@ def _outage(last: Verdict, history: History) -> Verdict | None:
     ends = [end for start, end in ended if start <= last.served_from or end - start >= RECOVERED_SECONDS]
     if not ends and last.state in {GroupState.INTERRUPTED, GroupState.UNKNOWN}:
         return last
-    since, grace_until = _last_grace(history, ended, max(ends, default=None))
+    since, graced_until = _last_grace(history, ended, max(ends, default=None))
     if since is None:
         since = last.since if last.state is GroupState.REPLACING else max(history.began_at, last.served_from)
-    return replace(last, since=since, due_at=max(since, grace_until) + history.down_after_seconds)
+    return replace(last, since=since, due_at=max(since, graced_until) + history.down_after_seconds)
 
 
 def _last_grace(history: History, served: list[Span], since: float | None) -> tuple[float | None, float]:
@@ -213,16 +213,16 @@ def _last_grace(history: History, served: list[Span], since: float | None) -> tu
     A replacement that starts within the grace period counts as serving however briefly it runs, because no outage had
     begun.
     """
-    until = _grace_until(history, since)
+    until = grace_until(history, since)
     # A check that fails at its first read may never have passed, so that does not count as the end of a run.
     ends = {span.end for each in history.members for span in each.spans} | set(history.broken_at) if until else ()
     for start, end in served:
         if start < end and start <= until and (since is None or start > since) and end in ends:
-            since, until = end, _grace_until(history, end)
+            since, until = end, grace_until(history, end)
     return since, until
 
 
-def _grace_until(history: History, since: float | None) -> float:
+def grace_until(history: History, since: float | None) -> float:
     """Return when the replacement grace period ends, or 0. *since* is when the group last served, or None if unknown."""
     if since is None or any(each.has_vanished and each.since == since for each in history.members):
         # Nomad has garbage-collected the allocation that served. A rescheduled successor shows that it failed.

@@ -185,6 +185,24 @@ def test_a_failing_check_stays_down_after_a_restart_during_its_recovery(past, pr
     assert (near(100, 2 * SLACK), State.UP) == (past.of(job).down_seconds, past.of(job).state)
 
 
+@pytest.mark.parametrize(("crashes", "down"), [(never, 0), (always, 150)])
+def test_a_replacement_has_its_grace_although_the_page_is_still_open(past, crashes, down):
+    """The job recovers while `serve` is away, and is replaced before its checks have proved that for 30 s."""
+    job = past.job(provider="nomad")
+    job.passes = never
+    past.run(100)
+    past.world.first.stop()
+    job.submit(passes=always)
+    past.run(100)
+    past.start()
+    past.run(10)
+    since, passing_at = past.region.now, past.region.now + 25
+    job.submit(passes=lambda _: past.region.now > passing_at, crashes=crashes)
+    past.run(150)
+
+    assert near(down, SLACK) == past.of(job, since).down_seconds
+
+
 def test_a_restart_keeps_an_outage_and_notices_a_purge(past):
     purged, job = past.job("purged"), past.job()
     job.live()[0].crash(delay=300)
