@@ -76,9 +76,10 @@ class Site:
         if request.form is None:
             return _page(service, request, tokens)
         cluster, token = request.form.get("cluster", ""), request.form.get("token", "").strip()
-        regions = [RegionView(service, key, token, request.now) for key in service.regions if key[0] == cluster]
-        if token and not (can_be_sent(token) and any(each.rights.has_token() for each in regions)):
-            if can_be_sent(token) and any(each.rights.is_unverified for each in regions):
+        keys = [key for key in service.regions if key[0] == cluster and can_be_sent(token)]
+        regions = [RegionView(service, key, token, request.now) for key in keys]
+        if token and not any(each.rights.has_token() for each in regions):
+            if any(each.rights.is_unverified for each in regions):
                 error = "This token cannot be verified, because no Nomad server answers. Try again later."
                 return Response(HTTPStatus.SERVICE_UNAVAILABLE, _page(service, request, tokens, error).body)
             error = "Nomad did not accept this token. Enter the Secret ID of an ACL token, not its Accessor ID."
