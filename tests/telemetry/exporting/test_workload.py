@@ -318,6 +318,7 @@ def test_a_bad_day_has_every_series_and_no_group_more_than_promised():
 
 
 @pytest.mark.slow
+@pytest.mark.timeout(600)
 def test_no_more_groups_are_followed_than_promised():
     """Jobs beyond are counted; one that is stopped makes room."""
     life = Life()
