@@ -186,7 +186,7 @@ class Job(msgspec.Struct, frozen=True, kw_only=True):
     reads_variable: bool = False
     offers: str = ""
     needs: str = ""
-    """The service that the job registers, and the one that its template reads."""
+    """The job registers the service `offers`. Its template reads the service `needs`."""
     type: JobType = JobType.SERVICE
     uses_consul: bool = False
     has_canary_tags: bool = False

@@ -113,7 +113,7 @@ def _victims(
 
 
 def _with_dependants(jobs: Sequence[Job], roots: list[Job]) -> list[Job]:
-    """Return *roots* and all that need them, each job after the one that it needs."""
+    """Return *roots* and their dependants. A provider comes before its dependants."""
     found = list(roots)
     for job in jobs:
         found += [job] * (job not in found and any(each.offers == job.needs for each in found))
