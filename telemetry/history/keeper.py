@@ -84,6 +84,7 @@ class Keeper:
         """Damage found during a read, for the writer thread to handle."""
         self._logbook = Logbook()
         self._unwritten: Changes | None = None
+        self._earlier: tables.Earlier | None = None
         self._mark = ""
         self._write_at = self._prune_at = 0.0
         self._ahead_seconds = 0.0
@@ -241,7 +242,8 @@ class Keeper:
             return
         mark = uuid.uuid4().hex
         with self._store.past() as database:
-            if not tables.write(database, self._unwritten, self._mark, mark):
+            self._earlier = self._earlier or tables.Earlier(database, self.now())
+            if not tables.write(database, self._unwritten, self._mark, mark, self._earlier):
                 self._logbook.discard()  # The file was deleted or replaced.
         self._unwritten, self._mark = None, mark
         if now >= self._prune_at:

@@ -84,7 +84,7 @@ def _of_group(group: Group, last: Current | None, now: float) -> tuple[Current |
         return Current(Kind.UNKNOWN, unknown_since), last and ended(last, unknown_since)
     if last is None:
         return _outage(group, None, now) if is_out else None, None
-    if steady := _steady_runs(_served(group), last.start):
+    if steady := _steady_runs(group, _served(group), last.start):
         return _outage(group, None, now) if is_out else None, last._replace(end=steady[0].start)
     has_recovered = verdict.served_from > last.start
     # Late reports correct the start of an outage. Only a steady run can move it this far.
@@ -104,7 +104,9 @@ def _outage(group: Group, last: Current | None, now: float) -> Current:
     if last and last.is_paged:
         start = last.stopped_at or last.start  # A new `outrider_down_after` must not move it.
     served = _served(group)
-    stopped_at = max((each.end for each in _steady_runs(served, start)), default=last.stopped_at if last else 0.0)
+    stopped_at = max(
+        (each.end for each in _steady_runs(group, served, start)), default=last.stopped_at if last else 0.0
+    )
     start = _after_grace(group, stopped_at) if stopped_at else start
     end = served[-1].start if served and served[-1].end == OPEN else OPEN
     if verdict.state.is_paged and end <= start:
@@ -131,9 +133,13 @@ def _served(group: Group) -> list[Span]:
     return without(union(each for each in spans if each.start < each.end), dark)
 
 
-def _steady_runs(served: list[Span], after: float) -> list[Span]:
-    """Return the recoveries that began and ended in a gap of the data. The verdict stays DOWN across them."""
-    return [each for each in served if each.start > after and RECOVERED_SECONDS <= each.end - each.start < OPEN]
+def _steady_runs(group: Group, served: list[Span], after: float) -> list[Span]:
+    """Return the recoveries that the verdict missed in a gap of the data, and across which it stays DOWN.
+
+    A run whose checks passed at their first read is one, although it seems to have begun before the outage.
+    """
+    later = (each for each in served if each.start > after or after < group.checks.proven_from < each.end)
+    return [each for each in later if RECOVERED_SECONDS <= each.end - each.start < OPEN]
 
 
 def _unknown_since(group: Group, now: float) -> float:
@@ -141,6 +147,10 @@ def _unknown_since(group: Group, now: float) -> float:
     verdict, checks = group.verdict, group.checks
     if verdict.state is GroupState.UNKNOWN:
         return max(verdict.since, min((each.since for each in group.counted() if each.is_unknown), default=0.0))
+    if verdict.state is GroupState.DOWN and checks.proven_from > verdict.since:
+        outage = _outage(group, None, now)
+        if 0 < outage.stopped_at < checks.proven_from + RECOVERED_SECONDS and now < outage.start:
+            return outage.stopped_at  # The replacement has its grace only if checks passed before this process began.
     if not any(checks.unwatched(group.members, now, has_consul=True)):
         return OPEN
     is_confirmed = verdict.state.is_paged and now <= checks.known_until(group.members) < OPEN

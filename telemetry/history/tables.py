@@ -42,7 +42,29 @@ IS_FAILURE = f"result IN {tuple(each.value for each in FAILURES)}"
 _ID = "(SELECT id FROM jobs WHERE namespace = ? AND job = ?)"
 
 
-def write(database: sqlite3.Connection, changes: Changes, last_mark: str, mark: str) -> bool:
+class Earlier:
+    """The outages that earlier processes have recorded.
+
+    A new process continues them and never rewrites them, because Nomad keeps no history of checks.
+    """
+
+    def __init__(self, database: sqlite3.Connection, now: float) -> None:
+        self._until = min(now, _last_seen(database))
+        rows = database.execute(
+            "SELECT namespace, jobs.job, task_group, max(stop) FROM stretches JOIN jobs ON id = stretches.job"
+            " WHERE kind = ? GROUP BY id, task_group",
+            (Kind.DOWN,),
+        )
+        self._ends = {each[:3]: each[3] for each in rows}
+
+    def start_of(self, group: tuple[str, str, str], start: float) -> float:
+        """Return from when this process may write a stretch that began at *start*."""
+        return max(start, self._until) if start < self._ends.get(group, 0.0) else start
+
+
+def write(
+    database: sqlite3.Connection, changes: Changes, last_mark: str, mark: str, earlier: Earlier | None = None
+) -> bool:
     """Write *changes* under a new *mark*. Return False instead if the file lacks the changes before them."""
     database.execute("BEGIN IMMEDIATE")
     if changes.is_whole:
@@ -65,7 +87,10 @@ def write(database: sqlite3.Connection, changes: Changes, last_mark: str, mark: 
             for key, (row, appeared, changed) in changes.jobs.items()
         ),
     )
-    stretches = [(*key, start, kind, group, end) for (key, group, kind, start), end in changes.stretches.items()]
+    stretches = [
+        (*key, earlier.start_of((*key, group), start) if earlier else start, kind, group, end)
+        for (key, group, kind, start), end in changes.stretches.items()
+    ]
     stretches += [(*key, start, Kind.OFF, WHOLE_JOB, end) for key, start, end in changes.absences]
     database.executemany(
         f"DELETE FROM stretches WHERE job = {_ID} AND start = ? AND kind = ? AND task_group = ?",  # noqa: S608
@@ -91,9 +116,13 @@ def write(database: sqlite3.Connection, changes: Changes, last_mark: str, mark: 
     return True
 
 
+def _last_seen(database: sqlite3.Connection) -> float:
+    return float(database.execute("SELECT coalesce(max(stop), 0) FROM seen").fetchone()[0])
+
+
 def _close_the_past(database: sqlite3.Connection, changes: Changes) -> None:
     """End the stored stretches and the missing jobs at the last moment that was seen. *changes* reopens what lasts."""
-    (last,) = database.execute("SELECT coalesce(max(stop), 0) FROM seen").fetchone()
+    last = _last_seen(database)
     database.execute("UPDATE stretches SET stop = max(start, ?) WHERE stop = ?", (last, OPEN))
     present = database.execute("SELECT id, namespace, job FROM jobs WHERE last_seen = ?", (OPEN,)).fetchall()
     database.executemany(

@@ -529,6 +529,8 @@ class Group:
         return self.is_elastic or last.is_migrated
 
     def _judge(self, members: list[Member], silent: Container[str], now: float) -> None:
+        if self.verdict.state.may_fail and self.checks.are_awaited(self.members):
+            return  # A replacement that counted as serving would lose its grace, and page at the first result.
         served = union(span for each in members for span in each.served)
         # Nomad needs up to 30 s to notice a dead client, and shows its tasks as running meanwhile.
         answering = [each for each in members if each.node not in silent]

@@ -32,6 +32,11 @@ class GroupState(Enum):
         """Whether NomadJobDown fires."""
         return self in {GroupState.DOWN, GroupState.RECOVERING}
 
+    @property
+    def may_fail(self) -> bool:
+        """Whether the group has served, and has no page."""
+        return self is not GroupState.STARTING and not self.is_paged
+
 
 class Event(Enum):
     """A condition that can trigger a state transition."""

@@ -164,6 +164,11 @@ class Checks:
             for service in services
         )
 
+    def are_awaited(self, members: Mapping[str, Member]) -> bool:
+        """Return whether the group seems to serve only because this new process has not read its checks yet."""
+        older = (name for name, each in members.items() if each.serves and each.standing.started_at < self.proven_from)
+        return any(not any(self._of(name)) for name in older) and not self.prove(self.passed, members)
+
     def are_read(self, members: Mapping[str, Member]) -> bool:
         """Return whether every serving allocation has results."""
         serving = (name for name, each in members.items() if each.serves)

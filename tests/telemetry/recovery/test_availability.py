@@ -203,6 +203,36 @@ def test_a_replacement_has_its_grace_although_the_page_is_still_open(past, crash
     assert near(down, SLACK) == past.of(job, since).down_seconds
 
 
+@pytest.mark.parametrize("provider", ["nomad", "consul"])
+def test_a_restart_during_a_recovery_keeps_the_end_of_the_outage(past, provider):
+    job = past.job(provider=provider)
+    job.passes = never
+    past.run(100)
+    job.passes = always
+    past.run(25)
+    past.world.first.stop()
+    past.start()
+    past.run(20)
+    job.passes = never
+    past.run(60)
+
+    assert near(160, SLACK) == past.of(job).down_seconds
+
+
+@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("provider", ["nomad", "consul"])
+def test_a_restart_during_a_slow_deployment_pages_nobody(tmp_path, provider, seed):
+    with recording(tmp_path, seed) as past:
+        job = past.job(provider=provider, count=1 + seed)
+        job.submit(passes=never)
+        past.run(70)
+        past.world.first.stop()
+        past.start()
+        past.run(60)
+
+        assert ([], 0) == (past.world.records({"alert": "NomadJobDown"}), past.of(job).down_seconds)
+
+
 def test_a_restart_keeps_an_outage_and_notices_a_purge(past):
     purged, job = past.job("purged"), past.job()
     job.live()[0].crash(delay=300)
