@@ -24,7 +24,7 @@ from compose.install.builder.merge_prometheus import merged_prometheus
 from compose.install.builder.merged import ALERTMANAGER, FOLDER, PROMETHEUS, Merged, faithful
 from compose.install.builder.their_texts import preview
 from compose.lab.local.links import LOOPBACK
-from compose.serve.files import build_warnings
+from compose.serve.files import build_warnings, password_warnings
 from compose.settings.file import Settings, load_settings
 from compose.settings.receiver_warnings import receiver_warnings
 from compose.settings.telling_apart import are_known_by_instance
@@ -176,6 +176,7 @@ def _advice(settings: Settings, out: Path, merges: Sequence[Merged], *, applies:
         *discovery_warnings(settings),
         *receiver_warnings(settings.rules),
         *build_warnings(settings),
+        *(() if any(merged.program == PROMETHEUS for merged in merges) else password_warnings(settings)),
     ):
         yield f"WARNING: {warning}"
     for merged in merges:

@@ -46,7 +46,7 @@ from compose.inspection.check.gather import (
     validities,
     with_disks,
 )
-from compose.inspection.check.installation import NO_SWITCH, lacks_switch
+from compose.inspection.check.installation import NO_SWITCH, lacks_switch, open_serve
 from compose.inspection.check.needed import needed_series, pages_of, rule_names, series_queries, shortest_window_seconds
 from compose.inspection.check.options import asks_agents, url_of
 from compose.inspection.check.silent import Silent, silent_alerts, silent_as_json
@@ -174,6 +174,7 @@ def _notes(facts: Facts, silent: Sequence[Silent], file: Path) -> Iterator[str]:
         yield from (f"not checked: {reason}" for reason in region.errors)
     yield from (each.text for each in silent)
     yield from unscraped_watchers(facts)
+    yield from open_serve(facts)
     if facts.backend.kind is Kind.GRAFANA:
         yield "the alert rules in Grafana were not checked; review them in Grafana under Alerting > Alert rules"
     if lacks_switch(facts) and not (facts.job and facts.job.copies == 1):
@@ -225,6 +226,9 @@ def gathered(
         rules=rule_names(rules),
         settings=settings.rules if settings is not None else None,
         regions_with_exporter=() if settings is None else regions_with_exporter(settings.description),
+        is_serve_open=bool(
+            settings and settings.serve and not (settings.serve.password_file or settings.deploy.password_file)
+        ),
         is_test_job_off=settings is not None and not (settings.serve and settings.serve.test_job),
         has_http_discovery=settings is not None and settings.description.discovery is Discovery.HTTP,
         alertmanagers=_asked_alertmanagers(settings),

@@ -16,7 +16,7 @@ from compose.install.configure.found import ConfigureError, Found, FoundCluster,
 from compose.install.configure.renewal import NotOurs, Renewal, first, renewed
 from compose.install.configure.report import changes, next_steps, notes, token_notes
 from compose.install.configure.text import OWN_ALERTS, blocks, cluster_name
-from compose.install.configure.token import create_token
+from compose.install.configure.token import PASSWORD_FILE, create_password, create_token
 from compose.settings.backend import Login
 from compose.settings.file import Settings, parse_settings
 from compose.settings.yaml_loader import BYTES_MAX
@@ -39,12 +39,17 @@ def configure_command(asked: Asked, file: Path) -> None:
     """
     try:
         old = _old(file)
-        found = _found(asked, _settings_in(old))
+        found = _found(asked, before := _settings_in(old))
+        # An existing installation gets no password, because its Prometheus would be locked out.
+        is_guarded = found.cluster.has_acl and not old.strip()
+        kept = before.description.serve_password_file if before else ""
+        found = replace(found, password_file=str(file.absolute().with_name(PASSWORD_FILE)) if is_guarded else kept)
         new = _renewed(file, old, found, asked.command)
         settings = parse_settings(new.text, str(file))
         _keep_regions(file, old, settings, found)
         api = named(asked.api, found.cluster.asked_as)
         created = [create_token(api, Path(found.token_file), settings.serve)] if found.token_file else []
+        created += [create_password(Path(found.password_file))] if is_guarded else []
         write_if_changed(file, new.text)
     except (ConfigureError, NotWritten) as error:
         fail(f"Error: {error}")

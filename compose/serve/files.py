@@ -149,7 +149,7 @@ def _units(serve: ServeSettings, settings: Settings) -> dict[str, str]:
     options = "".join(f" --{option} ${{CREDENTIALS_DIRECTORY}}/{option}" for option in given)
     consuls = read_consuls(read_sections(settings.source, "outrider.yaml")).values() if settings.source else ()
     given |= {credential_name(path): path for each in consuls if each for path in each.access.files.values()}
-    given |= {credential_name(path): path for path in serve.tls or ()}
+    given |= {credential_name(path): path for path in (*(serve.tls or ()), serve.password_file) if path}
     lines = "".join(f"LoadCredential={option}:{_unit_path(path)}\n" for option, path in given.items())
     unit = {UNIT_FILE: _UNIT.format(credentials=_CREDENTIALS + lines if lines else "", options=options)}
     watch = _WATCH.format(paths="".join(f"PathChanged={_unit_path(path)}\n" for path in given.values()))
@@ -184,6 +184,19 @@ def build_warnings(settings: Settings) -> Iterator[str]:
                 f"the runbook links point to {links.runbook_base_url}, an address that works only on this"
                 " machine. Set serve.address or serve.url to an address that people can reach"
             )
+
+
+def password_warnings(settings: Settings) -> Iterator[str]:
+    """Yield a sentence if a Prometheus with the generated scrape jobs probably cannot read the password of `serve`."""
+    if not (name := settings.description.serve_password_file):
+        return
+    if not (path := Path(name)).is_absolute():
+        yield f"Prometheus looks for {name} beside its prometheus.yml. Write an absolute path in serve.password_file"
+    elif os.access(path, os.F_OK) and (closed := _closed_to_prometheus(path)):
+        yield (
+            f"Prometheus needs the password in {name} to scrape `outrider serve`, but {closed}. Let Prometheus's user"
+            " read the file, or use --merge-prometheus"
+        )
 
 
 def _closed_to_prometheus(path: Path) -> str:

@@ -19,7 +19,7 @@ from telemetry.history.store import StoreError
 from telemetry.judging.causes import namespaces_in
 from telemetry.nomad.reader import Reader, stderr_of
 from telemetry.nomad.refusals import is_refusal
-from telemetry.shared.bounded_http import PLAIN
+from telemetry.shared.http_server import PLAIN
 
 REQUESTS_MAX = 8
 """The limit on concurrent requests. Requests that wait for Nomad or the disk must leave connections for Prometheus."""

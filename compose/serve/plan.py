@@ -7,13 +7,16 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlencode
 
+from alert_rules.choices.receivers import Existing, Raw, Webhook
+from alert_rules.choices.settings import Severity
 from compose.api_access import client_name, named, with_access
 from compose.settings.file import Settings, load_settings
 from compose.settings.jobs import load_job_defaults
 from compose.settings.serve import HistorySettings
 from compose.settings.thresholds import load_thresholds
-from compose.settings.topology import load_consuls
+from compose.settings.topology import handed_over, load_consuls
 from compose.settings.yaml_reader import SettingsError
+from telemetry.apis.job_login import own_login
 from telemetry.apis.nomad_api import ApiSettings, NomadApi
 from telemetry.apis.tokens import TokenError, token_or_remedy
 from telemetry.exporting.state.settings import CHECKS_PER_SECOND, ExporterSettings
@@ -55,6 +58,7 @@ class Plan:
     regions: dict[Key, RegionPlan]
     token: str
     token_file: Path | None
+    password_file: str = ""
 
     @property
     def history(self) -> HistorySettings:
@@ -77,10 +81,16 @@ def read_plan(options: Options) -> Plan:
     token_file = _token_file(options, settings)
     api = replace(options.api, token=token_from(token_file)) if token_file else options.api
     listed = [replace(each, cluster=each.cluster or settings.cluster) for each in description.regions]
-    regions = {}
+    regions, password_file = {}, handed_over(serve.password_file) if serve and serve.password_file else ""
+    try:
+        own_login(password_file)
+    except ValueError as error:
+        raise SettingsError(f"{options.file}: {error}") from None
     for region, shared in zip(listed, exporters_of(listed, description.access, api, options.file), strict=True):
         exporter = replace(
             shared,
+            thresholds=replace(shared.thresholds, private=_private(settings, region.cluster)),
+            password_file=password_file,
             checks_per_second=options.checks_per_second,
             scrape_seconds=description.scrape_interval_seconds,
             evaluation_seconds=description.evaluation_interval_seconds,
@@ -88,7 +98,19 @@ def read_plan(options: Options) -> Plan:
             elastic_pools=serve.elastic_node_pools if serve else (),
         )
         regions[region.cluster, region.name] = RegionPlan(region, exporter)
-    return Plan(settings, regions, api.token, token_file)
+    return Plan(settings, regions, api.token, token_file, password_file)
+
+
+def _private(settings: Settings, cluster: str) -> frozenset[tuple[str, bool]]:
+    """Return `Thresholds.private`. Our text of a team's page names no other job, but a webhook gets all annotations."""
+    return frozenset(
+        (team, severity is Severity.CRITICAL)
+        for each in settings.rules.receivers
+        if not each.clusters or cluster in each.clusters
+        for team in each.teams
+        for severity in each.severities
+        if severity is not Severity.CRITICAL or isinstance(each.channel, Webhook | Raw | Existing)
+    )
 
 
 def exporters_of(

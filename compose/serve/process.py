@@ -18,6 +18,7 @@ from compose.settings.yaml_reader import SettingsError
 from telemetry.apis.nomad_api import ApiSettings, from_options
 from telemetry.apis.tokens import token_or_remedy
 from telemetry.shared.address import split_address
+from telemetry.shared.http_server import HttpServer
 
 GC_OBJECTS = 50_000
 """The number of new objects that triggers a garbage collection.
@@ -105,7 +106,9 @@ class Process:
             except (click.ClickException, SettingsError) as error:
                 log.warning("not reloaded, nothing changed error=%r", str(error))
 
-    def serve(self, server: BaseServer, work: Callable[[], object] = lambda: None, seconds: float = 5.0) -> None:
+    def serve(
+        self, server: HttpServer | BaseServer, work: Callable[[], object] = lambda: None, seconds: float = 5.0
+    ) -> None:
         """Answer requests, and `repeat` the *work*."""
         threading.Thread(target=server.serve_forever, args=(0.1,), name="http", daemon=True).start()
         try:

@@ -22,7 +22,7 @@ from telemetry.history.tables import FAILED_EACH_MAX
 from telemetry.judging.alerts import BY_NAME
 from telemetry.judging.causes import counted
 from telemetry.judging.records import Record, listed
-from telemetry.shared.bounded_http import PLAIN
+from telemetry.shared.http_server import PLAIN
 
 REPORTS_MAX = 2
 """The limit on concurrent reports. A large one takes a second of processor time, which scrapes need too."""

@@ -1,10 +1,8 @@
 """The HTTP server of `outrider serve`. docs/operate/serve.md lists its paths."""
 
 import ssl
-import threading
-from collections.abc import Mapping
+from contextlib import suppress
 from http import HTTPStatus
-from typing import cast
 from urllib.parse import urlencode
 
 from compose.serve import runbooks
@@ -12,167 +10,140 @@ from compose.serve.history import HistoryEndpoint
 from compose.serve.plan import chosen_by
 from compose.serve.report import ReportEndpoint
 from compose.serve.service import Service
-from compose.serve.web.site import HTML, POLICY, STYLE, Request, Site
+from compose.serve.web.site import HTML, STYLE, Site, Visit
 from compose.settings.serve import RUNBOOKS_PATH
-from telemetry.apis.job_login import admits
+from telemetry.apis.job_login import CHALLENGE, admits
 from telemetry.scrape.endpoint import query_of, targets_answer
-from telemetry.shared.bounded_http import BoundedHandler, BoundedServer
+from telemetry.shared.clock import SystemClock
+from telemetry.shared.http_server import HttpServer, Lane, Request, Response
 
-CONNECTIONS_MAX = 64
-"""Each Prometheus has up to three requests for each region at a time."""
 VISITORS_MAX = 16
-"""The limit on concurrent page requests. More are rejected at once, so that Prometheus always gets a connection."""
-FORM_BYTES_MAX = 8_192
+"""How many signed-in visitors are answered at a time, and how many others."""
 
 _PAGES = ("/", "/incident", "/jobs", "/job")
-_PRIVATE = {"Cache-Control": "no-store", "Referrer-Policy": "same-origin"}
+_FOR_MONITORING = ("/metrics", "/state")
 _PATHS = f"Outrider: see /, /jobs, /metrics, /targets, /history, /report, {RUNBOOKS_PATH}, /healthz and /livez.\n"
+_LOGIN = b"log in as `outrider`, with the password in serve.password_file or the one that `outrider deploy` saved\n"
 
 
-class Server(BoundedServer):
+class Server(HttpServer):
     """Binds immediately, so that startup fails if the port is in use. Set `service` before serving."""
 
     service: Service
-    request_queue_size = CONNECTIONS_MAX
+    methods = ("GET", "POST")
 
     def __init__(self, address: tuple[str, int]) -> None:
         self.history = HistoryEndpoint()
         self.report = ReportEndpoint()
         self.site = Site()
-        self.visitors = threading.BoundedSemaphore(VISITORS_MAX)
-        super().__init__(address, _Handler, connections_max=CONNECTIONS_MAX)
-
-
-class _Handler(BoundedHandler):
-    @property
-    def _service(self) -> Service:
-        return cast("Server", self.server).service
-
-    def do_GET(self) -> None:
-        path, _, text = self.path.partition("?")
-        query = query_of(text)
-        if self._turns_away(path, query):
-            return
-        match path:
-            case "/metrics" | "/state":
-                self._of_region(path, query)
-            case "/targets":
-                self._targets(query)
-            case "/history":
-                token = self.headers.get("X-Nomad-Token", "")
-                self.answer(*cast("Server", self.server).history.answer(self._service, query, token))
-            case "/report":
-                self._report(query)
-            case "/healthz" | "/livez":
-                self._health(is_about_sight=path == "/healthz")
-            case "/style.css":
-                self.answer(HTTPStatus.OK, STYLE, "text/css")
-            case _ if path == RUNBOOKS_PATH:
-                self.send_response(HTTPStatus.FOUND)
-                self.send_header("Location", f".{RUNBOOKS_PATH}/")
-                self.end_headers()
-            case _ if path in _PAGES or path.startswith(f"{RUNBOOKS_PATH}/"):
-                self._visit(path, query)
-            case _:
-                self.answer(HTTPStatus.NOT_FOUND, _PATHS.encode())
-
-    def do_POST(self) -> None:
-        path, _, text = self.path.partition("?")
-        length = self.headers.get("Content-Length", "")
-        if path not in _PAGES or not length.isdecimal() or float(length) > FORM_BYTES_MAX:
-            self.answer(HTTPStatus.BAD_REQUEST, b"only the sign-in form can be posted\n")
-        elif self.headers.get("Sec-Fetch-Site", "same-origin") != "same-origin":
-            self.answer(HTTPStatus.FORBIDDEN, b"sign in on Outrider's own page\n")
-        elif not self._turns_away(path, query_of(text)):
-            self._visit(path, query_of(text), int(length))
-
-    @property
-    def _is_secure(self) -> bool:
-        return isinstance(self.connection, ssl.SSLSocket) or self.headers.get("X-Forwarded-Proto") == "https"
-
-    def _turns_away(self, path: str, query: Mapping[str, str]) -> bool:
-        """Turn away a request without the required TLS or login. Check TLS first, so that passwords stay encrypted."""
-        serve = self._service.plan.settings.serve
-        if path in _PAGES and serve and serve.tls and not self._is_secure:
-            self.answer(HTTPStatus.SEE_OTHER, b"", headers={"Location": f"{serve.home}{path}?{urlencode(query)}"})
-        elif not admits(path, self.headers.get("Authorization", "")):
-            asks = {"WWW-Authenticate": 'Basic realm="Outrider"'}
-            self.answer(HTTPStatus.UNAUTHORIZED, b"send the login that `outrider deploy` printed\n", headers=asks)
-        else:
-            return False
-        return True
+        self.clock = SystemClock()
+        self._signed_in, self._strangers = Lane(VISITORS_MAX, 32), Lane(VISITORS_MAX, 32)
+        self._quick, self._discovery = Lane(2, 32), Lane(2, 64)
+        super().__init__(address)
 
     def tls_context(self) -> ssl.SSLContext | None:
-        return self._service.certificate.context
+        """Return the context of `serve.tls`."""
+        return self.service.certificate.context
 
-    def _visit(self, path: str, query: Mapping[str, str], form_bytes: int | None = None) -> None:
-        visitors = cast("Server", self.server).visitors
-        if not visitors.acquire(blocking=False):
-            self.answer(HTTPStatus.SERVICE_UNAVAILABLE, b"too many visitors; try again\n", headers={"Retry-After": "2"})
-            return
-        try:
-            if path in _PAGES:
-                form = None if form_bytes is None else query_of(self.rfile.read(form_bytes).decode(errors="replace"))
-                self._page(path, query, form)
-            else:
-                self._runbook(path.removeprefix(f"{RUNBOOKS_PATH}/").removesuffix(".md"), query)
-        finally:
-            visitors.release()
+    def lane_of(self, request: Request) -> Lane | None:
+        """Keep Prometheus, signed-in visitors and strangers apart. Runbooks must open while Nomad hangs."""
+        if request.path in _FOR_MONITORING:
+            with suppress(ValueError):  # `respond` logs it
+                return super().lane_of(request) if self._admits(request.path, request) else None
+        if request.path in {"/livez", "/style.css"}:
+            return None
+        if request.path == "/targets":
+            return self._discovery
+        if self.site.is_signed_in(request.headers.get("Cookie", ""), self.clock.wall()):
+            return self._signed_in
+        return self._strangers if request.path in {*_PAGES, "/history", "/report"} else self._quick
 
-    def _page(self, path: str, query: Mapping[str, str], form: Mapping[str, str] | None) -> None:
-        request = Request(path, query, self.headers.get("Cookie", ""), self.clock.wall(), self._is_secure, form)
-        page = cast("Server", self.server).site.answer(self._service, request)
-        self.answer(
-            page.status, page.body.encode(errors="replace"), HTML, policy=POLICY, headers={**_PRIVATE, **page.headers}
-        )
+    def respond(self, request: Request) -> Response:
+        """Route a request."""
+        path, query, token = request.path, request.query, request.headers.get("X-Nomad-Token", "")
+        match path:
+            case _ if path in _PAGES:
+                response = self._page(request)
+            case _ if request.method == "POST":
+                response = Response(HTTPStatus.BAD_REQUEST, b"only the sign-in form can be posted\n")
+            case _ if not self._admits(path, request):
+                response = Response(HTTPStatus.UNAUTHORIZED, _LOGIN, headers=CHALLENGE)
+            case "/metrics" | "/state":
+                response = self._of_region(request)
+            case "/targets":
+                response = self._targets(request)
+            case "/history":
+                response = Response(*self.history.answer(self.service, query, token))
+            case "/report":
+                # The report lists every job, so it needs the login of `/` or an ACL token.
+                answer = self.report.answer(self.service, query, token, needs_token=not self._admits("/", request))
+                response = Response(*answer, headers={"Cache-Control": "no-store"})
+            case "/healthz" | "/livez":
+                response = self._health(is_about_sight=path == "/healthz")
+            case "/style.css":
+                response = Response(HTTPStatus.OK, STYLE, "text/css")
+            case _ if f"{path}/".startswith(f"{RUNBOOKS_PATH}/"):
+                response = self._runbook(request)
+            case _:
+                response = Response(HTTPStatus.NOT_FOUND, _PATHS.encode())
+        return response
 
-    def _of_region(self, path: str, query: Mapping[str, str]) -> None:
-        regions = self._service.regions
-        found = [regions[key] for key in chosen_by(query, regions)]
+    def _admits(self, path: str, request: Request) -> bool:
+        return admits(path, request.headers.get("Authorization", ""), self.service.plan.password_file)
+
+    def _page(self, request: Request) -> Response:
+        serve, headers, path = self.service.plan.settings.serve, request.headers, request.path
+        is_secure = request.is_tls or headers.get("X-Forwarded-Proto") == "https"
+        form = query_of(request.body.decode(errors="replace")) if request.method == "POST" else None
+        if form is not None and headers.get("Sec-Fetch-Site", "same-origin") != "same-origin":
+            return Response(HTTPStatus.FORBIDDEN, b"sign in on Outrider's own page\n")
+        # Redirect before asking for a login, so that passwords stay encrypted.
+        if serve and serve.tls and not is_secure:
+            place = f"{serve.home}{path}?{urlencode(request.query)}"
+            return Response(HTTPStatus.SEE_OTHER, headers={"Location": place})
+        cookies, needs_token = headers.get("Cookie", ""), not self._admits(path, request)
+        visit = Visit(path, request.query, cookies, self.clock.wall(), is_secure, form, needs_token)
+        return self.site.answer(self.service, visit)
+
+    def _of_region(self, request: Request) -> Response:
+        regions, path = self.service.regions, request.path
+        found = [regions[key] for key in chosen_by(request.query, regions)]
         if len(found) != 1:
             paths = "".join(f"  {path}?{urlencode({'cluster': each[0], 'region': each[1]})}\n" for each in regions)
             status = HTTPStatus.BAD_REQUEST if found else HTTPStatus.NOT_FOUND
-            self.answer(status, f"choose a region by requesting one of these paths:\n{paths}".encode())
-            return
+            return Response(status, f"choose a region by requesting one of these paths:\n{paths}".encode())
         if path == "/state":
-            self.answer(HTTPStatus.OK, *found[0].exporter.state(query))
-            return
+            return Response(HTTPStatus.OK, *found[0].exporter.state(request.query))
         discovery = found[0].discovery
         more = found[0].history.metrics() + (discovery.metrics() if discovery else b"")
         # Always Prometheus' text format: the discovery writes no OpenMetrics.
-        self.answer(HTTPStatus.OK, *found[0].exporter.metrics("", more))
+        return Response(HTTPStatus.OK, *found[0].exporter.metrics("", more))
 
-    def _report(self, query: Mapping[str, str]) -> None:
-        # The report lists every job, so it needs the login of `/` or an ACL token.
-        token, is_admitted = self.headers.get("X-Nomad-Token", ""), admits("/", self.headers.get("Authorization", ""))
-        report = cast("Server", self.server).report
-        self.answer(*report.answer(self._service, query, token, needs_token=not is_admitted), headers=_PRIVATE)
-
-    def _targets(self, query: Mapping[str, str]) -> None:
-        discoveries = [found for watched in self._service.regions.values() if (found := watched.discovery)]
+    def _targets(self, request: Request) -> Response:
+        discoveries = [found for watched in self.service.regions.values() if (found := watched.discovery)]
         if discoveries:
-            self.answer(*targets_answer(discoveries, query))
-        else:
-            self.answer(HTTPStatus.NOT_FOUND, b"no agents are listed; write `discovery: http` in outrider.yaml\n")
+            return Response(*targets_answer(discoveries, request.query))
+        return Response(HTTPStatus.NOT_FOUND, b"no agents are listed; write `discovery: http` in outrider.yaml\n")
 
-    def _health(self, *, is_about_sight: bool) -> None:
+    def _health(self, *, is_about_sight: bool) -> Response:
         problems = [
             f"{cluster}/{region}: {problem}\n"
-            for (cluster, region), watched in self._service.regions.items()
+            for (cluster, region), watched in self.service.regions.items()
             for problem in (
                 *(() if watched.exporter.is_alive else ("a reader has ended",)),
                 *(watched.problems() if is_about_sight else ()),
             )
         ]
-        if is_about_sight and self._service.certificate.problem:
-            problems.append(f"{self._service.certificate.problem}\n")
+        if is_about_sight and self.service.certificate.problem:
+            problems.append(f"{self.service.certificate.problem}\n")
         status = HTTPStatus.SERVICE_UNAVAILABLE if problems else HTTPStatus.OK
-        self.answer(status, ("".join(problems) or "ok\n").encode())
+        return Response(status, ("".join(problems) or "ok\n").encode())
 
-    def _runbook(self, alert: str, labels: Mapping[str, str]) -> None:
-        settings = self._service.plan.settings
-        found = runbooks.page(settings, alert, labels) if alert else (runbooks.index(), HTML)
+    def _runbook(self, request: Request) -> Response:
+        if request.path == RUNBOOKS_PATH:
+            return Response(HTTPStatus.FOUND, headers={"Location": f".{RUNBOOKS_PATH}/"})
+        alert = request.path.removeprefix(f"{RUNBOOKS_PATH}/").removesuffix(".md")
+        found = runbooks.page(self.service.plan.settings, alert, request.query) if alert else (runbooks.index(), HTML)
         if found is None:
-            self.answer(HTTPStatus.NOT_FOUND, f"there is no such runbook; see {RUNBOOKS_PATH}\n".encode())
-        else:
-            self.answer(HTTPStatus.OK, found[0].encode(), found[1], policy=runbooks.POLICY)
+            return Response(HTTPStatus.NOT_FOUND, f"there is no such runbook; see {RUNBOOKS_PATH}\n".encode())
+        return Response(HTTPStatus.OK, found[0].encode(), found[1], {"Content-Security-Policy": runbooks.POLICY})

@@ -86,6 +86,7 @@ def parse_settings(text: str, file: str = "outrider.yaml") -> Settings:
         discovery=lookups.discovery,
         lookup=lookups.lookup,
         access=scrape.access,
+        serve_password_file=serve.password_file if serve else "",
         sample_limits=scrape.sample_limits,
     )
     rules = RuleSettings(

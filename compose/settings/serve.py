@@ -37,6 +37,8 @@ class ServeSettings:
     url: str = ""
     """If empty, the first address is used."""
     token_file: str = ""
+    password_file: str = ""
+    """Has the password for /metrics and /state."""
     name: str = "serve"
     history: HistorySettings = HistorySettings()
     test_job: SyntheticJob | None = None
@@ -108,6 +110,7 @@ def read_serve(top: Section) -> ServeSettings | None:
         addresses=addresses,
         url=_url(section),
         token_file=section.optional_text("token_file") or "",
+        password_file=section.optional_text("password_file") or "",
         name=section.optional_text("name") or shipped.name,
         history=_history(section),
         test_job=_test_job(section),
@@ -116,7 +119,7 @@ def read_serve(top: Section) -> ServeSettings | None:
     )
     if serve.tls and not serve.home.lower().startswith("https:"):
         raise section.error("url", f"is {serve.url!r}, but `serve.tls` is set; begin the URL with https://")
-    section.refuse_secrets("token")
+    section.refuse_secrets("token", "password")
     section.finish()
     return serve
 

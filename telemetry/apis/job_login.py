@@ -1,29 +1,46 @@
-"""The login that protects the ports of `outrider deploy`. `outrider serve` requires it and sends it to its peer."""
+"""The login that `outrider serve` requires, and sends to its peer: that of `outrider deploy`, or `serve.password_file`."""
 
 import base64
 import hmac
 import os
 from pathlib import Path
 
+from telemetry.shared.saved_text import NoText, read_saved
+
 USER = "outrider"
 FILE_VARIABLE = "OUTRIDER_PASSWORD_FILE"
-_GUARDED = ("/", "/incident", "/jobs", "/job", "/metrics", "/state", "/targets")
-"""The paths that require the login. Without ACLs, they would show every job to anyone.
+"""Names the password of `outrider deploy`, which takes precedence."""
+CHALLENGE = {"WWW-Authenticate": 'Basic realm="Outrider"'}
 
-The other paths show no job, or ask for a Nomad token.
-"""
+_BYTES_MAX = 4_096
+_GUARDED = ("/metrics", "/state")
+"""These paths show the causes of all namespaces."""
+_GUARDED_IN_JOB = (*_GUARDED, "/targets", "/", "/incident", "/jobs", "/job")
+"""Without ACLs, the pages would show every job to anyone. The other paths show no job, or ask for a Nomad token."""
 
 
-def own_login() -> str:
-    """Return USER:PASSWORD, or "" if no login is set. Each call reads the password file. Raises ValueError."""
-    path = os.environ.get(FILE_VARIABLE)
+def password_in(path: str, setting: str = "serve.password_file") -> str:
+    """Return the password in the file that *setting* names. Raises ValueError."""
     try:
-        return f"{USER}:{Path(path).read_text(encoding='utf-8').strip()}" if path else ""
+        password = read_saved(Path(path), _BYTES_MAX).strip()
+        if password and "\n" not in password:
+            return password
+        problem = "has several lines" if password else "is empty"
     except OSError as error:
-        raise ValueError(f"{FILE_VARIABLE} is {path}, which cannot be read: {error.strerror}") from None
+        problem = f"cannot be read: {error.strerror}"
+    except NoText as error:
+        problem = str(error)
+    raise ValueError(f"{setting} is {path}, which {problem}; save only the password in that file")
 
 
-def admits(path: str, authorization: str) -> bool:
+def own_login(password_file: str = "") -> str:
+    """Return USER:PASSWORD, or "" if no login is set. Each call reads the password file. Raises ValueError."""
+    if path := os.environ.get(FILE_VARIABLE):
+        return f"{USER}:{password_in(path, FILE_VARIABLE)}"
+    return password_file and f"{USER}:{password_in(password_file)}"
+
+
+def admits(path: str, authorization: str, password_file: str = "") -> bool:
     """Return whether a request for *path* with this header may be answered. Raises ValueError."""
-    login = own_login() if path in _GUARDED else ""
+    login = own_login(password_file) if path in (_GUARDED_IN_JOB if os.environ.get(FILE_VARIABLE) else _GUARDED) else ""
     return not login or hmac.compare_digest(authorization.encode(), b"Basic " + base64.b64encode(login.encode()))

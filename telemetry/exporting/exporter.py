@@ -9,7 +9,6 @@ import threading
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from http import HTTPStatus
-from typing import cast
 
 from prometheus_client import CollectorRegistry
 from prometheus_client.exposition import choose_encoder
@@ -29,9 +28,8 @@ from telemetry.jobs.sight import Blindness
 from telemetry.jobs.workload import Workload
 from telemetry.metrics.process import Process
 from telemetry.metrics.registry import Sampled
-from telemetry.scrape.endpoint import query_of
-from telemetry.shared.bounded_http import BoundedHandler, BoundedServer
 from telemetry.shared.clock import Clock, SystemClock
+from telemetry.shared.http_server import HttpServer, Request, Response
 
 CONNECTIONS_MAX = 16
 REQUEST_TIMEOUT_SECONDS = 10.0
@@ -106,18 +104,38 @@ class RegionExporter:
         ]
 
 
-class Exporter(BoundedServer):
+class Exporter(HttpServer):
     """Watches the servers of *settings*, and serves metrics on *address*, host and port. Port 0 chooses a free one.
 
     Raises OSError when it cannot listen.
     """
+
+    client_seconds = REQUEST_TIMEOUT_SECONDS
 
     def __init__(
         self, settings: ExporterSettings, address: tuple[str, int], *, version: str = "", clock: Clock | None = None
     ) -> None:
         self.region = RegionExporter(settings, clock or SystemClock(), version)
         self._settings = settings
-        super().__init__(address, _Handler, connections_max=CONNECTIONS_MAX)
+        super().__init__(address, threads=CONNECTIONS_MAX)
+
+    def respond(self, request: Request) -> Response:
+        """Route a request."""
+        match request.path:
+            case "/metrics":
+                return Response(HTTPStatus.OK, *self.region.metrics(request.headers.get("Accept", "")))
+            case "/state":
+                return Response(HTTPStatus.OK, *self.region.state(request.query))
+            case "/healthz" | "/livez" if not self.region.is_alive:
+                return Response(HTTPStatus.SERVICE_UNAVAILABLE, b"a reader has ended\n")
+            case "/healthz" if problems := self.region.problems():
+                return Response(HTTPStatus.SERVICE_UNAVAILABLE, "".join(f"{each}\n" for each in problems).encode())
+            case "/healthz" | "/livez":
+                return Response(HTTPStatus.OK, b"ok\n")
+            case "/":
+                return Response(HTTPStatus.OK, _PAGE.encode())
+            case _:
+                return Response(HTTPStatus.NOT_FOUND, b"see /metrics\n")
 
     @property
     def address(self) -> tuple[str, int]:
@@ -179,25 +197,3 @@ def _family(metric: catalogue.Metric) -> _Family:
     if metric.kind is Kind.COUNTER:
         return CounterMetricFamily(metric.name, metric.meaning, labels=metric.labels)
     return GaugeMetricFamily(metric.name, metric.meaning, labels=metric.labels)
-
-
-class _Handler(BoundedHandler):
-    timeout = REQUEST_TIMEOUT_SECONDS
-
-    def do_GET(self) -> None:
-        region = cast("Exporter", self.server).region
-        match self.path.partition("?")[0]:
-            case "/metrics":
-                self.answer(HTTPStatus.OK, *region.metrics(self.headers.get("Accept", "")))
-            case "/state":
-                self.answer(HTTPStatus.OK, *region.state(query_of(self.path.partition("?")[2])))
-            case "/healthz" | "/livez" if not region.is_alive:
-                self.answer(HTTPStatus.SERVICE_UNAVAILABLE, b"a reader has ended\n")
-            case "/healthz" if problems := region.problems():
-                self.answer(HTTPStatus.SERVICE_UNAVAILABLE, "".join(f"{each}\n" for each in problems).encode())
-            case "/healthz" | "/livez":
-                self.answer(HTTPStatus.OK, b"ok\n")
-            case "/":
-                self.answer(HTTPStatus.OK, _PAGE.encode())
-            case _:
-                self.answer(HTTPStatus.NOT_FOUND, b"see /metrics\n")

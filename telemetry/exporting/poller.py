@@ -93,7 +93,7 @@ class Poller:
             ("bad versions", VersionReader(settings, reading)),
             ("judge of the cluster", ClusterJudge(reading)),
             ("judge of the jobs", JobsJudge(reading)),
-            *(("peer", PeerReader(url, reading)) for url in settings.peers),
+            *(("peer", PeerReader(url, reading, settings.password_file)) for url in settings.peers),
         ]
         if settings.consul is not None:
             named.append(("consul", ConsulChecksReader(settings.consul, reading)))

@@ -114,6 +114,8 @@ class Thresholds:
     """What outrider.yaml sets under `rules`, by alert and setting. `enabled` and `critical` are 0 or 1."""
 
     chosen: Mapping[tuple[str, str], float] = field(default_factory=dict)
+    private: frozenset[tuple[str, bool]] = frozenset()
+    """The teams whose receivers show an incident's list of jobs: with True for pages, and with False for warnings."""
 
     def hold(self, alert: Alert) -> float:
         """Return the `for` of *alert*."""
@@ -130,6 +132,10 @@ class Thresholds:
     def is_enabled(self, alert: Alert) -> bool:
         """Return whether *alert* is enabled in the rules."""
         return bool(self.chosen.get((alert.name, "enabled"), True))
+
+    def is_private(self, alert: Alert, owner: tuple[str, str, str]) -> bool:
+        """Return whether a record must not list the other jobs of its incident, because its team would see them."""
+        return (owner[0], self.is_page(alert, owner[1])) in self.private
 
     def is_page(self, alert: Alert, severity: str = "") -> bool:
         """Return whether *alert* is critical. *severity* is the choice of a job's owner."""

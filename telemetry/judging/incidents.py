@@ -70,14 +70,18 @@ class Grouping:
         for same_cause in self._troubles.values():
             same_cause.sort()
 
-    def shared(self, finding: Finding, start: float, *, is_page: bool) -> Shared | None:
-        """Return the incident that *finding* joins or opens; None if it is an incident by itself."""
+    def shared(self, finding: Finding, start: float, *, is_page: bool, is_private: bool = False) -> Shared | None:
+        """Return the incident that *finding* joins or opens; None if it is an incident by itself.
+
+        An alert that *is_private* lists no other jobs. Its team is paged in any case, so no message needs to name it.
+        """
         origin, is_of_job = finding.origin, "job" in self._alert.subject
         key, since = self._place(origin, start)
         window = CAUSE_SECONDS if origin else WAVE_SECONDS
         for each in reversed(self._recent):
             is_named = since <= each.opened_at and each.names(finding.subject[:2])
             is_notified = is_of_job and each.is_page and (origin is not None or is_named)
+            is_notified &= is_private or not each.is_unlisted
             if each.key == key and abs(since - each.since) <= window and (is_notified or not is_page):
                 is_told = self._alert is JOB_DOWN and is_named and each.incident in self._open
                 self._open.add(each.incident)
@@ -91,8 +95,9 @@ class Grouping:
         if len(jobs) < (WAVE_JOBS if origin is None else 1 if origin.has_own_alert else 2):
             return None
         title = self._title(origin, jobs)
-        number = f"{zlib.crc32(f'{key} {since:.0f} {is_page}'.encode()):08x}"
-        self._recent.append(Shared(number, title, key, since, self._now, is_page, _names(jobs)))
+        identity = f"{key} {since:.0f} {is_page}" + " unlisted" * is_private
+        number = f"{zlib.crc32(identity.encode()):08x}"
+        self._recent.append(Shared(number, title, key, since, self._now, is_page, _names(jobs), is_unlisted=is_private))
         self._open.add(number)
         return self._recent[-1]
 

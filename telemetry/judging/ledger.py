@@ -8,6 +8,8 @@ import math
 import threading
 from collections.abc import Iterable, Iterator, Sequence
 
+from msgspec.structs import replace
+
 from telemetry.catalogue import verdicts as series
 from telemetry.judging.alerts import BY_NAME, JOB, JOB_DOWN, Thresholds
 from telemetry.judging.book import GAP_SECONDS, RELAPSE_SECONDS, Book
@@ -116,9 +118,13 @@ class Ledger:
         records = [each for one in self._books.values() for each in (*one.open.values(), *one.ended.values())]
         grouping = Grouping(book.alert, records, troubles, now)
         pages = {each.subject for each in due if self.thresholds.is_page(book.alert, each.owner[1])}
+        private = {each.subject for each in due if self.thresholds.is_private(book.alert, each.owner)}
+        since = {each.subject: book.pending[each.subject].since for each in due}
         return {
-            each.subject: grouping.shared(each, book.pending[each.subject].since, is_page=each.subject in pages)
-            for each in sorted(due, key=lambda each: (each.subject not in pages, book.pending[each.subject].since))
+            each.subject: grouping.shared(
+                each, since[each.subject], is_page=each.subject in pages, is_private=each.subject in private
+            )
+            for each in sorted(due, key=lambda it: (it.subject not in pages, it.subject in private, since[it.subject]))
             if each.subject[_JOB] not in alone and not book.is_taken_over(each.subject)
         }
 
@@ -167,7 +173,9 @@ class Ledger:
 
     def _samples(self, now: float, hold_seconds: float) -> Iterator[Sampled]:
         for name, book in self._books.items():
-            yield from (Sampled(series.ALERT, value, each.labels) for value, each in book.series(now, hold_seconds))
+            for value, each in book.series(now, hold_seconds):
+                is_private = each.shared and self.thresholds.is_private(book.alert, each.owner)
+                yield Sampled(series.ALERT, value, (replace(each, shared=None) if is_private else each).labels)
             if waiting := book.pending.keys() - book.unproven:
                 yield Sampled(series.ALERT_PENDING, len(waiting), (name,))
             if book.complete_at is not None and now - book.judged_at <= GAP_SECONDS:

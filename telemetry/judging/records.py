@@ -122,6 +122,8 @@ class Shared(msgspec.Struct, frozen=True):
     jobs: str = ""
     sent_as: tuple[str, str] | None = None
     """The number and title of an earlier incident whose labels this one record has, to withdraw its "resolved"."""
+    is_unlisted: bool = False
+    """Whether the first message lacked *jobs*, because its alerts also went to a team that may not see them."""
 
     def names(self, job: Subject) -> bool:
         """Return whether the incident's first message names *job*. A truncated list counts as naming every job."""

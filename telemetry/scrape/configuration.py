@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from typing import Any
 from urllib.parse import urlsplit
 
+from telemetry.apis.job_login import USER
 from telemetry.scrape.description import SERVER_AND_CLIENT, AgentRole, ClusterDescription, Discovery, Region, Target
 from telemetry.scrape.duration import format_duration
 from telemetry.scrape.limits import LABEL_LIMIT
@@ -155,6 +156,8 @@ def _agents(job: Job, description: ClusterDescription) -> dict[str, Any]:
             config["sample_limit"] = _sample_limit(job, description)
             config["label_limit"] = LABEL_LIMIT
         config["metric_relabel_configs"] = [{"source_labels": ["__name__"], "regex": PEER_NAMES, "action": "drop"}]
+    elif description.serve_password_file:
+        config["basic_auth"] = {"username": USER, "password_file": description.serve_password_file}
     relabelling: list[dict[str, Any]] = []
     if job.name != _JOBS[job.role]:
         # Job names must be unique, but rules and dashboards expect one `job` label per role.

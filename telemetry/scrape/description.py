@@ -146,6 +146,7 @@ class ClusterDescription:
     """Prometheus' `external_labels`, such as the replica name in an HA pair."""
     replica_label: str = ""
     """The external label that distinguishes HA replicas. It is dropped from alerts, so that they deduplicate."""
+    serve_password_file: str = ""
     scrape_interval_seconds: float = 5.0
     evaluation_interval_seconds: float = 5.0
     scrape_timeout_seconds: float | None = None

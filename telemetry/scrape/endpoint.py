@@ -14,14 +14,14 @@ import json
 from collections.abc import Iterable, Mapping
 from http import HTTPStatus
 from pathlib import Path
-from typing import Any, cast
-from urllib.parse import parse_qsl, urlsplit
+from typing import Any
+from urllib.parse import parse_qsl
 
 from telemetry.scrape.configuration import jobs
 from telemetry.scrape.description import SERVER_AND_CLIENT, AgentRole, ClusterDescription, Target
 from telemetry.scrape.discovery import FOLLOWED, Discovery, Place
 from telemetry.scrape.members import Known
-from telemetry.shared.bounded_http import PLAIN, BoundedHandler, BoundedServer
+from telemetry.shared.http_server import PLAIN, HttpServer, Request, Response
 from telemetry.shared.whole_files import File, Way, write_files
 
 CONNECTIONS_MAX = 32
@@ -30,30 +30,26 @@ _METRICS_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 _QUERY = ("cluster", "region", "role")
 
 
-class DiscoveryServer(BoundedServer):
-    """Serves the targets of *discovery* over HTTP, with at most `CONNECTIONS_MAX` connections at a time."""
+class DiscoveryServer(HttpServer):
+    """Serves the targets of *discovery* over HTTP, to at most `CONNECTIONS_MAX` callers at a time."""
+
+    client_seconds = REQUEST_TIMEOUT_SECONDS
 
     def __init__(self, address: tuple[str, int], discovery: Discovery) -> None:
         self.discovery = discovery
-        super().__init__(address, _Handler, connections_max=CONNECTIONS_MAX)
+        super().__init__(address, threads=CONNECTIONS_MAX)
 
-
-class _Handler(BoundedHandler):
-    timeout = REQUEST_TIMEOUT_SECONDS
-
-    def do_GET(self) -> None:
-        discovery = cast("DiscoveryServer", self.server).discovery
-        parts = urlsplit(self.path)
-        query = query_of(parts.query)
-        match parts.path:
+    def respond(self, request: Request) -> Response:
+        """Route a request."""
+        match request.path:
             case "/targets":
-                self.answer(*targets_answer([discovery], query))
+                return Response(*targets_answer([self.discovery], request.query))
             case "/metrics":
-                self.answer(HTTPStatus.OK, discovery.metrics(**_wanted(query)), _METRICS_TYPE)
+                return Response(HTTPStatus.OK, self.discovery.metrics(**_wanted(request.query)), _METRICS_TYPE)
             case "/healthz":
-                self.answer(HTTPStatus.OK, b"ok\n")
+                return Response(HTTPStatus.OK, b"ok\n")
             case _:
-                self.answer(HTTPStatus.NOT_FOUND, b"see /targets and /metrics\n")
+                return Response(HTTPStatus.NOT_FOUND, b"see /targets and /metrics\n")
 
 
 def query_of(text: str) -> dict[str, str]:

@@ -1,16 +1,14 @@
-"""An HTTP server for small services: one thread for each connection, with limits on their number and time.
+"""The HTTP server of the demo's receiver and of the preview. Services that face a network use `http_server`.
 
-The time limit of a socket starts again with every byte. Without these limits, a few clients that send byte by byte
-could occupy all threads.
+It has one thread for each connection, with limits on their number and time. A socket's own timeout starts again with
+every byte.
 """
 
 import io
 import logging
 import socket
-import ssl
 import sys
 import threading
-from collections.abc import Mapping
 from contextlib import suppress
 from http import HTTPStatus
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -26,8 +24,6 @@ PLAIN = "text/plain; charset=utf-8"
 
 ROOM_SECONDS = 0.5
 """How long to wait for an evicted connection to free its slot."""
-
-_TLS_HANDSHAKE = b"\x16"
 
 log = logging.getLogger(__name__)
 
@@ -106,13 +102,7 @@ class BoundedHandler(BaseHTTPRequestHandler):
     clock: Clock = SystemClock()
 
     def setup(self) -> None:
-        """Begin to wait for the request. With a certificate, the port speaks both TLS and plain HTTP."""
-        self._accepted = self.request
-        if (context := self.tls_context()) is not None:
-            self.request.settimeout(self.timeout)
-            if self.request.recv(1, socket.MSG_PEEK) == _TLS_HANDSHAKE:
-                # Wrap a duplicate, because the server may close the accepted socket to make room.
-                self.request = context.wrap_socket(self.request.dup(), server_side=True)
+        """Begin to wait for the request."""
         super().setup()
         seconds = cast("BoundedServer", self.server).request_seconds
         self.rfile.close()
@@ -120,37 +110,15 @@ class BoundedHandler(BaseHTTPRequestHandler):
             TimedReader(self.connection, seconds, self.clock, "the request did not come in time")
         )
 
-    def tls_context(self) -> ssl.SSLContext | None:
-        """Return the context with this server's certificate, if it has one."""
-        return None
-
-    def finish(self) -> None:
-        """Close the TLS socket too."""
-        super().finish()
-        if self.request is not self._accepted:
-            self.request.close()
-
     def parse_request(self) -> bool:
         """Read the headers. Return False if they are invalid; the error response has then been sent."""
         is_one = super().parse_request()
-        cast("BoundedServer", self.server).header_came(self._accepted)
+        cast("BoundedServer", self.server).header_came(self.request)
         return is_one
 
-    def answer(
-        self,
-        status: HTTPStatus,
-        body: bytes,
-        content_type: str = PLAIN,
-        *,
-        policy: str = "",
-        headers: Mapping[str, str] | None = None,
-    ) -> None:
-        """Send *body*, and forbid browsers to guess another type. *policy* is a Content-Security-Policy."""
+    def answer(self, status: HTTPStatus, body: bytes, content_type: str = PLAIN) -> None:
+        """Send *body*, and forbid browsers to guess another type."""
         self.send_response(status)
-        for name, value in (headers or {}).items():
-            self.send_header(name, value)
-        if policy:
-            self.send_header("Content-Security-Policy", policy)
         self.send_header("Content-Type", content_type)
         self.send_header("Content-Length", str(len(body)))
         self.send_header("X-Content-Type-Options", "nosniff")

@@ -17,7 +17,7 @@ from compose.serve.service import Service
 from compose.serve.snapshots import Snapshot
 from compose.serve.web import jobs
 from compose.serve.web.lazy import lazy
-from compose.serve.web.site import Request, Site
+from compose.serve.web.site import Site, Visit
 from compose.serve.web.visitors import SESSIONS_MAX, Sessions
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.exporting.exporter import RegionExporter
@@ -72,13 +72,13 @@ class Pages:
 
     def answer(self, link, visitor="root"):
         form = {"cluster": "c", "token": visitor}
-        cookie = self.site.answer(self.service, Request("/", {}, "", NOW, is_secure=True, form=form)).headers
+        cookie = self.site.answer(self.service, Visit("/", {}, "", NOW, is_secure=True, form=form)).headers
         parts = urlsplit(unescape(link))
-        request = Request(f"/{parts.path}", query_of(parts.query), cookie["Set-Cookie"], NOW, is_secure=True)
+        request = Visit(f"/{parts.path}", query_of(parts.query), cookie["Set-Cookie"], NOW, is_secure=True)
         return self.site.answer(self.service, request)
 
     def get(self, link, visitor="root"):
-        return self.answer(link, visitor).body
+        return self.answer(link, visitor).body.decode()
 
     def has(self, *found, outages=(), runs=None):
         keeper = self.watched.history
@@ -228,9 +228,13 @@ def test_a_token_that_cannot_be_verified_is_not_called_wrong(serve, nomad):
     pages, form = serve(), {"cluster": "c", "token": "root"}
     nomad.close()
 
-    answer = pages.site.answer(pages.service, Request("/", {}, "", NOW, is_secure=True, form=form))
+    answer = pages.site.answer(pages.service, Visit("/", {}, "", NOW, is_secure=True, form=form))
 
-    assert (503, True, False) == (answer.status, "cannot be verified" in answer.body, "did not accept" in answer.body)
+    assert (503, True, False) == (
+        answer.status,
+        "cannot be verified" in answer.body.decode(),
+        "did not accept" in answer.body.decode(),
+    )
 
 
 def test_a_script_that_keeps_signing_in_signs_nobody_else_out():

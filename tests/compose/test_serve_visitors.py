@@ -15,18 +15,17 @@ from compose.settings.file import parse_settings
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.judging.records import Record
 from tests.compose.test_serve import ONE, running  # noqa: F401
-from tests.harness.waiting import wait_until
 
 # ruff: noqa: F811
 
 
-def test_slow_visitors_leave_connections_for_a_scrape(running):
+def test_slow_visitors_keep_nobody_waiting(running):
     with ExitStack() as stack:
         for _ in range(70):
             slow = stack.enter_context(socket.create_connection(running.server.server_address))
             slow.sendall(b"POST / HTTP/1.0\r\nContent-Length: 100\r\n\r\n")
-        wait_until(lambda: running.get("/runbooks/").status_code == 503, 8, "further visitors are refused")
 
+        assert running.get("/runbooks/").ok
         assert running.get("/metrics?region=east").ok
 
 

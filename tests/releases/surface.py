@@ -245,7 +245,7 @@ def routes():
 
 def _in_handlers(module):
     tree = ast.parse(inspect.getsource(import_module(module)))
-    handlers = [node for node in ast.walk(tree) if getattr(node, "name", "") in {"do_GET", "do_POST"}]
+    handlers = [node for node in ast.walk(tree) if getattr(node, "name", "") in {"do_GET", "do_POST", "respond"}]
     return [node for each in handlers for node in ast.walk(each)]
 
 

@@ -359,6 +359,8 @@ class Facts:
     """The settings that the rules are built from; None without a settings file."""
     regions_with_exporter: tuple[str, ...] = ()
     """The regions for which the settings list an exporter, as CLUSTER/REGION."""
+    is_serve_open: bool = False
+    """Whether the settings have a `serve` without a password."""
     is_test_job_off: bool = False
     """Whether there are settings, and they have no `serve.test_job`."""
     has_http_discovery: bool = False

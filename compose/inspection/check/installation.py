@@ -18,6 +18,18 @@ def lacks_switch(facts: Facts) -> bool:
     return bool(routings and beats) and not any(each.notified(beat) for each in routings for beat in beats)
 
 
+def open_serve(facts: Facts) -> Iterator[str]:
+    """Yield the step that protects `serve`, if it shows to anybody what Nomad's ACLs hide."""
+    if facts.is_serve_open and any(each.has_acl for each in facts.agents):
+        step = (
+            "Run `outrider deploy --login`"
+            if facts.job
+            else "Save a password in a file, and write its path in serve.password_file. Then run your `outrider build`"
+            " command, install its systemd unit, and restart `serve`"
+        )
+        yield f"Nomad has ACLs, but /metrics and /state of `outrider serve` show jobs and causes to anybody. {step}"
+
+
 def _job(facts: Facts) -> Sequence[JobFacts]:
     return [facts.job] if facts.job else []
 

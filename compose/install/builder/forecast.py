@@ -17,6 +17,7 @@ from compose.install.builder.their_jobs import TheirJob
 from compose.settings.file import Settings
 from compose.settings.yaml_lists import items_at
 from compose.settings.yaml_loader import load_nodes
+from telemetry.apis.job_login import own_login
 from telemetry.apis.nomad_api import ApiFailure, ApiSettings, NomadApi
 from telemetry.apis.prometheus_api import Prometheus
 from telemetry.catalogue.verdicts import ALERT, ALERT_JUDGED, SUBJECTS
@@ -35,9 +36,10 @@ def firing(settings: Settings) -> Iterator[str]:
         where, reason = "/".join(place.values()), "`outrider serve` is not in the settings"
         for target in region.exporters:
             try:
-                with NomadApi(ApiSettings(address=f"http://{target.address}", timeout_seconds=_ANSWER_SECONDS)) as api:
+                address, login = f"http://{target.address}", own_login(settings.description.serve_password_file)
+                with NomadApi(ApiSettings(address=address, timeout_seconds=_ANSWER_SECONDS, http_auth=login)) as api:
                     scrape = read_exposition(api.get_text("/metrics", place))
-            except (ApiFailure, NotAnExposition) as error:
+            except (ApiFailure, NotAnExposition, ValueError) as error:
                 reason = f"`outrider serve` does not answer ({error})"
                 continue
             judged = {each.labels["alert"]: each.value for each in scrape.of(ALERT_JUDGED.name)}

@@ -25,6 +25,7 @@ from compose.settings.file import Settings
 from compose.settings.topology import read_text
 from compose.settings.yaml_lists import as_written, items_at, node_at, node_of, text_at, with_head, with_list
 from compose.settings.yaml_reader import SettingsError, read_nodes
+from telemetry.apis.job_login import USER, password_in
 from telemetry.scrape.configuration import fragment_scrape_configs, prometheus_config, target_files
 from telemetry.scrape.description import Discovery
 from telemetry.scrape.duration import format_duration, parse_duration
@@ -63,7 +64,7 @@ def merged_prometheus(settings: Settings, theirs: Path, built: Mapping[str, str]
     ours = relabelled(fragment_scrape_configs(description), description, settings.rules.dialect)
     covered = {role for role, found in taken.items() if found}
     covered |= {SERVER_ROLE, CLIENT_ROLE} if backend.remote_write else set()
-    added = [_job(job, prefixes[0]) for job in ours if roles[job["job_name"]] not in covered]
+    added = [_with_password(_job(job, prefixes[0])) for job in ours if roles[job["job_name"]] not in covered]
     rules = folders[0] + NOMAD_FILE
 
     text = _put(text, ("rule_files",), [rules], lambda node: text_at(node).startswith(folders))
@@ -93,6 +94,16 @@ def unmerged_prometheus(settings: Settings, theirs: Path) -> tuple[str, list[Pat
     if not any(text_at(node).startswith(PREFIX) for node in items_at(read_nodes(text, str(theirs)), "rule_files")):
         text = _put(text, ("alerting", "alertmanagers"), [], _is_our_alertmanager)
     return text, [theirs.parent / rules, *(theirs.parent / _folder(prefix)).glob("targets/**/*.json")]
+
+
+def _with_password(job: dict[str, Any]) -> dict[str, Any]:
+    """Put the password of `serve` into *job*, because Prometheus's user or container may not see the file."""
+    if "basic_auth" not in job:
+        return job
+    try:
+        return job | {"basic_auth": {"username": USER, "password": password_in(job["basic_auth"]["password_file"])}}
+    except ValueError as error:
+        raise SettingsError(str(error)) from None
 
 
 def _is_our_alertmanager(node: yaml.Node) -> bool:

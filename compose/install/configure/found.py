@@ -108,5 +108,6 @@ class Found:
     prometheus: FoundPrometheus | None = None
     alertmanager: FoundAlertmanager | None = None
     grafana: str = ""
+    password_file: str = ""
     token_file: str = ""
     """The file of --create-token; empty without that option."""

@@ -152,7 +152,7 @@ def _serve(found: Found) -> Block:
     token = {"token_file": found.token_file or TOKEN_FILE} if found.cluster.has_acl else {}
     return Block(
         "serve",
-        {"address": address, **token},
+        {"address": address, **token, **({"password_file": found.password_file} if found.password_file else {})},
         "`outrider serve` watches your Nomad jobs and serves the runbooks. Prometheus connects to `outrider serve` at"
         " `address`. If your browser needs a different address to open the runbooks, also set `url`.",
     )

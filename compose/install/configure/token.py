@@ -1,5 +1,6 @@
-"""Creates Outrider's ACL policy, and a token with it in a file. The only part of `configure` that changes the cluster."""
+"""Creates Outrider's ACL policy, its token and its password. The only part of `configure` that changes the cluster."""
 
+import secrets
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -13,6 +14,7 @@ from telemetry.apis.tokens import TokenError, read_token
 from telemetry.nomad.refusals import explained, is_refusal
 from telemetry.shared.whole_files import File, NotWritten, Way, write_files
 
+PASSWORD_FILE = "serve-password"  # noqa: S105, a name
 _DESCRIPTION = "Read-only rights for Outrider; written by `outrider configure`."
 _POLICY_PATH = f"/v1/acl/policy/{POLICY_NAME}"
 
@@ -38,6 +40,14 @@ def create_token(api: ApiSettings, file: Path, serve: ServeSettings | None = Non
         raise ConfigureError(explained(api.address, error, api)) from None
     kind = "" if serve and serve.test_job else "read-only "
     return f"created the {kind}ACL policy `{POLICY_NAME}` and a token with that policy; the token is in {file}"
+
+
+def create_password(file: Path) -> str:
+    """Ensure that *file* holds a password for `serve.password_file`; return a summary. Raises NotWritten."""
+    if file.exists():
+        return f"kept the password in {file}"
+    write_files([File(file, secrets.token_hex(24) + "\n", mode=0o600)])
+    return f"created the password that Prometheus sends to `outrider serve`; keep {file} out of version control"
 
 
 def _check_token(api: ApiSettings, file: Path) -> None:

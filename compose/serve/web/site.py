@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, replace
 from functools import partial
 from http import HTTPStatus
 from importlib.resources import files
@@ -19,8 +19,10 @@ from compose.serve.web.jobs import JobList, JobView
 from compose.serve.web.strip import days, percent, words
 from compose.serve.web.views import RegionView
 from compose.serve.web.visitors import SESSION_SECONDS, Sessions
+from telemetry.apis.job_login import CHALLENGE
 from telemetry.apis.tokens import can_be_sent
 from telemetry.history.availability import FAILURES, SERVING_TYPES
+from telemetry.shared.http_server import Response
 
 HTML = "text/html; charset=utf-8"
 POLICY = "default-src 'none'; style-src 'self'; form-action 'self'; frame-ancestors 'none'"
@@ -31,6 +33,7 @@ FIRST_ROWS = 5
 """How many jobs fit on a phone's first screen, below an incident's cause."""
 
 _COOKIE = "outrider_session"
+_HEADERS = {"Content-Security-Policy": POLICY, "Cache-Control": "no-store", "Referrer-Policy": "same-origin"}
 _TEMPLATES = Environment(
     loader=PackageLoader(__package__, ""), autoescape=True, undefined=StrictUndefined, trim_blocks=True
 )
@@ -38,7 +41,7 @@ _TEMPLATES.globals.update(days=days, percent=percent, words=words, serving_types
 
 
 @dataclass(frozen=True, slots=True)
-class Request:
+class Visit:
     """*form* is None unless the request is a POST. *is_secure* says that the browser uses TLS."""
 
     path: str
@@ -47,21 +50,8 @@ class Request:
     now: float
     is_secure: bool
     form: Mapping[str, str] | None = None
-
-    @property
-    def session(self) -> str:
-        """The session ID. It is parsed by hand, because other programs set cookies that `http.cookies` rejects."""
-        found = re.search(rf"(?:^|; *){_COOKIE}=([\w-]+)", self.cookies)
-        return found[1] if found else ""
-
-
-@dataclass(frozen=True, slots=True)
-class Response:
-    """A page, or a redirection."""
-
-    status: HTTPStatus
-    body: str = ""
-    headers: Mapping[str, str] = field(default_factory=dict)
+    needs_token: bool = False
+    """Whether the password of `outrider deploy` is missing. A Nomad token then takes its place."""
 
 
 class Site:
@@ -70,9 +60,13 @@ class Site:
     def __init__(self) -> None:
         self._sessions = Sessions()
 
-    def answer(self, service: Service, request: Request) -> Response:
+    def is_signed_in(self, cookies: str, now: float) -> bool:
+        """Return whether *cookies* name a session."""
+        return bool(self._sessions.tokens(_session(cookies), now))
+
+    def answer(self, service: Service, request: Visit) -> Response:
         """Handle a request; thread-safe."""
-        tokens = self._sessions.tokens(request.session, request.now)
+        tokens = self._sessions.tokens(session := _session(request.cookies), request.now)
         if request.form is None:
             return _page(service, request, tokens)
         cluster, token = request.form.get("cluster", ""), request.form.get("token", "").strip()
@@ -81,20 +75,29 @@ class Site:
         if token and not any(each.rights.has_token() for each in regions):
             if any(each.rights.is_unverified for each in regions):
                 error = "This token cannot be verified, because no Nomad server answers. Try again later."
-                return Response(HTTPStatus.SERVICE_UNAVAILABLE, _page(service, request, tokens, error).body)
+                return replace(_page(service, request, tokens, error), status=HTTPStatus.SERVICE_UNAVAILABLE)
             error = "Nomad did not accept this token. Enter the Secret ID of an ACL token, not its Accessor ID."
-            return Response(HTTPStatus.FORBIDDEN, _page(service, request, tokens, error).body)
-        name = self._sessions.replace(request.session, tokens | {cluster: token} if token else {}, request.now)
+            return replace(_page(service, request, tokens, error), status=HTTPStatus.FORBIDDEN)
+        name = self._sessions.replace(session, tokens | {cluster: token} if token else {}, request.now)
         cookie = f"{_COOKIE}={name}; Max-Age={SESSION_SECONDS * bool(name)}; HttpOnly; SameSite=Lax{'; Secure' * request.is_secure}"
         back = f".{request.path}?{urlencode(request.query)}".removesuffix("?")
-        return Response(HTTPStatus.SEE_OTHER, headers={"Set-Cookie": cookie, "Location": back})
+        return Response(HTTPStatus.SEE_OTHER, headers={**_HEADERS, "Set-Cookie": cookie, "Location": back})
 
 
-def _page(service: Service, request: Request, tokens: Mapping[str, str], error: str = "") -> Response:
+def _session(cookies: str) -> str:
+    """Return the session ID. It is parsed by hand, because other programs set cookies that `http.cookies` rejects."""
+    found = re.search(rf"(?:^|; *){_COOKIE}=([\w-]+)", cookies)
+    return found[1] if found else ""
+
+
+def _page(service: Service, request: Visit, tokens: Mapping[str, str], error: str = "") -> Response:
     now, query = request.now, request.query
     views = [RegionView(service, key, tokens.get(key[0], ""), now) for key in chosen_by(query, service.regions)]
+    locked = {each.cluster: each for each in views if request.needs_token and not each.is_signed_in}
+    views = [each for each in views if each.cluster not in locked]
     values = {
         "views": views,
+        "locked": locked,
         "query": query,
         "request": request,
         "error": error,
@@ -107,10 +110,15 @@ def _page(service: Service, request: Request, tokens: Mapping[str, str], error: 
     }
 
     def rendered(template: str, status: HTTPStatus = HTTPStatus.OK, **more: object) -> Response:
-        return Response(status, _TEMPLATES.get_template(template).render(values | more))
+        body = _TEMPLATES.get_template(template).render(values | more).encode(errors="replace")
+        return Response(status, body, HTML, _HEADERS | (CHALLENGE if status is HTTPStatus.UNAUTHORIZED else {}))
 
     job = query.get("namespace", ""), query.get("job", "")
     match request.path:
+        case _ if locked and not views:
+            # The status 401 makes the browser ask for the password.
+            takes_tokens = all(each.verifies_tokens for each in locked.values())
+            return rendered("layout.html", HTTPStatus.FORBIDDEN if takes_tokens else HTTPStatus.UNAUTHORIZED)
         case "/" if views:
             return rendered("overview.html")
         case "/jobs" if views:

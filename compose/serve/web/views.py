@@ -51,6 +51,11 @@ class RegionView:
         return self.status.quorum.tolerated is None or self.rights.reads_agents
 
     @property
+    def verifies_tokens(self) -> bool:
+        """Whether a visitor without a token could sign in now: Nomad has ACLs and a leader."""
+        return self.status.quorum.tolerated is not None and self.rights.has_acls()
+
+    @property
     def is_readable(self) -> bool:
         """Whether an empty list means that there is nothing. Otherwise the visitor must first sign in."""
         return (self.is_signed_in or self.rights.reads_agents) and not self.rights.problem

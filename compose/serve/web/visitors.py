@@ -19,6 +19,8 @@ from telemetry.nomad.refusals import is_refusal
 SESSION_SECONDS = 12 * 3_600
 SESSIONS_MAX = 1_000
 _READ_JOB = "/v1/job/-/allocations"
+_MANAGE = "/v1/acl/tokens"
+_NO_ACLS = "ACL support disabled"
 _UNVERIFIED = "No Nomad server can verify your rights now, so jobs and clients are hidden."
 
 
@@ -35,7 +37,8 @@ class Sessions:
     def tokens(self, name: str, now: float) -> dict[str, str]:
         """Return the session's token for each cluster. No token goes to another cluster."""
         with self._lock:
-            self._sessions = {key: each for key, each in self._sessions.items() if now < each[0]}
+            while self._sessions and now >= self._sessions[oldest := next(iter(self._sessions))][0]:
+                del self._sessions[oldest]
             return self._sessions.get(name, (0.0, {}))[1]
 
     def replace(self, name: str, tokens: dict[str, str], now: float) -> str:
@@ -76,6 +79,14 @@ class Rights:
         except ApiFailure:
             self.problem = _UNVERIFIED
             return False
+
+    def has_acls(self) -> bool:
+        """Return whether Nomad answers, and refuses this token something."""
+        try:
+            self.nomad.ask(lambda api: api.get(_MANAGE, {"per_page": 1}, stale=True, decode=len))
+        except ApiFailure as error:
+            return is_refusal(error) and _NO_ACLS not in str(error)
+        return False
 
     @property
     def is_unverified(self) -> bool:
@@ -119,7 +130,7 @@ class Rights:
 
     def is_management(self) -> bool:
         """Return whether the visitor may see everything."""
-        return self._allows("/v1/acl/tokens")
+        return self._allows(_MANAGE)
 
     def _allows(self, path: str, namespace: str = "default") -> bool:
         if (path, namespace) not in self._answers:
@@ -134,7 +145,7 @@ class Rights:
                 try:
                     api.get(path, {"namespace": namespace, "per_page": 1}, stale=True, decode=len)
                 except ApiError as error:
-                    has_no_acls = "ACL support disabled" in str(error)
+                    has_no_acls = _NO_ACLS in str(error)
                     if not has_no_acls and not is_refusal(error):
                         raise
                     self._answers[path, namespace] = has_no_acls

@@ -43,7 +43,7 @@ def with_peers(settings: ExporterSettings) -> Memory:
     memory = settings.memory or Memory()
     for url in settings.peers:
         with suppress(ValueError):  # `PeerReader` reports it
-            memory = merged(memory, _read(url))
+            memory = merged(memory, _read(url, settings.password_file))
     return memory
 
 
@@ -52,7 +52,8 @@ class PeerReader:
 
     task = "peers"
 
-    def __init__(self, url: str, reading: Reading) -> None:
+    def __init__(self, url: str, reading: Reading, password_file: str = "") -> None:
+        self._password_file = password_file
         self._url = url
         self._reading = reading
         self._failures = 0
@@ -63,7 +64,7 @@ class PeerReader:
     def step(self) -> float:
         """Read the peer's records once."""
         try:
-            theirs = _read(self._url, only="records")
+            theirs = _read(self._url, self._password_file, only="records")
         except ValueError as error:
             if not self._failures:
                 log.warning(
@@ -85,11 +86,11 @@ class PeerReader:
         self._reading.board.show(self._url, [sample], until=self._reading.clock.monotonic() + _KEPT_SECONDS)
 
 
-def _read(url: str, **query: str) -> Memory:
+def _read(url: str, password_file: str, **query: str) -> Memory:
     """Fetch a peer's state. Raises ValueError."""
-    parts = urlsplit(url)
+    parts, login = urlsplit(url), own_login(password_file)
     try:
-        peer = ApiSettings(address=f"http://{parts.netloc}", timeout_seconds=TIMEOUT_SECONDS, http_auth=own_login())
+        peer = ApiSettings(address=f"http://{parts.netloc}", timeout_seconds=TIMEOUT_SECONDS, http_auth=login)
         with NomadApi(peer) as api:
             return decoded(api.get(parts.path, query_of(parts.query) | query, decode=bytes).value or b"")
     except ApiFailure as error:

@@ -77,6 +77,8 @@ class ExporterSettings:
     state_file: Path | None = None
     memory: Memory | None = None
     """What *state_file* held at the start."""
+    password_file: str = ""
+    """Has the password for the peers."""
     peers: tuple[str, ...] = ()
     """The URL of `/state` of each process that watches the region, if there are several. This process may be among them."""
     thresholds: Thresholds = field(default_factory=Thresholds)

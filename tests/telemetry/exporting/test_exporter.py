@@ -10,10 +10,11 @@ import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
 from telemetry.catalogue import exporter, find, outrider
-from telemetry.exporting.exporter import CONNECTIONS_MAX, Exporter
+from telemetry.exporting.exporter import Exporter
 from telemetry.exporting.state.settings import ExporterSettings
 from telemetry.scrape.description import Target
 from telemetry.shared.clock import SystemClock
+from telemetry.shared.http_server import CONNECTIONS_MAX
 from tests.harness.waiting import wait_until
 from tests.telemetry.exporting.fake_nomad import FakeNomad, csi_plugin, csi_volume
 
@@ -211,10 +212,7 @@ def test_health_is_that_of_the_readers(run, servers):
 
 
 def test_more_connections_than_it_holds_are_closed(run):
-    """
-    Whoever opens many costs the exporter no more threads than it has slots: the first is closed for another, and a scrape
-    works meanwhile.
-    """
+    """The oldest is closed for a new one, so a scrape still works."""
     running = run()
     opened = [socket.create_connection(running.exporter.address, timeout=10) for _ in range(CONNECTIONS_MAX + 1)]
 

@@ -4,8 +4,9 @@ import random
 
 import pytest
 
+from telemetry.catalogue.verdicts import ALERT
 from telemetry.exporting.state.memory import Memory, decoded, encoded
-from telemetry.judging.alerts import CRASH_LOOPING, JOB_DOWN
+from telemetry.judging.alerts import CRASH_LOOPING, JOB_DOWN, Thresholds
 from telemetry.judging.causes import Cause, CauseKind, Signs, cause_in
 from telemetry.judging.ledger import Ledger
 from telemetry.judging.records import Clear, Finding
@@ -14,9 +15,9 @@ from telemetry.nomad.job_bodies import Task, TaskGroup
 from tests.telemetry.exporting.workload_life import START, Life
 
 
-def live(failures, signs=None, *, seconds=400, status="failed", meta=None, **more):
+def live(failures, signs=None, *, seconds=400, status="failed", meta=None, life=None, **more):
     """Let each job fail at its second, on a client of its own name; return the page of each job."""
-    life = Life()
+    life = life or Life()
     for name in failures:
         groups = [TaskGroup("g", Tasks=[Task("t", Driver="docker")])]
         life.job(name=name, meta=(meta or {}).get(name), TaskGroups=groups)
@@ -63,6 +64,26 @@ def test_every_job_is_named_by_a_page_within_30_s(seed):
         shared = pages[name].shared
         assert START + failures[name] + 30 == pages[name].opened_at
         assert shared is None or (shared.is_page and name in shared.jobs)
+
+
+@pytest.mark.parametrize("seed", range(10))
+def test_a_team_with_a_webhook_sees_no_other_job_and_every_other_job_is_still_named(seed):
+    rng, life = random.Random(seed), Life()
+    failures = {f"j{number}x": rng.randrange(100, 125) for number in range(8)}
+    meta = {name: {"outrider_team": "shop"} for name in rng.sample(sorted(failures), 4)}
+    life.workload.ledger.thresholds = Thresholds(private=frozenset({("shop", True)}))
+
+    pages = live(failures, seconds=160, meta=meta, life=life)
+
+    samples = (each for each in life.workload.ledger.samples(START + 159, 0) if each.metric is ALERT)
+    texts = {each.labels[2]: str(each.labels) for each in samples}
+    for name, page in pages.items():
+        if name in meta:
+            assert [name] == [each for each in failures if each in texts[name]]
+        else:
+            first = (job for job, each in pages.items() if each.shared and each.opened_at == each.shared.opened_at)
+            assert any(name in texts[job] for job in first if pages[job].incident == page.incident)
+    assert len(parts(pages).split()) <= 2
 
 
 @pytest.mark.parametrize("status", ["failed", "lost"])

@@ -1,0 +1,187 @@
+"""The port of a real `outrider serve`: its password, and its limits under slow and large requests."""
+
+import socket
+import ssl
+import subprocess
+import sys
+import threading
+import time
+from contextlib import ExitStack, contextmanager, suppress
+from http import HTTPStatus
+from pathlib import Path
+
+import pytest
+import requests
+import yaml
+
+from compose.install.builder.generate import artefacts
+from compose.install.builder.merge_prometheus import merged_prometheus
+from compose.lab.local.settings import LocalSettings
+from compose.lab.local.tls import files_of, make_certificates
+from compose.serve.plan import Options, read_plan
+from compose.serve.server import Server
+from compose.serve.service import Service
+from compose.settings.file import load_settings
+from compose.settings.yaml_reader import SettingsError
+from telemetry.apis.job_login import FILE_VARIABLE
+from telemetry.apis.nomad_api import ApiSettings
+from telemetry.exporting.polling.peers import _read
+from telemetry.shared import http_server
+from telemetry.shared.clock import SystemClock
+from tests.compose.test_serve_pages import nomad  # noqa: F401
+from tests.harness.ports import free_port
+from tests.harness.waiting import wait_until
+
+LOGIN = "outrider", "s3cret"
+SIGN_IN = {"cluster": "c", "token": "root"}
+GET = b"GET / HTTP/1.1\r\n"
+UNFINISHED = {
+    "nothing": b"",
+    "a handshake": b"\x16\x03",
+    "headers": GET + b"Cookie: " + b"a" * 32_000,
+    "a form": b"POST / HTTP/1.1\r\nContent-Length: 8000\r\n\r\nc",
+}
+TOO_LARGE = {
+    "headers": GET + (b"Cookie: " + b"a" * 65_000 + b"\r\n") * 95,
+    "fields": GET + b"Content-Length: 9\r\n" + b"".join(b"%x:\r\n" % each for each in range(5_000)) + b"\r\n",
+    "a body": GET + b"Content-Length: 6000000\r\n\r\n" + b"a" * 6_000_000,
+    "chunks": GET + b"Transfer-Encoding: chunked\r\n\r\n" + (b"1000\r\n" + b"a" * 4_096 + b"\r\n") * 99,
+}
+
+
+@pytest.fixture
+def file(tmp_path, nomad):  # noqa: F811
+    (tmp_path / "password").write_bytes(b"\xef\xbb\xbfs3cret\r\n")
+    servers = f'servers: [{{name: s1, address: "{nomad.target.address}"}}]'
+    (tmp_path / "o.yaml").write_text(f"cluster: c\n{servers}\nserve:\n  password_file: {tmp_path}/password\n")
+    return tmp_path / "o.yaml"
+
+
+@contextmanager
+def serving(server):
+    with server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        try:
+            yield f"http://127.0.0.1:{server.server_address[1]}"
+        finally:
+            server.shutdown()
+
+
+@pytest.fixture
+def url(file):
+    server = Server(("127.0.0.1", 0))
+    server.service = Service(read_plan(Options(file=file, api=ApiSettings(token="serve"))), file.parent, SystemClock())
+    with serving(server) as url:
+        yield url
+    server.service.stop()
+
+
+def test_only_prometheus_and_the_peer_get_the_metrics_and_the_state(file, url):
+    theirs, settings = file.with_name("prometheus.yml"), load_settings(file)
+    theirs.write_text("scrape_configs: []\n")
+    jobs = yaml.safe_load(merged_prometheus(settings, theirs, artefacts(settings)).text)["scrape_configs"]
+    [login] = (tuple(each["basic_auth"].values()) for each in jobs if "basic_auth" in each)
+
+    for path in ("/metrics", "/state"):
+        answers = (requests.get(url + path, auth=each) for each in (None, ("outrider", ""), login))
+        assert [401, 401, 200] == [each.status_code for each in answers]
+    [region] = read_plan(Options(file=file, api=ApiSettings())).regions.values()
+    assert _read(f"{url}/state", region.exporter.password_file, only="records").started_at
+    assert requests.get(url).ok
+    assert LOGIN[1] not in "".join(artefacts(settings).values())
+
+
+def test_an_emptied_password_file_admits_nobody(file, url):
+    file.with_name("password").write_text("\n")
+
+    assert 500 == requests.get(f"{url}/metrics", auth=("outrider", "")).status_code
+    with pytest.raises(SettingsError, match=r"serve\.password_file is .*, which is empty"):
+        read_plan(Options(file=file, api=ApiSettings()))
+
+
+def test_with_the_login_of_deploy_a_token_alone_opens_the_pages(file, url, monkeypatch):
+    monkeypatch.setenv(FILE_VARIABLE, str(file.with_name("password")))
+    wait_until(lambda: "WWW-Authenticate" not in requests.get(url).headers, 30, "serve sees the leader")
+
+    with requests.Session() as phone:
+        before, after = phone.get(url), phone.post(url, data=SIGN_IN)
+
+        assert (403, True, False) == (before.status_code, "Secret ID" in before.text, "incidents" in before.text)
+        assert (200, True) == (after.status_code, "Open incidents" in after.text)
+        assert 401 == phone.get(f"{url}/metrics").status_code
+
+
+class Large(http_server.HttpServer):
+    def respond(self, request):
+        return http_server.Response(HTTPStatus.OK, b"a" * int(request.query.get("size", 1)))
+
+
+def sent(address, data, context=None):
+    sock = socket.create_connection(address, 30)
+    sock = context.wrap_socket(sock, server_hostname=address[0]) if context else sock
+    with suppress(ConnectionError, ssl.SSLError):
+        sock.sendall(data)
+    return sock
+
+
+def rest(sock):
+    with sock, sock.makefile("rb") as stream, suppress(ConnectionError):
+        return stream.read()
+    return b""
+
+
+@pytest.mark.parametrize(
+    ("kinds", "seconds"), [(UNFINISHED, 0.1), (TOO_LARGE, 600.0)], ids=["in time", "without waiting"]
+)
+def test_a_request_beyond_a_limit_is_dropped(kinds, seconds, caplog):
+    server = Large(("127.0.0.1", 0))
+    server.client_seconds = seconds
+    with serving(server):
+        assert [] == [name for name, data in kinds.items() if b" 200 " in rest(sent(server.server_address, data))]
+    assert "" == caplog.text
+
+
+def test_responses_that_nobody_reads_make_room_for_a_new_one():
+    server, size = Large(("127.0.0.1", 0)), http_server.UNSENT_BYTES_MAX * 2 // 3
+    server.client_seconds = 600.0
+    with serving(server) as url:
+        unread = sent(server.server_address, b"GET /?size=%d HTTP/1.1\r\n\r\n" % size)
+        unread.recv(1)
+
+        assert size == len(requests.get(f"{url}/?size={size}").content)
+        assert len(rest(unread)) < size
+
+
+@pytest.mark.slow
+def test_scrapes_and_signed_in_visitors_are_answered_during_a_flood_within_256_mb(file):
+    local, address = LocalSettings(directory=file.parent, tls=True), ("127.0.0.1", free_port())
+    make_certificates(local, time.time())
+    files, place = files_of(local), f"127.0.0.1:{address[1]}"
+    tls = f"{{cert_file: {files.certificate('server-1')}, key_file: {files.key('server-1')}}}"
+    file.write_text(f"{file.read_text()}  address: {place}\n  tls: {tls}\n")
+    command = [sys.executable, "-m", "outrider", "serve", "-f", file, "-state-dir", file.parent, "-token", "serve"]
+    context, log = ssl.create_default_context(cafile=files.authority), file.with_name("log")
+    with ExitStack() as stack:
+        process = stack.enter_context(subprocess.Popen(command, stderr=stack.enter_context(log.open("w"))))
+        stack.callback(process.terminate)
+        visitor = stack.enter_context(requests.Session())
+
+        def signs_in():
+            with suppress(requests.ConnectionError):
+                return visitor.post(f"https://{place}/", data=SIGN_IN, verify=files.authority).ok
+
+        wait_until(signs_in, 60, "a visitor signs in")
+        floods = [(each, 450, None) for each in UNFINISHED.values()] + [(each, 50, None) for each in TOO_LARGE.values()]
+        strangers = GET + b"X-Forwarded-Proto: https\r\n\r\n"
+        for data, count, how in (*floods, (UNFINISHED["headers"], 450, context), (strangers, 200, None)):
+            with ExitStack() as flood:
+                for number in range(1, count + 1):
+                    flood.enter_context(sent(address, data, how))
+                    if number % 150 == 0 or number == count:
+                        assert requests.get(f"http://{place}/metrics", auth=LOGIN).ok
+                        assert "Sign out" in visitor.get(f"https://{place}/", verify=files.authority).text
+
+        peak = int(Path(f"/proc/{process.pid}/status").read_text().partition("VmHWM:")[2].split()[0]) // 1_024
+        print(f"peak: {peak} MB")
+        assert peak < 256
+    assert "Traceback" not in log.read_text()
