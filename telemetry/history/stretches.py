@@ -84,7 +84,7 @@ def _of_group(group: Group, last: Current | None, now: float) -> tuple[Current |
         return Current(Kind.UNKNOWN, unknown_since), last and ended(last, unknown_since)
     if last is None:
         return _outage(group, None, now) if is_out else None, None
-    if steady := _steady_runs(group, _served(group), last.start):
+    if steady := _steady_runs(group, _served(group), last.start, last.floor):
         return _outage(group, None, now) if is_out else None, last._replace(end=steady[0].start)
     has_recovered = verdict.served_from > last.start
     # Late reports correct the start of an outage. Only a steady run can move it this far.
@@ -105,7 +105,7 @@ def _outage(group: Group, last: Current | None, now: float) -> Current:
         start = last.stopped_at or last.start  # A new `outrider_down_after` must not move it.
     served = _served(group)
     stopped_at = max(
-        (each.end for each in _steady_runs(group, served, start)), default=last.stopped_at if last else 0.0
+        (each.end for each in _steady_runs(group, served, start, floor)), default=last.stopped_at if last else 0.0
     )
     start = _after_grace(group, stopped_at) if stopped_at else start
     end = served[-1].start if served and served[-1].end == OPEN else OPEN
@@ -133,12 +133,13 @@ def _served(group: Group) -> list[Span]:
     return without(union(each for each in spans if each.start < each.end), dark)
 
 
-def _steady_runs(group: Group, served: list[Span], after: float) -> list[Span]:
+def _steady_runs(group: Group, served: list[Span], after: float, floor: float) -> list[Span]:
     """Return the recoveries that the verdict missed in a gap of the data, and across which it stays DOWN.
 
-    A run whose checks passed at their first read is one, although it seems to have begun before the outage.
+    A run that was under way at the first read of its checks, or at the end of an unknown stretch, counts too.
     """
-    later = (each for each in served if each.start > after or after < group.checks.proven_from < each.end)
+    seen_from = max(group.checks.proven_from, floor)
+    later = (each for each in served if each.start > after or after <= seen_from < each.end)
     return [each for each in later if RECOVERED_SECONDS <= each.end - each.start < OPEN]
 
 

@@ -16,7 +16,8 @@ from tests.telemetry.recovery.test_availability import recording
 from tests.telemetry.recovery.world import EMPTY, TICK_SECONDS
 
 FIRST_SEED = int(os.environ.get("OUTRIDER_FIRST_SEED", "0"))
-SEEDS = range(FIRST_SEED, FIRST_SEED + int(os.environ.get("OUTRIDER_PROMISE_SEEDS", "3")))
+SEEDS = (5, 30, 73, *range(FIRST_SEED, FIRST_SEED + int(os.environ.get("OUTRIDER_PROMISE_SEEDS", "0")) // 5))
+"""The first three restart `serve` during a page, a slow deployment and a recovery."""
 
 
 class Service:
@@ -110,6 +111,7 @@ def stored(past, service, kind):
         return Spans(database.execute(query, (service.job.name, kind)))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 def test_each_outage_has_its_true_down_time(tmp_path, seed):
     with recording(tmp_path, seed) as past:
