@@ -73,3 +73,18 @@ def test_the_created_token_is_private_global_and_made_once(api, local_token, tmp
     assert (True, ["outrider"], 0o600) == (token["Global"], token["Policies"], stat.S_IMODE(file.stat().st_mode))
     assert str(file) == load_settings(tmp_path / "outrider.yaml").serve.token_file
     assert file.read_text().strip() not in created.output + (tmp_path / "outrider.yaml").read_text()
+
+
+def test_only_a_new_installation_gets_a_password_and_it_keeps_it(api, tmp_path):
+    """A password that appeared by itself would lock a running Prometheus out."""
+    file, password = tmp_path / "outrider.yaml", tmp_path / "serve-password"
+    configure(api, tmp_path, api.settings.token)
+    first = password.read_text()
+    configure(api, tmp_path, api.settings.token)
+
+    assert (str(password), first) == (load_settings(file).serve.password_file, password.read_text())
+    assert 0o600 == stat.S_IMODE(password.stat().st_mode)
+
+    file.write_text(file.read_text().replace(f"  password_file: {password}\n", ""))
+    configure(api, tmp_path, api.settings.token)
+    assert "" == load_settings(file).serve.password_file

@@ -14,6 +14,7 @@ from compose.inspection.check.check import Seen, looked_at
 from compose.inspection.check.checks import CHECKS
 from compose.inspection.check.facts import AgentFacts, AlertmanagerFacts, Facts, JobFacts, PrometheusFacts, ScrapeTarget
 from compose.inspection.check.gather import ask_prometheus, last_requests
+from compose.inspection.check.installation import open_serve
 from compose.inspection.check.remedies import in_a_job
 from telemetry.apis.certificate import Validity
 from telemetry.apis.prometheus_api import Result
@@ -30,6 +31,15 @@ from tests.tools import find
 def reported(**facts):
     dead = AgentFacts(place="c9", address="http://c9", self_error="refused", scrape_error="refused")
     return list(report.lines(looked_at(CHECKS, Facts(agents=(dead,), **facts))[0], 1, 1))
+
+
+@pytest.mark.parametrize(("has_acl", "is_open"), [(True, True), (True, False), (False, True)])
+def test_a_serve_without_a_password_gets_its_step_only_with_acls(has_acl, is_open):
+    agent = AgentFacts(place="s1", address="http://s1", body={"config": {"ACL": {"Enabled": has_acl}}})
+
+    notes = "".join(open_serve(Facts(agents=(agent,), is_serve_open=is_open)))
+
+    assert (has_acl and is_open) == ("serve.password_file" in notes)
 
 
 def test_a_drained_job_comes_first_and_every_remedy_fits_a_job():
