@@ -25,6 +25,20 @@ Opsgenie accepts 15,000 characters, Slack shows 8,000, and Discord and Telegram 
 _RESERVED = 500
 """Bytes of the limit that are reserved for the "Over" line."""
 
+_SIGNS = {
+    "slack": r"outrider\.slack|slack_configs",
+    "markdown": r"outrider\.markdown|(discord|msteams|msteamsv2)_configs",
+    "telegram": r"outrider\.telegram|telegram_configs",
+    "html": r"outrider\.(html|telegram)|(email|telegram)_configs",
+}
+"""A format is written if a file calls it or has a receiver for it. Telegram's templates call those for HTML."""
+_PLAIN_INSTEAD = {
+    **{f"{name}.title": '{{ template "outrider.title" . }}' for name in _SIGNS},
+    **dict.fromkeys(("slack.text", "markdown", "telegram", "html"), '{{ template "outrider.text" . }}'),
+    "slack.color": "warning",
+}
+"""For the files that `build` does not see. A call to a missing template would lose the notification."""
+
 _IS_EXPIRED = f'(match "{EXPIRED[:-1]}[.]" .Annotations.description)'
 _EXPIRY_NOTE = f'(or (and {_IS_EXPIRED} " (expired, not recovered)") "")'
 """What follows the name of an ended alert among alerts that still fire."""
@@ -85,14 +99,23 @@ _VARIABLES = {
 _VARIABLE = re.compile(rf"(?<= )({'|'.join(_VARIABLES)})(?=[ )])")
 
 
-def message_templates(settings: RuleSettings) -> str:
-    """Return the content of outrider.tmpl. Labels that the alerts do not have are mapped to an unused name."""
+def message_templates(settings: RuleSettings, callers: str | None = None) -> str:
+    """Return the content of outrider.tmpl. Labels that the alerts do not have are mapped to an unused name.
+
+    With *callers*, the text of the files that use it, only plain text and the formats that they need are written.
+    """
 
     def called(found: re.Match[str]) -> str:
         ours = found[1]
         return found[0].replace(ours, settings.label_names.get(ours, ours) or _LACKED + ours)
 
-    text = "\n".join([_read(TEMPLATES_FILE), *(_about_jobs(name, limit) for name, limit in _LIMITS.items())])
+    unused = [name for name, sign in _SIGNS.items() if callers is not None and not re.search(sign, callers)]
+    sections = re.split(r"(?=\{\{/\* ---- )", _read(TEMPLATES_FILE))
+    text = "".join(each for each in sections if not any(f'define "outrider.{name}.safe"' in each for name in unused))
+    text = "\n".join([text, *(_about_jobs(name, limit) for name, limit in _LIMITS.items() if name not in unused)])
+    if missing := [name for name in _PLAIN_INSTEAD if name.partition(".")[0] in unused]:
+        text += "\n{{/* ---- Formats that no receiver uses are plain text, so that a call never fails ---- */}}\n\n"
+        text += "".join(f'{{{{ define "outrider.{name}" }}}}{_PLAIN_INSTEAD[name]}{{{{ end }}}}\n' for name in missing)
     return _LABEL.sub(called, _VARIABLE.sub(lambda found: _VARIABLES[found[1]], text))
 
 

@@ -322,7 +322,7 @@ def test_the_command_writes_the_merged_file_and_leaves_theirs_alone(tmp_path):
     assert (0, 0) == (first.exit_code, again.exit_code), first.output
     assert THEIRS == theirs.read_text()
     assert merged_once == (out / "merged/alertmanager.yml").read_text()
-    assert (out / "merged/outrider.tmpl").read_text() == (out / "outrider.tmpl").read_text()
+    assert 'define "outrider.text"' in (out / "merged/outrider.tmpl").read_text()
     assert "outrider/demo/x" in merged_once
     assert merged_once.startswith("# Merged by `outrider build --merge-alertmanager`: Outrider added")
 

@@ -1,13 +1,15 @@
 """What a page looks like at the operator's own receivers, rendered by a real amtool."""
 
 import json
+import re
 import subprocess
 
 import pytest
 
+from alert_rules.alertmanager.templates import message_templates
 from compose.install.builder import generate, undo
 from compose.install.builder.merged import ALERTMANAGER
-from compose.install.builder.their_texts import default_files, preview
+from compose.install.builder.their_texts import default_files, merged_templates, own_templates, preview
 from compose.settings.file import parse_settings
 from tests.tools import find_or_explain
 
@@ -81,3 +83,27 @@ def test_undo_deletes_the_file_that_redefines_the_defaults(tmp_path):
     (tmp_path / "outrider.tmpl").write_text(merge.beside["outrider.tmpl"])
 
     assert [tmp_path / "outrider.tmpl"] == undo.removal(settings, ALERTMANAGER, merge.theirs).files
+
+
+WEBHOOK = 'cluster: c\nservers: [{name: s, address: "s:1"}]\nreceivers: [{name: a, webhook: {url: "http://a/"}}]'
+DEFINED, CALLED = (re.compile(rf'{word} "(outrider[\w.]+)"') for word in ("define", "template"))
+
+
+def test_one_webhook_gets_only_plain_text():
+    text = own_templates(parse_settings(WEBHOOK))
+
+    assert ["outrider.plain.jobs"] == [each for each in DEFINED.findall(text) if each.endswith(".jobs")]
+    assert {"outrider.slack.text", "outrider.html", *CALLED.findall(text)} <= set(DEFINED.findall(text))
+
+
+def test_every_template_that_an_operator_calls_is_written_with_all_that_it_needs(tmp_path):
+    settings, theirs = parse_settings(WEBHOOK), tmp_path / "alertmanager.yml"
+    theirs.write_text("templates: ['*.tmpl']")
+    whole = message_templates(settings.rules)
+    for name in DEFINED.findall(whole):
+        (tmp_path / "own.tmpl").write_text(f'{{{{ template "{name}" . }}}}')
+
+        text = merged_templates(settings, theirs)
+
+        assert re.search(f'define "{name}".*', whole)[0] in text
+        assert set(CALLED.findall(text)) <= set(DEFINED.findall(text)), name

@@ -39,7 +39,7 @@ from compose.install.builder.nomad_templates import nomad_templates
 from compose.install.builder.own_checks import faults_in
 from compose.install.builder.provisioning import provisioning_files
 from compose.install.builder.scrape_labels import relabelled, renamed, unmet
-from compose.install.builder.their_texts import GENERATED, merged_templates, unread_templates
+from compose.install.builder.their_texts import GENERATED, merged_templates, own_templates, unread_templates
 from compose.runbooks import subject_of
 from compose.serve.files import serve_files
 from compose.settings.file import Settings
@@ -87,7 +87,7 @@ def artefacts(settings: Settings) -> dict[str, str]:
     parts = alertmanager_fragment(settings)
     files = {
         "prometheus.yml": to_yaml(_prometheus(settings)),
-        TEMPLATES_FILE: message_templates(settings.rules),
+        TEMPLATES_FILE: own_templates(settings),
         FRAGMENT_FILE: to_yaml(parts, fragment_comment(parts)),
     }
     if not settings.rules.has_existing_receivers:

@@ -5,10 +5,12 @@ import re
 import subprocess
 import tempfile
 from collections.abc import Iterator
+from contextlib import suppress
 from glob import glob
 from pathlib import Path
 
 from alert_rules.alertmanager.defaults import DEFAULTS, default_templates
+from alert_rules.alertmanager.integrations import receiver_entry
 from alert_rules.alertmanager.templates import message_templates
 from alert_rules.choices.receivers import Existing
 from alert_rules.rule_set import rule_set
@@ -16,7 +18,7 @@ from compose.install.builder.merged import FOLDER, Merged
 from compose.settings.file import Settings
 from compose.settings.topology import read_text
 from compose.settings.yaml_lists import items_at, text_at
-from compose.settings.yaml_reader import read_nodes
+from compose.settings.yaml_reader import SettingsError, read_nodes
 from compose.tools import Tool, ToolError, find_tool
 from telemetry.shared.terminal import printable
 
@@ -26,9 +28,24 @@ _RENDER_SECONDS = 30.0
 _LINES_MAX = 6
 
 
+def own_templates(settings: Settings) -> str:
+    """Return the content of the generated outrider.tmpl. Receivers that the settings do not define may call any format."""
+    rules = settings.rules
+    is_complete = rules.receivers and not rules.has_existing_receivers
+    return message_templates(rules, _own_receivers(settings) if is_complete else None)
+
+
+def _own_receivers(settings: Settings) -> str:
+    return str([receiver_entry(each) for each in settings.rules.receivers if not isinstance(each.channel, Existing)])
+
+
 def merged_templates(settings: Settings, existing: Path) -> str:
     """Return the content of our template file beside *existing*. Raises SettingsError."""
-    text = message_templates(settings.rules)
+    callers = None
+    if all(each.parent.exists() for each in _patterns(existing)):
+        with suppress(SettingsError):  # A file that cannot be read may call any format.
+            callers = _own_receivers(settings) + "".join(map(read_text, (existing, *_their_files(existing))))
+    text = message_templates(settings.rules, callers)
     if not settings.outrider_texts:
         return text
     taken = {name for file in _their_files(existing) for name in _DEFINE.findall(read_text(file))}
