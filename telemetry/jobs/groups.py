@@ -13,7 +13,7 @@ from telemetry.jobs.barriers import barrier_of, failed_clients
 from telemetry.jobs.members import LOOP_SECONDS, RECOVERED_SECONDS, Barrier, Loop, Member, Standing
 from telemetry.jobs.outages import REPLACED_SECONDS, GroupState, History, Verdict, advance, may_page
 from telemetry.jobs.owner import DOWN_AFTER_SECONDS
-from telemetry.jobs.service_checks import Checks, Passes
+from telemetry.jobs.service_checks import YOUNG_SECONDS, Checks, Passes
 from telemetry.jobs.spans import OPEN, union, without
 from telemetry.jobs.streaks import Streak, streaks_of
 from telemetry.jobs.uptime import recovered_since, wanted_since
@@ -373,8 +373,8 @@ class Group:
         if not checks.uses(provider):
             return False
         for name, passes in results.items():
-            if name in self.members and self.members[name].serves:
-                is_news |= checks.take((name, provider), self.members[name], passes, now)
+            if (member := self.members.get(name)) and member.serves:
+                is_news |= checks.take((name, provider), member, passes, now, self._start_seconds(member))
         if self.spec.is_judged_by_checks and any(each and False in each.values() for each in results.values()):
             healthy = [
                 name
@@ -388,6 +388,13 @@ class Group:
                 service = min(failed, default="")
                 is_news |= self._note((name, provider), service and f"The checks of service {service:.200} fail.")
         return is_news
+
+    def _start_seconds(self, member: Member) -> float:
+        """Return up to which age a first result that fails means that *member* is still starting."""
+        if self.verdict.state is GroupState.SERVING and self.verdict.served_from >= member.standing.started_at:
+            return 0.0
+        is_deployed = self.deployment and self.spec.is_judged_by_checks and member.created_index > self._index
+        return max(YOUNG_SECONDS, _deadline(self.spec.Update) if is_deployed else 0.0)
 
     def must_pass(self, allocation: str, service: str) -> bool:
         """Return whether Nomad requires *service* to pass on *allocation*.

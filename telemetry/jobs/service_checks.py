@@ -90,17 +90,24 @@ class Checks:
         if not any(map(self.uses, providers)):
             self.first_read_at = 0.0
 
-    def take(self, key: tuple[str, str], member: Member, passes: Passes | None, now: float) -> bool:
+    def take(
+        self,
+        key: tuple[str, str],
+        member: Member,
+        passes: Passes | None,
+        now: float,
+        start_seconds: float = YOUNG_SECONDS,
+    ) -> bool:
         """Record an allocation's check results (None if unreadable), and return whether anything changed.
 
-        *key* is the allocation and the provider.
+        *key* is the allocation and the provider. *start_seconds* replaces `YOUNG_SECONDS` if more is known.
         """
         results = self._results.setdefault(key, _Results())
         asked_before, results.asked_at = results.asked_at, now
-        is_young = not member.was_healthy and now - member.standing.started_at < YOUNG_SECONDS
+        age = OPEN if member.was_healthy else now - member.standing.started_at
         # After a client restart or a change to the check, it is pending for half its interval. That is not a result.
         pending = {name for name, each in (passes or {}).items() if each is None}
-        if not passes or (pending - results.passes.keys() and not is_young):
+        if not passes or (pending - results.passes.keys() and age >= YOUNG_SECONDS):
             results.unreadable_since = min(results.unreadable_since, now)
             return True
         self.first_read_at = min(self.first_read_at, now)
@@ -116,7 +123,7 @@ class Checks:
                 # This allocation may have recovered earlier: it was not read while another allocation passed.
                 spans[-1] = Span(spans[-1].start, min(now, asked_before + HOLDS_SECONDS))
             elif not passes.get(service, True) and not is_failing:
-                has_never_passed = is_young and service not in results.passes
+                has_never_passed = age < start_seconds and service not in results.passes
                 spans.append(Span(member.standing.started_at if has_never_passed else since, OPEN))
                 del spans[:-HISTORY_MAX]
                 if results.passes.get(service):
