@@ -13,6 +13,7 @@ from urllib.parse import urlencode
 import requests
 import urllib3
 
+from compose.alertmanager.conditions import Condition
 from telemetry.apis.answer_time import AnswerTooLarge, body_of, cause_of
 from telemetry.apis.prometheus_api import Credentials, PrometheusFailure
 
@@ -37,9 +38,14 @@ class Matcher:
     is_regex: bool = False
     is_equal: bool = True
 
+    @property
+    def sign(self) -> str:
+        """The operator."""
+        signs = {(False, True): "=", (False, False): "!=", (True, True): "=~", (True, False): "!~"}
+        return signs[self.is_regex, self.is_equal]
+
     def __str__(self) -> str:
-        sign = {(False, True): "=", (False, False): "!=", (True, True): "=~", (True, False): "!~"}
-        return f'{self.name}{sign[self.is_regex, self.is_equal]}"{self.value}"'
+        return f'{self.name}{self.sign}"{self.value}"'
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -53,6 +59,12 @@ class Silence:
     comment: str
     id: str = ""
     state: str = ""
+
+    def covers(self, labels: Mapping[str, str]) -> bool:
+        """Return whether the matchers select an alert with *labels*."""
+        return all(
+            Condition(each.name, each.sign, each.value).holds(labels.get(each.name, "")) for each in self.matchers
+        )
 
 
 class Alertmanagers:

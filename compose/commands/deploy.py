@@ -3,16 +3,20 @@
 import difflib
 import os
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import ExitStack
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 import click
 
+from alert_rules.rule_set import NOMAD_FILE
 from compose.api_access import named, with_access
 from compose.commands.cluster_options import Asked, chosen_api
 from compose.commands.shared import errors_as_sentences, settings_file
 from compose.install.builder.document import Document
+from compose.install.builder.generate import artefacts
+from compose.install.builder.handover import Handover
 from compose.install.builder.job import FOLLOW
 from compose.install.configure.ask_nomad import ask_nomad
 from compose.install.configure.found import ConfigureError, Found
@@ -224,17 +228,35 @@ def _deploy(
         save = Step(f"{'~' if old else '+'} file {file}", lambda: write_files([File(file, text)]), _changes(old, text))
         steps = [save, *steps]
     earlier = rollout.restarts_of(cluster.allocations())
-    _carry_out(steps, plan.warnings, asks=asks, dry_run=dry_run)
-    if dry_run or plan.is_on_hold:
-        return
+    with ExitStack() as after:
+
+        def hand_over() -> None:
+            handover = Handover(NOMAD_FILE, say)
+            # The job's new addresses are in the file by then.
+            after.callback(lambda: handover.finish(parse_settings(read_text(file), str(file))))
+            handover.begin(settings, artefacts(plan.settings)[NOMAD_FILE], reloads=not _restarts(plan))
+
+        before = hand_over if plan.steps and rollout.running_copies(cluster) else None
+        _carry_out(steps, plan.warnings, asks=asks, dry_run=dry_run, before=before)
+        if not (dry_run or plan.is_on_hold):
+            _await_job(cluster, plan, file, earlier, waiting)
+
+
+def _restarts(plan: deployment.Plan) -> bool:
+    return any(step.line[2:].startswith("job") for step in plan.steps)
+
+
+def _await_job(
+    cluster: Cluster, plan: deployment.Plan, file: Path, earlier: dict[tuple[str, str], int], waiting: rollout.Waiting
+) -> None:
     say(
         "Waiting for the monitoring job to start. Nomad may have to pull images, and watches each of two copies for 90 s."
-        if any(step.line[2:].startswith("job") for step in plan.steps)
+        if _restarts(plan)
         else "Checking the job."
     )
     addresses = rollout.started(cluster, earlier, waiting)
     placed = deployment.with_addresses(plan.settings, addresses)
-    if placed != text:
+    if placed != plan.settings.source:
         write_files([File(file, placed)])
         say(f"Wrote the job's addresses into {file}.")
     deploy = plan.settings.deploy
@@ -277,7 +299,14 @@ def _destroy(cluster: Cluster, settings: Settings, *, deletes_data: bool, asks: 
         say(f"Your variable {OPERATORS_VARIABLE} is kept.")
 
 
-def _carry_out(steps: Sequence[Step], warnings: Sequence[str], *, asks: bool, dry_run: bool = False) -> None:
+def _carry_out(
+    steps: Sequence[Step],
+    warnings: Sequence[str],
+    *,
+    asks: bool,
+    dry_run: bool = False,
+    before: Callable[[], None] | None = None,
+) -> None:
     if not steps:
         say("Nothing to change.", *(f"WARNING: {each}" for each in warnings))
         return
@@ -297,6 +326,8 @@ def _carry_out(steps: Sequence[Step], warnings: Sequence[str], *, asks: bool, dr
             ) from None
         if not is_accepted:
             fail("Cancelled. Nothing was changed.")
+    if before:
+        before()
     for step in steps:
         step.run()
     say("Applied.")

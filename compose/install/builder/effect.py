@@ -6,6 +6,7 @@ from dataclasses import replace
 from alert_rules.alertmanager.fragment import prefix_of
 from alert_rules.queries.promql import canonical
 from compose.install.builder.apply import SCRAPED_SECONDS, NotApplied, apply, wait_for_scrapes
+from compose.install.builder.handover import Handover
 from compose.install.builder.leftovers import end_silences, silence_leftovers
 from compose.install.builder.merged import PROMETHEUS, Merged
 from compose.settings.file import Settings
@@ -48,7 +49,12 @@ def load(settings: Settings, merged: Merged, on_wait: Callable[[str], object], *
             raise
         list(apply(merged, urls, on_wait, login))
     else:
-        yield from apply(merged, urls, on_wait, login)
+        handover = Handover(merged.sign, on_wait)
+        try:
+            handover.begin(settings, merged.beside[merged.sign])
+            yield from apply(merged, urls, on_wait, login)
+        finally:
+            handover.finish(settings)
         yield from _scraped(settings, merged, urls) if verifies else ()
     yield from (_rules_loaded(Prometheus(url, credentials=login), merged) for url in urls if verifies)
 

@@ -1,0 +1,214 @@
+"""Keeps a change of the rules from resolving an open alert.
+
+Alertmanager identifies an alert by its labels. If the new rules do not fire the same labels, Prometheus resolves the old
+alert or lets it expire, and the receivers get "resolved". So the open alerts of changed rules are silenced during the
+change. Afterwards, only the alerts that Prometheus no longer fires stay silenced.
+"""
+
+import re
+import threading
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+
+from alert_rules.choices.settings import NOTIFYING
+from alert_rules.queries.dialect import ABOUT, INCIDENT, TOGETHER
+from alert_rules.queries.matchers import alternatives, one_of
+from alert_rules.queries.promql import canonical
+from compose.alertmanager.api import AlertmanagerError, Alertmanagers, Matcher, Silence
+from compose.settings.file import Settings
+from compose.settings.yaml_loader import load_values
+from telemetry.apis.prometheus_api import Prometheus, PrometheusFailure
+from telemetry.scrape.duration import parse_duration
+from telemetry.shared.address import watcher
+from telemetry.shared.clock import SystemClock
+
+AUTHOR = "outrider: changed rules"
+_HOLD = timedelta(minutes=5)
+"""Ends the silences of a command that was killed."""
+_RESENT = timedelta(minutes=21)
+"""Prometheus resends a resolved alert for 15 minutes, and a group notifies up to 5 minutes later."""
+_FORGOTTEN = _RESENT + timedelta(minutes=30)
+"""Alertmanager keeps a resolved alert for up to 30 minutes, and routes it again after a reload."""
+_PENDING_SECONDS = 120.0
+"""An alert stays valid in Alertmanager for at least three minutes, so it survives a restart of a `for` this long."""
+_EVALUATIONS = 3
+"""A change of a recording rule reaches the alerts of another group only at their next evaluation."""
+_EVALUATED_SECONDS = 70
+"""The slowest group is evaluated once a minute."""
+
+Labels = Mapping[str, str]
+
+
+@dataclass(frozen=True, slots=True)
+class _Rule:
+    """The parts of a rule that decide which alerts it fires. A rule loses its state when it moves to another group."""
+
+    name: str
+    group: str
+    query: str
+    labels: frozenset[tuple[str, str]]
+    for_seconds: float
+
+
+@dataclass(frozen=True, slots=True)
+class _Alert:
+    rule: _Rule
+    labels: Labels
+    is_firing: bool
+
+
+class Handover:
+    """One change of the rule file whose path ends with *file*. Call `begin` before it, and `finish` even if it fails.
+
+    Failures are only reported through *say*, because the change may be the repair of the monitoring.
+    """
+
+    def __init__(self, file: str, say: Callable[[str], object]) -> None:
+        self._file, self._say = file, say
+        self._open: list[_Alert] = []
+        self._holds: list[str] = []
+
+    def begin(self, settings: Settings, rules: str, *, reloads: bool = True) -> None:
+        """Find the open alerts that the new *rules* can end.
+
+        Only a reload can resolve them at once. After a restart they expire, which leaves time for `finish`.
+        """
+        with self._reporting():
+            prometheus, loaded, alerts = self._read(settings)
+            severities = {each.value for each in NOTIFYING}
+            alerts = [each for each in alerts if each.is_firing and each.labels.get("severity") in severities]
+            changed = _changed(loaded, set(_written(rules))) if alerts else set()
+            self._open = [each for each in alerts if each.rule.name in changed]
+            for labels in _with_recent(prometheus, self._open) if reloads and self._open else ():
+                silence = _silence(_equal(labels), _HOLD, "The rule of this alert is being changed.")
+                self._holds.append(_alertmanagers(settings).add_silence(silence))
+
+    def finish(self, settings: Settings) -> None:
+        """Silence the alerts that the change has ended, and end our silences of all active alerts."""
+        api = _alertmanagers(settings)
+        try:
+            with self._reporting():
+                earlier = [each for each in api.silences() if each.created_by == AUTHOR and each.id not in self._holds]
+                if self._open or earlier:
+                    self._settle(settings, earlier)
+        finally:
+            with self._reporting("open alerts stay silenced for up to five minutes"):
+                for each in self._holds:
+                    api.end_silence(each)
+
+    def _settle(self, settings: Settings, earlier: Sequence[Silence]) -> None:
+        api, pause = _alertmanagers(settings), threading.Event().wait
+        names = {each.rule.name for each in self._open}
+        names |= {each.value for silence in earlier for each in silence.matchers if each.name == "alertname"}
+        self._say("waiting for the new rules to take over the open alerts")
+        pause(_EVALUATIONS * settings.rules.times.evaluation_interval_seconds)
+        for _ in range(_EVALUATED_SECONDS):
+            prometheus, loaded, alerts = self._read(settings)
+            if all(is_evaluated for rule, is_evaluated in loaded.items() if rule.name in names):
+                break
+            pause(1)
+        for silence in earlier:
+            if any(silence.covers(each.labels) for each in alerts):
+                api.end_silence(silence.id)
+        external = load_values(prometheus.read("status/config")["yaml"])["global"].get("external_labels", {})
+        kept = [each.labels for each in alerts if each.is_firing or each.rule.for_seconds <= _PENDING_SECONDS]
+        for old in (each for each in self._open if each.labels not in kept):
+            api.add_silence(_last_silence(old, loaded, alerts, external))
+            self._say(
+                f"note: the new rules replace or drop the alert {{{', '.join(map(str, _equal(old.labels)))}}}. No"
+                ' "resolved" is sent for it, so close it in your pager by hand'
+            )
+
+    def _read(self, settings: Settings) -> tuple[Prometheus, dict[_Rule, bool], list[_Alert]]:
+        """Return the first Prometheus that answers, whether it has evaluated each rule, and its active alerts."""
+        errors = []
+        for address in settings.description.prometheus_servers:
+            prometheus = Prometheus(watcher(address).url, credentials=settings.login.credentials())
+            try:
+                groups = [each for each in prometheus.read("rules")["groups"] if each["file"].endswith(self._file)]
+            except PrometheusFailure as error:
+                errors.append(str(error))
+                continue
+            loaded, alerts = {}, list[_Alert]()
+            for group, body in ((each["name"], one) for each in groups for one in each["rules"]):
+                labels = frozenset((body.get("labels") or {}).items())
+                rule = _Rule(body["name"], group, _comparable(body["query"]), labels, body.get("duration", 0))
+                loaded[rule] = body["health"] != "unknown"
+                alerts += (_Alert(rule, each["labels"], each["state"] == "firing") for each in body.get("alerts") or ())
+            return prometheus, loaded, alerts
+        raise PrometheusFailure("; ".join(errors))
+
+    @contextmanager
+    def _reporting(self, effect: str = 'an open alert whose rule changes may get a false "resolved"') -> Iterator[None]:
+        try:
+            yield
+        except (AlertmanagerError, PrometheusFailure) as error:
+            self._say(f"WARNING: {effect}: {error}")
+
+
+def _written(text: str) -> Iterator[_Rule]:
+    for group in load_values(text)["groups"]:
+        for body in group["rules"]:
+            name, labels = body.get("alert") or body["record"], frozenset(body.get("labels", {}).items())
+            yield _Rule(
+                name, group["name"], _comparable(str(body["expr"])), labels, parse_duration(body.get("for", "0s"))
+            )
+
+
+def _comparable(query: str) -> str:
+    try:
+        return canonical(query)
+    except ValueError:
+        return query  # The rule of another release counts as changed.
+
+
+def _changed(old: Iterable[_Rule], new: set[_Rule]) -> set[str]:
+    """Return the names of the rules that differ, or that read the series of such a rule."""
+    changed = {rule.name for rule in new.symmetric_difference(old)}
+    reads = [(rule.name, set(re.findall(r"\w+:[\w:]+", rule.query))) for rule in new]
+    while more := {name for name, series in reads if series & changed} - changed:
+        changed |= more
+    return changed
+
+
+def _with_recent(prometheus: Prometheus, alerts: Sequence[_Alert]) -> list[Labels]:
+    """Return the labels of *alerts*, and of the resolved alerts with the same names that Prometheus still resends.
+
+    Alertmanager reports a group as resolved if its only unsilenced alert is resolved.
+    """
+    names = one_of("alertname", sorted({each.rule.name for each in alerts}))
+    series = f'ALERTS{{alertstate="firing", {names}}}'
+    query = f"group without (alertstate) (last_over_time({series}[15m]) unless {series})"
+    return [*(each.labels for each in alerts), *(each.labels for each in prometheus.query(query, SystemClock().wall()))]
+
+
+def _last_silence(old: _Alert, rules: Iterable[_Rule], alerts: Iterable[_Alert], external: Labels) -> Silence:
+    """Return a silence that covers *old*, but no successor that only has more labels."""
+    static = [each.labels for each in rules if each.name == old.rule.name]
+    names = {INCIDENT, TOGETHER, ABOUT, *(name for labels in static for name, _ in labels)}
+    names.update(*(each.labels for each in alerts if each.rule.name == old.rule.name))
+    absent = (
+        Matcher(name, alternatives(("", str(external[name]))), is_regex=True) if name in external else Matcher(name, "")
+        for name in sorted(names - old.labels.keys())
+    )
+    # A rule with the same labels can fire this alert again, so its silence is as short as possible.
+    can_return = old.rule.labels in static
+    comment = 'The rule of this alert was changed. This silence prevents a false "resolved".'
+    return _silence((*_equal(old.labels), *absent), _RESENT if can_return else _FORGOTTEN, comment)
+
+
+def _equal(labels: Labels) -> tuple[Matcher, ...]:
+    return tuple(Matcher(*pair) for pair in labels.items())
+
+
+def _silence(matchers: tuple[Matcher, ...], span: timedelta, comment: str) -> Silence:
+    now = datetime.fromtimestamp(SystemClock().wall(), UTC)
+    # A start in the past takes effect at once, even if Alertmanager's clock is behind.
+    return Silence(matchers=matchers, starts_at=now - span, ends_at=now + span, created_by=AUTHOR, comment=comment)
+
+
+def _alertmanagers(settings: Settings) -> Alertmanagers:
+    urls = (watcher(each).url for each in settings.description.alertmanagers)
+    return Alertmanagers(urls, settings.deploy.login.credentials())

@@ -1,0 +1,91 @@
+"""A change of the rules resolves no open alert, on a real Prometheus and Alertmanager."""
+
+import json
+import threading
+from io import StringIO
+
+import pytest
+import yaml
+
+from compose.alertmanager.api import Alertmanagers
+from compose.install.builder import effect
+from compose.install.builder.merged import PROMETHEUS, Merged
+from compose.lab.local.receiver import Receiver, ReceiverServer, read_records
+from compose.settings.file import parse_settings
+from telemetry.shared.clock import SystemClock
+from tests.harness.monitoring import run_alertmanager, run_prometheus
+from tests.harness.waiting import wait_until
+from tests.tools import find
+
+pytestmark = [pytest.mark.slow, pytest.mark.skipif(not find("prometheus"), reason="`make tools` brings Prometheus")]
+
+
+def alert(name, expr="vector(1)", **labels):
+    return {"alert": name, "expr": expr, "labels": {"severity": "critical", **labels}}
+
+
+def rules(*listed):
+    return yaml.safe_dump({"groups": [{"name": "g", "interval": "500ms", "rules": listed}]})
+
+
+SAME = alert("Same"), alert("Indirect", "a:b")
+CHANGED = "Rewritten", "Labelled", "External", "Query", "Removed"
+OLD = rules({"record": "a:b", "expr": "vector(1)"}, *SAME, *map(alert, CHANGED))
+NEW = rules(
+    {"record": "a:b", "expr": "vector(1)", "labels": {"site": "new"}},
+    *SAME,
+    alert("Rewritten", "vector(2)"),
+    alert("Labelled", team="new"),
+    alert("External", site="new"),
+    alert("Query", 'label_replace(vector(1), "zone", "new", "", "")'),
+)
+
+
+@pytest.fixture
+def hook(tmp_path):
+    """The URL of a receiver that writes the file `record`."""
+    receiver = Receiver(StringIO(), SystemClock(), tmp_path / "record")
+    with ReceiverServer(("127.0.0.1", 0), receiver) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        yield f"http://127.0.0.1:{server.server_address[1]}/"
+        server.shutdown()
+    receiver.close()
+
+
+def test_old_alerts_end_in_silence_and_their_successors_arrive(tmp_path, hook):
+    """The return to the old rules ends the silences of their alerts."""
+    route = {"receiver": "a", "group_by": ["..."], "group_wait": "0s", "group_interval": "1s"}
+    routes, file = tmp_path / "alertmanager.yml", tmp_path / "prometheus.yml"
+    routes.write_text(json.dumps({"route": route, "receivers": [{"name": "a", "webhook_configs": [{"url": hook}]}]}))
+    (tmp_path / "rules.yml").write_text(OLD)
+
+    def received():
+        return {
+            (each.status, each.fingerprint)
+            for one in read_records(tmp_path / "record")
+            for each in one.notification.alerts
+        }
+
+    def silenced_after(text):
+        merged = Merged(program=PROMETHEUS, theirs=file, text=config, beside={"rules.yml": text}, sign="rules.yml")
+        list(effect.load(settings, merged, print, verifies=False))
+        values = ({each.name: each.value for each in one.matchers} for one in Alertmanagers([address]).silences())
+        return sorted(each["alertname"] + "+" * ("new" in each.values()) for each in values)
+
+    with run_alertmanager(find("alertmanager")[-1].path, routes, tmp_path / "a") as alertmanager:
+        address = f"127.0.0.1:{alertmanager.port}"
+        config = "global: {external_labels: {site: old}}\nrule_files: [rules.yml]\n"
+        config += f"alerting: {{alertmanagers: [{{static_configs: [{{targets: ['{address}']}}]}}]}}\n"
+        file.write_text(config)
+        flags = ["--rules.alert.resend-delay=3s"]
+        with run_prometheus(find("prometheus")[-1].path, file, tmp_path / "p", flags=flags) as prometheus:
+            settings = parse_settings(
+                "cluster: a\nservers: [{name: s, address: '127.0.0.1:1'}]\nscrape_interval: 1s\n"
+                f"evaluation_interval: 1s\nprometheus: 127.0.0.1:{prometheus.port}\nalertmanager: {address}\n"
+            )
+            wait_until(lambda: len(received()) == 7, 60, "the alerts arrive")
+
+            assert ["External", "Indirect", "Labelled", "Query", "Removed"] == silenced_after(NEW)
+            wait_until(lambda: len(received()) >= 11, 60, "the successors arrive")
+            assert {"firing"} == {status for status, _ in received()}
+            assert ["External+", "Indirect+", "Labelled+", "Query+"] == silenced_after(OLD)
