@@ -3,13 +3,15 @@
 import logging
 from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import nullcontext
 from dataclasses import replace
+from functools import partial
 from typing import TypeVar
 from urllib.parse import quote
 
 import msgspec
 
-from telemetry.apis.nomad_api import ApiFailure, NomadApi
+from telemetry.apis.nomad_api import ApiFailure
 from telemetry.exporting.polling.probes import answering_server, is_alive, is_connected
 from telemetry.exporting.polling.readers import Reading
 from telemetry.exporting.state.settings import CLIENTS_ASKED, ExporterSettings
@@ -82,8 +84,12 @@ class Asking:
     def _find(self, path: str, kind: type[T], **params: str) -> T | None:
         if (server := answering_server(self._settings, self._reading)) is None:
             return None
+        forwarding, client = self._reading.forwarding, params.get("node_id")
         try:
-            return Reader(self._settings.api_of(server, self._settings.timeout_seconds)).find(path, kind, params)
+            with forwarding.turn(server.name), forwarding.counting(server.name, client) if client else nullcontext():
+                if client and (forwarding.is_full(server.name) or forwarding.is_frozen(server.name, client)):
+                    return None
+                return Reader(self._settings.api_of(server, self._settings.timeout_seconds)).find(path, kind, params)
         except ApiFailure as error:
             if (kind, type(error)) not in self._failed:
                 log.warning("cannot read %r, so an incident may not name its cause error=%r", path, str(error))
@@ -127,13 +133,10 @@ class LossReader(Asking):
         """
         if (server := answering_server(self._settings, self._reading)) is None:
             return set()
-
-        def is_reached(node: str) -> bool:
-            with NomadApi(self._settings.api_of(server, _HURRIED_SECONDS)) as api:
-                return is_connected(api, node)
-
+        hurried = replace(self._settings, timeout_seconds=_HURRIED_SECONDS)
         ready = self._reading.board.signs.ready[:READS_MAX]
-        return {node for node, answers in _each(is_reached, list(ready)).items() if not answers}
+        reached = _each(partial(is_connected, hurried, self._reading, server), list(ready))
+        return {node for node, answers in reached.items() if answers is False}
 
     def _answers(self, node: str) -> bool | None:
         found = self._find(f"/v1/node/{quote(node, safe='')}", NodeDetails)

@@ -15,6 +15,8 @@ from urllib.parse import quote
 from telemetry.apis.nomad_api import ApiFailure, ApiUnreachable
 from telemetry.apis.quick_reads import QuickReads
 from telemetry.exporting.polling.consul import ConsulChecks
+from telemetry.exporting.polling.forwarding import Forwarding
+from telemetry.exporting.polling.probes import address_of, is_alive
 from telemetry.exporting.polling.readers import Reading, Sessions
 from telemetry.exporting.polling.rota import Rota
 from telemetry.exporting.state.settings import ConsulSettings, ExporterSettings
@@ -73,6 +75,8 @@ class NomadChecksReader:
         """Reads left in this second. Any excess is deducted from the next second."""
         self._silent: dict[str, float] = {}
         self._failing: set[str] = set()
+        self._forwarding = Forwarding(reading.clock)
+        """Separate from that of the probes, which must not take the room for checks."""
 
     def close(self) -> None:
         """Close the connections."""
@@ -119,9 +123,9 @@ class NomadChecksReader:
                     return
                 key, server = due.popleft(), servers[len(due) % len(servers)]
                 self._rota.read_at[key] = began
-            reads = self._read_group(workload, key, apis.get(server))
+            reads = self._read_group(workload, key, server, apis.get(server))
 
-    def _read_group(self, workload: Workload, key: GroupKey, api: QuickReads | None) -> int:
+    def _read_group(self, workload: Workload, key: GroupKey, server: str, api: QuickReads | None) -> int:
         """Read the group's due checks, and return the number of requests."""
         clock, reads = self._reading.clock, 0
         for _ in range(READS_IN_A_TURN):
@@ -132,14 +136,22 @@ class NomadChecksReader:
             passes = None
             if self._silent.get(client, 0.0) <= clock.monotonic():
                 reads += 1
-                passes = self._read(api, key[0], allocation, client)
+                passes = self._read(server, api, key[0], allocation, client)
             workload.checked(key, allocation, passes, clock.wall())
         return reads
 
-    def _read(self, api: QuickReads, namespace: str, allocation: str, client: str) -> Passes | None:
+    def _is_alive(self, server: str, client: str) -> bool:
+        target = next(each for each in self._settings.servers if each.name == server)
+        address = address_of(self._settings, self._reading, target, client)
+        return bool(address and is_alive(self._settings, address))
+
+    def _read(self, server: str, api: QuickReads, namespace: str, allocation: str, client: str) -> Passes | None:
         try:
             path = f"/v1/client/allocation/{allocation}/checks"
-            passes = decode_checks(api.get(path, {"namespace": namespace, "stale": ""}))
+            if self._forwarding.is_full(server) and not self._is_alive(server, client):
+                raise ApiUnreachable(f"{server} waits for many frozen clients, and this one does not answer directly")
+            with self._forwarding.counting(server, client):
+                passes = decode_checks(api.get(path, {"namespace": namespace, "stale": ""}))
         except (ApiFailure, BodyError) as error:
             if isinstance(error, ApiUnreachable):
                 self._silent[client] = self._reading.clock.monotonic() + CLIENT_PAUSE_SECONDS

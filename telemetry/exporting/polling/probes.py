@@ -7,7 +7,7 @@ from functools import partial
 from http import HTTPStatus
 from urllib.parse import quote
 
-from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiMalformed, ApiUnreachable, NomadApi, Params
+from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiMalformed, ApiUnreachable, NomadApi
 from telemetry.exporting.polling.readers import Reading
 from telemetry.exporting.state.settings import CLIENTS_ASKED, ExporterSettings
 from telemetry.nomad import bodies
@@ -22,7 +22,7 @@ _HEALTH = "/v1/agent/health"
 _SILENT_SECONDS = 360.0
 """A client that Nomad still lists as ready after this long sends heartbeats, even if there was an election."""
 _AT_ONCE = 32
-"""Maximum concurrent client probes. A server accepts 100 connections from one host."""
+"""Maximum concurrent client probes."""
 
 
 class ServerProbe:
@@ -151,13 +151,10 @@ class ZonesProbe:
 
     def _is_reached(self, server: Target, node_id: str) -> bool | None:
         """Return whether the client responds, or None if *server* is unreachable or has no address for it."""
-        with NomadApi(self._settings.api_of(server, self._settings.timeout_seconds)) as api:
-            try:
-                address = _address(api, node_id)
-            except ApiUnreachable:
-                return None
-            if is_connected(api, node_id):
-                return True
+        if (address := address_of(self._settings, self._reading, server, node_id)) is None:
+            return None
+        if is_connected(self._settings, self._reading, server, node_id):
+            return True
         return is_alive(self._settings, address) if address else None
 
 
@@ -172,6 +169,9 @@ class ElectionProbe(ZonesProbe):
                 reached = dict(zip(clients, pool.map(partial(self._is_reached, server), clients), strict=True))
                 others = filter(None, board.client_addresses.values()) if False in reached.values() else ()
                 has_route = any(pool.map(partial(is_alive, self._settings), others))
+            if not has_route and self._reading.forwarding.is_full(server.name):
+                # Neither way could ask every client, so a missing answer proves nothing.
+                reached = {client: answer or None for client, answer in reached.items()}
             board.doubted_probed(reached, began, has_route=has_route)
         return max(PROBE_SECONDS, len(clients) / _AT_ONCE)
 
@@ -197,9 +197,29 @@ class RecoveryProbe(ZonesProbe):
         return 2 * PROBE_SECONDS
 
 
-def is_connected(server: NomadApi, node_id: str) -> bool:
-    """Return whether a client answers through *server*."""
-    return _answers(server, "/v1/client/stats", {"node_id": node_id})
+def is_connected(settings: ExporterSettings, reading: Reading, server: Target, node_id: str) -> bool | None:
+    """Return whether a client answers through *server*, or None if the server has no room for the request."""
+    forwarding = reading.forwarding
+    with forwarding.turn(server.name), NomadApi(settings.api_of(server, settings.timeout_seconds)) as api:
+        if forwarding.is_frozen(server.name, node_id):
+            return False
+        if forwarding.is_full(server.name):
+            return None
+        try:
+            with forwarding.counting(server.name, node_id):
+                api.get("/v1/client/stats", {"node_id": node_id})
+        except ApiFailure:
+            return False
+        return True
+
+
+def address_of(settings: ExporterSettings, reading: Reading, server: Target, node_id: str) -> str | None:
+    """Return a client's HTTP address: "" if Nomad has none, None if *server* is unreachable."""
+    with reading.forwarding.turn(server.name), NomadApi(settings.api_of(server, settings.timeout_seconds)) as api:
+        try:
+            return _address(api, node_id)
+        except ApiUnreachable:
+            return None
 
 
 def is_alive(settings: ExporterSettings, address: str) -> bool:
@@ -221,9 +241,9 @@ def _client_api(settings: ExporterSettings, address: str) -> NomadApi:
     return NomadApi(replace(api, token="", http_auth="", tls_server_name=name))
 
 
-def _answers(api: NomadApi, path: str, params: Params | None = None, accept: Collection[int] = ()) -> bool:
+def _answers(api: NomadApi, path: str, accept: Collection[int] = ()) -> bool:
     try:
-        api.get(path, params, accept=accept)
+        api.get(path, accept=accept)
     except ApiFailure:
         return False
     return True

@@ -12,6 +12,7 @@ from typing import Any, TypeVar
 
 from telemetry.apis.certificate import CertificateError, authority_of, shown_by
 from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiUnreachable, NomadApi
+from telemetry.exporting.polling.forwarding import Forwarding
 from telemetry.exporting.state.board import Board
 from telemetry.exporting.state.journal import Journal, Trouble, is_denied, is_final
 from telemetry.exporting.state.region_clock import RegionClock
@@ -59,6 +60,7 @@ class Reading:
         self.journal = journal
         self.clock = clock
         self.region_clock = clock if isinstance(clock, RegionClock) else RegionClock(clock)
+        self.forwarding = Forwarding(clock)
         self._stop = stop or threading.Event()
 
     @property

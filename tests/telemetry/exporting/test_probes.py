@@ -1,11 +1,16 @@
 """The probes on real sockets: what a refusal, a hang and a client's answer do to the verdicts."""
 
 import json
+from contextlib import closing
 
 import pytest
 
+from telemetry.apis.nomad_api import NomadApi
+from telemetry.apis.quick_reads import QuickReads
 from telemetry.catalogue import verdicts
-from telemetry.exporting.polling.probes import ClientsProbe, ServerProbe, ZonesProbe
+from telemetry.exporting.polling.check_readers import NomadChecksReader
+from telemetry.exporting.polling.forwarding import ABANDONED_MAX, HELD_SECONDS
+from telemetry.exporting.polling.probes import ClientsProbe, ServerProbe, ZonesProbe, is_connected
 from tests.telemetry.exporting.fake_nomad import FakeNomad
 
 LEADER, HEALTH = "/v1/status/leader", "/v1/agent/health"
@@ -115,3 +120,32 @@ def test_a_zone_is_dead_only_if_neither_way_reaches_a_client(world, client, monk
 
     assert {"b": reached} == found
     assert client.asked_with(None) == set(client.paths())
+
+
+def test_unanswered_probes_count_until_the_server_has_dropped_them(world):
+    """One frozen client does not take the room of the others."""
+    server = world.servers[0]
+    server.answers["/v1/client/stats"] = (0, b"")
+
+    def ask(node):
+        return is_connected(world.settings, world.reading, server.target, str(node))
+
+    assert {False} == {ask("same") for _ in range(50)}
+    assert [False, None] == [*dict.fromkeys(map(ask, range(200)))]
+    assert ABANDONED_MAX == server.paths().count("/v1/client/stats")
+    server.answers["/v1/client/stats"] = (200, b"{}")
+    world.clock.advance(HELD_SECONDS)
+    assert ask("same")
+
+
+def test_beside_many_frozen_clients_checks_are_read_only_from_clients_that_answer(world, client):
+    server, path = world.servers[0], "/v1/client/allocation/{}/checks".format
+    server.answers |= {path(each): (0, b"") for each in range(30)} | {path("well"): (200, b"{}")}
+    server.answers["/v1/node/well"] = (200, json.dumps({"HTTPAddr": client.target.address}).encode())
+    api = QuickReads(NomadApi(world.settings.api_of(server.target, 5.0)))
+
+    with closing(api), closing(NomadChecksReader(world.settings, world.reading)) as reader:
+        found = [reader._read("s1", api, "default", str(each), str(each)) for each in (*range(30), "well")]
+
+    assert found[-1] is not None
+    assert ABANDONED_MAX + 1 == len({each for each in server.paths() if each.endswith("/checks")})
