@@ -28,6 +28,11 @@ class Routing:
         """Return the distinct receivers that get an alert with *labels*. Mute times are ignored."""
         return tuple(name for name in dict.fromkeys(_receivers(self.route, labels, "")) if name in self.notifying)
 
+    def enters(self, receiver: str, labels: Mapping[str, str]) -> bool:
+        """Return whether an alert with *labels* matches a top-level route that has *receiver*."""
+        routes = (each for each in self.route.get("routes") or () if each.get("receiver") == receiver)
+        return any(all(_matches(matcher, labels) for matcher in _matchers(each)) for each in routes)
+
 
 def read_routing(status: Any) -> Routing:
     """Parse the routing in a /api/v2/status response. Raises ValueError if malformed, YamlError for invalid YAML."""

@@ -13,6 +13,7 @@ from alert_rules.choices.backend import Backend, Kind
 from alert_rules.choices.settings import RuleSettings
 from alert_rules.queries.dialect import SELECTORS_WITH_BOTH, SHIPPED_SELECTORS, Dialect
 from alert_rules.queries.promql import canonical
+from compose.alertmanager.api import Silence
 from compose.alertmanager.notified import Routing
 from telemetry.apis.certificate import Validity
 from telemetry.apis.prometheus_api import Result
@@ -308,6 +309,10 @@ class AlertmanagerFacts:
     routing: Routing | None = None
     validity_seconds: float | None = None
     """How long Watchdog stays active unless the ruler resends it; None if Alertmanager does not have that alert."""
+    silences: tuple[Silence, ...] | None = ()
+    """The active and pending silences; None if they or the alerts cannot be read."""
+    alerts: tuple[tuple[Mapping[str, str], bool], ...] = ()
+    """The labels of each firing alert, and whether a rule of Outrider sent it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

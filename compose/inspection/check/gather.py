@@ -291,8 +291,16 @@ def ask_alertmanager(url: str, credentials: Credentials | None = None) -> Alertm
     except (AlertmanagerError, ValueError) as error:
         return AlertmanagerFacts(url=url, error=str(error))
     with suppress(AlertmanagerError, ValueError, LookupError, TypeError):
-        return replace(facts, validity_seconds=Alertmanagers([url], credentials).validity_seconds(WATCHDOG))
-    return facts
+        api = Alertmanagers([url], credentials)
+        facts = replace(facts, validity_seconds=api.validity_seconds(WATCHDOG))
+        alerts = tuple((each["labels"], _is_ours(each.get("annotations") or {})) for each in api.alerts())
+        return replace(facts, silences=tuple(api.silences()), alerts=alerts)
+    return replace(facts, silences=None)
+
+
+def _is_ours(annotations: dict[str, str]) -> bool:
+    """Every rule of ours names one of our dashboards, and the test alert names our command."""
+    return any("outrider" in text for text in annotations.values())
 
 
 def validities(*paths: str) -> dict[str, Validity]:

@@ -2,7 +2,9 @@
 
 from collections.abc import Iterator, Sequence
 
+from alert_rules.alertmanager.fragment import OWN_LABEL, OWN_VALUE, prefix_of
 from alert_rules.choices.backend import Kind
+from alert_rules.choices.settings import NOBODY, WATCHDOG, Severity
 from alert_rules.queries.dialect import ROLE
 from alert_rules.rule_set import rule_set
 from compose.inspection.check.check import Check, Seen, some
@@ -65,6 +67,40 @@ def _routes_by_target(alertmanager: AlertmanagerFacts, facts: Facts) -> Iterator
             yield Seen(Weight.WARNING, alertmanager.url, seen)
 
 
+def _silences(alertmanager: AlertmanagerFacts, facts: Facts) -> Iterator[Seen]:
+    """Report silences that cover every page about a region. Peers share their silences, so each is reported once."""
+    if alertmanager.silences is None:
+        remedy = "Let Outrider read /api/v2/silences and /api/v2/alerts."
+        yield Seen(Weight.WARNING, alertmanager.url, "cannot read the silences and alerts", remedy=remedy)
+    if not alertmanager.silences or facts.settings is None:
+        return
+    rules = rule_set(facts.settings).alerts
+    names = [each.alert for each in rules if each.severity is Severity.CRITICAL and each.alert.startswith("Nomad")]
+    # Watchdog shows the external labels that Prometheus adds to every alert.
+    beats = [labels for labels, is_ours in alertmanager.alerts if is_ours and labels.get("alertname") == WATCHDOG]
+    pages = [{**external, **page} for page in facts.pages for external in beats or [{}]]
+    peers = facts.alertmanagers[: facts.alertmanagers.index(alertmanager)]
+    reported = {silence.id for peer in peers for silence in peer.silences or ()}
+    for silence in (each for each in alertmanager.silences if names and each.id not in reported):
+        if any(all(silence.covers(page | {"alertname": name}) for name in names) for page in pages):
+            yield Seen(
+                Weight.ERROR if silence.state == "active" else Weight.WARNING,
+                alertmanager.url,
+                f"the silence {{{', '.join(map(str, silence.matchers))}}} by {silence.created_by!r} covers every page"
+                f" from {silence.starts_at:%Y-%m-%d %H:%M} until {silence.ends_at:%Y-%m-%d %H:%M} UTC (id {silence.id})",
+            )
+
+
+def _taken(alertmanager: AlertmanagerFacts, facts: Facts) -> Iterator[Seen]:
+    """Report firing alerts of the operator that match our routes."""
+    if (routing := alertmanager.routing) is None or facts.settings is None:
+        return
+    ours = prefix_of(facts.settings) + NOBODY
+    theirs = (labels for labels, is_ours in alertmanager.alerts if not is_ours)
+    if names := {labels["alertname"] for labels in theirs if routing.enters(ours, labels)}:
+        yield Seen(Weight.ERROR, alertmanager.url, f"Outrider's routes take your own alerts: {some(sorted(names))}")
+
+
 def _senders(facts: Facts) -> Sequence[str]:
     return [prometheus.url for prometheus in facts.prometheus if prometheus.alertmanagers is not None]
 
@@ -106,6 +142,22 @@ NOTIFICATION_CHECKS = (
         remedy="Add a receiver to outrider.yaml, run `outrider build`, and load alertmanager.yml into Alertmanager.",
         subjects=_subjects,
         look=_receivers,
+    ),
+    Check(
+        name="silences",
+        what="No silence may cover all pages about a region.",
+        why="While the silence lasts, nobody is paged for an outage.",
+        remedy="Expire the silence in Alertmanager. For maintenance, use `outrider silence`, which lets pages through.",
+        subjects=_answering,
+        look=_silences,
+    ),
+    Check(
+        name="your-alerts",
+        what="Outrider's routes must not match your own alerts.",
+        why="An alert with the name, cluster and severity of an Outrider alert does not reach your routes.",
+        remedy=f"Add `alert_labels: {{{OWN_LABEL}: {OWN_VALUE}}}` to outrider.yaml, and apply the settings.",
+        subjects=_answering,
+        look=_taken,
     ),
     Check(
         name="route-labels",

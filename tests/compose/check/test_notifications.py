@@ -1,0 +1,47 @@
+"""Silences that cover every page, and the operator's alerts in our routes."""
+
+import json
+from dataclasses import replace
+
+from alert_rules.alertmanager.fragment import prefix_of
+from compose.inspection.check.gather import ask_alertmanager
+from tests.compose.check.fakes import Answer, serving
+from tests.compose.check.test_upgraded import seen
+from tests.compose.check.world import healthy
+
+TIMES = dict.fromkeys(("startsAt", "endsAt", "updatedAt"), "2030-01-01T00:00:00Z")
+WATCHDOG = {"labels": {"alertname": "Watchdog", "env": "prod"}, "annotations": {"__dashboardUid__": "outrider-x"}}
+
+
+def facts_with(silences, *alerts):
+    """Return the facts of two peers."""
+    route = {"receiver": prefix_of(healthy().settings) + "nobody", "matchers": ['alertname=~"Watchdog|NomadJobDown"']}
+    config = json.dumps({"route": {"routes": [route]}, "receivers": []})
+    bodies = {"status": {"config": {"original": config}, "versionInfo": {"version": "0.28.0"}}, "silences": silences}
+    bodies["alerts"] = [each | TIMES for each in (WATCHDOG, *alerts)]
+    with serving({f"/api/v2/{name}": Answer(json.dumps(body)) for name, body in bodies.items()}) as url:
+        one = ask_alertmanager(url)
+    pages = ({"severity": "critical", "cluster": "a"},)
+    return replace(healthy(), pages=pages, alertmanagers=(one, replace(one, url="peer")))
+
+
+def test_only_a_silence_of_every_page_is_named():
+    wide = ["severity=critical", "cluster=a", "alertname=Nomad.*", "env=prod"]
+    narrow = ["severity=warning", "cluster=b", "alertname=NomadQuorumLost", "exported_job=web"]
+    common = TIMES | {"status": {"state": "active"}, "createdBy": "me", "comment": ""}
+    silences = [
+        common | {"id": each, "matchers": [{"name": each.split("=")[0], "value": each.split("=")[1], "isRegex": True}]}
+        for each in wide + narrow
+    ]
+
+    assert sorted(wide) == sorted(each.split()[-1][:-1] for each in seen(facts_with(silences), "silences"))
+
+
+def test_unreadable_silences_are_reported():
+    assert {"cannot read the silences and alerts"} == set(seen(facts_with(None), "silences"))
+
+
+def test_their_alert_in_our_routes_is_named():
+    facts = facts_with([], *({"labels": {"alertname": name}} for name in ("NomadJobDown", "Disk")))
+
+    assert {"Outrider's routes take your own alerts: NomadJobDown"} == set(seen(facts, "your-alerts"))
