@@ -1,4 +1,4 @@
-"""A client for Grafana's HTTP API: folders and dashboards, by uid.
+"""A client for Grafana's HTTP API: folders, dashboards and data sources, by uid.
 
 Source: Grafana's HTTP API for folders and dashboards. Grafana 11, 12 and 13 all serve it; 13 deprecates `/api` but does
 not change it. Grafana 12 can save dashboards in a newer format, and 13 does so. For such a dashboard, this API returns
@@ -7,9 +7,11 @@ not change it. Grafana 12 can save dashboards in a newer format, and 13 does so.
 
 import re
 from typing import Any
+from urllib.parse import quote, urlencode
 
 import requests
 
+from dashboards.render import DataSource
 from telemetry.apis.answer_time import cause_of, new_session
 from telemetry.apis.tokens import without_token
 
@@ -83,6 +85,27 @@ class Grafana:
         """Save *document* in the folder, replacing the dashboard with its uid, and return the new version."""
         body = {"dashboard": document, "folderUid": folder, "message": message, "overwrite": True}
         return int(self._ask_or_raise("POST", "/api/dashboards/db", body).get("version", 0))
+
+    def data_sources(self) -> list[DataSource]:
+        """Return the Prometheus data sources, the default one first."""
+        path = "/api/datasources"
+        answer = self._send("GET", path, None)
+        if answer.status_code >= _FIRST_REFUSAL:
+            raise GrafanaError(f"Grafana refused GET {path} with {answer.status_code}: {self._shown(answer)}")
+        try:
+            listed = sorted(answer.json(), key=lambda each: (not each.get("isDefault"), each["name"]))
+            return [DataSource(each["name"], each["uid"]) for each in listed if each["type"] == "prometheus"]
+        except (ValueError, LookupError, TypeError, AttributeError):
+            raise self._stranger(path) from None
+
+    def has_series(self, source: DataSource, selector: str) -> bool:
+        """Return whether *source* has a current series that matches *selector*."""
+        path = f"/api/datasources/proxy/uid/{quote(source.uid, safe='')}/api/v1/query?{urlencode({'query': selector})}"
+        answer = self._send("GET", path, None)
+        try:
+            return bool(answer.json()["data"]["result"])
+        except (ValueError, LookupError, TypeError):
+            raise GrafanaError(f"status {answer.status_code}: {self._shown(answer)}") from None
 
     def _ask_or_raise(self, method: str, path: str, body: Any) -> dict[str, Any]:
         answer = self._ask(method, path, body)

@@ -9,12 +9,14 @@ from dashboards.selecting import (
     FIRING,
     LED,
     NOTES,
+    QUORUM_LOST,
     REGION,
     SERVERS,
     WHERE,
     counted,
     none_is_good,
     out_of,
+    tolerated,
     took_the_lead,
 )
 from dashboards.shared import (
@@ -95,10 +97,11 @@ _NUMBERS = (
     stat(
         title="Failures tolerated",
         description=(
-            "Servers that can fail before the cluster loses quorum. At 0 or below, restore a server before any "
+            "Servers that can fail before the cluster loses quorum. At 0, restore a server before any "
             "other maintenance."
         ),
-        series=(Series(f"outrider:servers_up{{{WHERE}}} - outrider:servers_quorum{{{WHERE}}}", "failures tolerated"),),
+        series=(Series(tolerated(WHERE), "failures tolerated"),),
+        words=QUORUM_LOST,
         steps=((None, Color.BAD), (0, Color.CAUTION), (1, Color.GOOD)),
         width=4,
     ),

@@ -2,7 +2,7 @@
 
 from alert_rules.texts import views
 from dashboards.panel import Choice, Color, Dashboard, Lead, Panel, PanelKind, Row, Series, stat
-from dashboards.selecting import NOT_OF_JOBS, alerts_note, column, counted, none_is_good
+from dashboards.selecting import NOT_OF_JOBS, QUORUM_LOST, alerts_note, column, counted, none_is_good, tolerated
 from telemetry.catalogue.metric import Unit
 
 _WHERE = 'cluster=~"$cluster"'
@@ -93,8 +93,9 @@ _TABLES = Row(
                 ),
                 # The columns that a phone has no room for come last.
                 Series(
-                    _each(f"outrider:servers_up{{{_WHERE}}} - outrider:servers_quorum{{{_WHERE}}}"),
+                    _each(tolerated(_WHERE)),
                     "failures tolerated",
+                    words=QUORUM_LOST,
                     steps=((None, Color.BAD), (0, Color.CAUTION), (1, Color.GOOD)),
                 ),
                 Series(counted(_OF_REGIONS, _WHERE, by=_REGION), "alerts", steps=((None, Color.GOOD), (1, Color.BAD))),
@@ -189,12 +190,9 @@ _TIME = Row(
                 "Servers that each region can lose before it loses quorum. At 0 or below, restart the servers that "
                 "are down."
             ),
-            series=(
-                Series(
-                    f"outrider:servers_up{{{_WHERE}}} - outrider:servers_quorum{{{_WHERE}}}", "{{cluster}} {{region}}"
-                ),
-            ),
+            series=(Series(tolerated(_WHERE), "{{cluster}} {{region}}"),),
             steps=((None, Color.BAD), (0, Color.CAUTION), (1, Color.GOOD)),
+            words=QUORUM_LOST,
             width=12,
         ),
     ),

@@ -9,7 +9,7 @@ import json
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from grafanalib import core
 from grafanalib._gen import DashboardEncoder
@@ -63,6 +63,16 @@ _CLASSES = {
 }
 
 
+class DataSource(NamedTuple):
+    """A Prometheus data source of Grafana."""
+
+    name: str
+    uid: str
+
+
+PROVISIONED = DataSource("Outrider", "outrider")
+
+
 def dashboard_files(settings: RuleSettings) -> dict[str, str]:
     """Map file paths to JSON for both forms of each dashboard, using the labels and limits in *settings*."""
     files = {f"{FOLDER}/{dashboard.uid}.json": render(dashboard, settings) for dashboard in DASHBOARDS}
@@ -108,8 +118,8 @@ def render_by_hand(dashboard: Dashboard, settings: RuleSettings) -> str:
     return text.replace("${datasource}", f"${{{_INPUT}}}")
 
 
-def document_of(dashboard: Dashboard, settings: RuleSettings) -> dict[str, Any]:
-    """Return *dashboard* as the document that Grafana loads."""
+def document_of(dashboard: Dashboard, settings: RuleSettings, source: DataSource = PROVISIONED) -> dict[str, Any]:
+    """Return *dashboard* as the document that Grafana loads. It opens on *source*, or else on the first by name."""
     # Do not restrict queries to the configured clusters: the viewer selects the cluster.
     free = replace(settings.dialect, clusters=())
     placed = list(_placed(dashboard.rows))
@@ -134,6 +144,7 @@ def document_of(dashboard: Dashboard, settings: RuleSettings) -> dict[str, Any]:
     document["annotations"] = {"list": [_note(note, free) for note in dashboard.notes]}
     made = {number: shape(part, settings, free) for number, part, _ in placed if isinstance(part, Panel)}
     document = modernized(document, made)
+    document["templating"]["list"][0]["current"] = {"text": source.name, "value": source.uid}
     if former:
         row, *inside = document["panels"][-len(former) :]
         document["panels"][-len(former) :] = [row | {"collapsed": True, "panels": inside}]
@@ -204,7 +215,8 @@ def _choice(choice: Choice, dialect: Dialect) -> core.Template:
         label=choice.title,
         query=f"label_values({dialect.expression(choice.series)}, {dialect.label(choice.label)})",
         dataSource=DATASOURCE,
-        refresh=core.REFRESH_ON_TIME_RANGE_CHANGE,
+        # Each refresh moves the time range. If the variable's query then failed, Grafana would drop the selection.
+        refresh=core.REFRESH_ON_DASHBOARD_LOAD,
         sort=core.SORT_ASC,
         includeAll=choice.has_all,
         multi=choice.has_all,

@@ -85,6 +85,14 @@ def none_is_good(otherwise: Color) -> tuple[tuple[float | None, Color], ...]:
     return (None, Color.CAUTION), (0, Color.GOOD), (1, otherwise)
 
 
+QUORUM_LOST = ((-1, "quorum lost", Color.BAD),)
+
+
+def tolerated(where: str) -> str:
+    """Return PromQL for the server failures that each region tolerates, or the value of `QUORUM_LOST`."""
+    return f"clamp_min(outrider:servers_up{{{where}}} - outrider:servers_quorum{{{where}}}, -1)"
+
+
 UNKNOWN = -1
 """The value of a cell for which Prometheus has nothing. It is shown as a dash, and sorts below 0."""
 

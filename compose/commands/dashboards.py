@@ -8,6 +8,7 @@ from typing import Any, TypeVar
 
 import click
 
+from alert_rules.choices.settings import RuleSettings
 from compose.commands.preview import preview_command
 from compose.commands.shared import errors_as_sentences, out_option, settings_file
 from compose.grafana_api import Grafana, GrafanaError
@@ -15,7 +16,7 @@ from compose.install.builder.generate import write
 from compose.settings.file import load_settings
 from compose.settings.yaml_reader import SettingsError
 from dashboards.lint import lint
-from dashboards.render import DASHBOARDS, TAG, dashboard_files, document_of
+from dashboards.render import DASHBOARDS, PROVISIONED, TAG, DataSource, dashboard_files, document_of
 from telemetry.apis.tokens import GRAFANA_NAMES, TokenError, token_or_remedy
 
 FOLDER_UID = "outrider"
@@ -70,16 +71,22 @@ def build_command(file: Path, out: Path) -> None:
 @dashboards_group.command("import")
 @_grafana
 @click.option("--folder", default="Outrider", show_default=True, help="Folder in Grafana; created if it is missing.")
+@click.option(
+    "--datasource",
+    default="",
+    metavar="NAME",
+    help="Name or uid of the data source on which the dashboards open. Default: the one that has Outrider's series.",
+)
 @click.option("--dry-run", is_flag=True, help="Only show what would change.")
-def import_command(file: Path, url: str, token_file: Path, folder: str, *, dry_run: bool) -> None:
+def import_command(file: Path, url: str, token_file: Path, folder: str, *, dry_run: bool, datasource: str = "") -> None:
     """Import the dashboards into Grafana, replacing earlier versions of them.
 
     Nothing is imported if Grafana has a dashboard with the same uid but without the tag `outrider`.
     """
     with errors_as_sentences(SettingsError, GrafanaError, TokenError):
-        documents = _documents(file)
+        rules = load_settings(file).rules
         grafana = Grafana(url, _token(token_file))
-        there = {uid: grafana.dashboard(uid) for uid in documents}
+        there = {each.uid: grafana.dashboard(each.uid) for each in DASHBOARDS}
         for uid, found in there.items():
             if found is not None and TAG not in (found["dashboard"].get("tags") or []):
                 raise GrafanaError(
@@ -87,6 +94,9 @@ def import_command(file: Path, url: str, token_file: Path, folder: str, *, dry_r
                     f" dashboard lacks the tag {TAG!r}, so it may not belong to Outrider. To keep the dashboard, change"
                     f" its uid. To let Outrider replace the dashboard, add the tag {TAG!r} to it"
                 )
+        earlier = next(filter(None, map(_source_of, there.values())), PROVISIONED)
+        source = _named_source(grafana, datasource) if datasource else _found_source(grafana, rules, earlier)
+        documents = {each.uid: document_of(each, rules, source) for each in DASHBOARDS}
         _place(grafana, folder, dry_run=dry_run)
         counts = {"new": 0, "changed": 0, "unchanged": 0}
         for uid, document in documents.items():
@@ -106,17 +116,17 @@ def diff_command(file: Path, url: str, token_file: Path) -> None:
     """Show how the dashboards in Grafana differ from the settings. The exit code is 1 if they differ."""
     differing = 0
     with errors_as_sentences(SettingsError, GrafanaError, TokenError):
-        documents = _documents(file)
+        rules = load_settings(file).rules
         grafana = Grafana(url, _token(token_file))
-        for uid, document in documents.items():
-            found = grafana.dashboard(uid)
-            lines = _differences(found, document)
+        for dashboard in DASHBOARDS:
+            found = grafana.dashboard(uid := dashboard.uid)
+            lines = _differences(found, document_of(dashboard, rules, _source_of(found) or PROVISIONED))
             differing += bool(lines)
             for line in lines[:_DIFFERENCES_SHOWN]:
                 click.echo(f"{uid}: {line}")
             if len(lines) > _DIFFERENCES_SHOWN:
                 click.echo(f"{uid}: and {len(lines) - _DIFFERENCES_SHOWN} more")
-    click.echo(f"{differing} of {len(documents)} dashboards differ")
+    click.echo(f"{differing} of {len(DASHBOARDS)} dashboards differ")
     sys.exit(1 if differing else 0)
 
 
@@ -151,9 +161,48 @@ def differences(there: Any, ours: Any, place: str = "") -> Iterator[str]:
         yield f"the field {place} is {_short(there)} in Grafana, but should be {_short(ours)}"
 
 
-def _documents(file: Path) -> dict[str, dict[str, Any]]:
-    rules = load_settings(file).rules
-    return {dashboard.uid: document_of(dashboard, rules) for dashboard in DASHBOARDS}
+def _source_of(found: dict[str, Any] | None) -> DataSource | None:
+    """Return the data source on which the dashboard *found* in Grafana opens."""
+    match (found or {}).get("dashboard", {}).get("templating"):
+        case {"list": [{"type": "datasource", "current": {"text": str(name), "value": str(uid)}}, *_]}:
+            return DataSource(name, uid)
+    return None
+
+
+def _named_source(grafana: Grafana, name: str) -> DataSource:
+    try:
+        sources = grafana.data_sources()
+    except GrafanaError as error:
+        click.echo(f"WARNING: cannot verify the data source {name!r}: {error}")
+        return DataSource(name, name)  # Grafana looks for the uid, and then for the name.
+    for each in sources:
+        if name in (each.name, each.uid):
+            return each
+    known = ", ".join(repr(each.name) for each in sources) or "none"
+    raise GrafanaError(f"nothing was imported: Grafana has no Prometheus data source {name!r}; it has {known}")
+
+
+def _found_source(grafana: Grafana, rules: RuleSettings, earlier: DataSource) -> DataSource:
+    """Return a data source with the series of *rules*. Keep the *earlier* one unless it is known not to have them."""
+    reasons, sources = [], []
+    try:
+        sources = grafana.data_sources()
+    except GrafanaError as error:
+        reasons.append(f" {error}.")
+    for each in sorted(sources, key=lambda each: each.uid != earlier.uid):
+        try:
+            if grafana.has_series(each, rules.dialect.expression("outrider:servers_expected")):
+                click.echo(f"data source: {each.name}")
+                return each
+        except GrafanaError as error:
+            reasons.append(f" {each.name!r} cannot be queried ({error}).")
+            if each.uid == earlier.uid:
+                break
+    click.echo(
+        f"WARNING: found no data source with Outrider's series, so the dashboards may be empty.{''.join(reasons)}"
+        " Import them again when Prometheus has loaded the rules, or add --datasource NAME"
+    )
+    return earlier
 
 
 def _place(grafana: Grafana, title: str, *, dry_run: bool) -> None:

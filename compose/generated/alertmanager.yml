@@ -245,5 +245,5 @@ inhibit_rules:
   - cluster
   - region
 time_intervals:
-- name: outrider/demo/built-3b7a874d
+- name: outrider/demo/built-b945b80f
   time_intervals: []

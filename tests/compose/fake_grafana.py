@@ -5,6 +5,7 @@ import re
 import threading
 from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from urllib.parse import unquote
 
 TOKEN = "glsa_test"
 _UID = re.compile(r"[A-Za-z0-9_-]{1,40}\Z")
@@ -29,6 +30,8 @@ class FakeGrafana:
     """
 
     def __init__(self):
+        self.sources = {"Apps": [], "Broken": None, "Nomad": ["demo"], "Other": ["other"]}
+        """The clusters that each Prometheus data source has; None if it is down."""
         self.folders = {}
         self.dashboards = {}
         self.writes = []
@@ -45,6 +48,8 @@ class FakeGrafana:
         """Return what a request is answered with; raise Refusal."""
         if token != f"Bearer {TOKEN}":
             raise Refusal(401, "Invalid API key")
+        if path.startswith("/api/datasources"):
+            return self._of_sources(unquote(path))
         newer, _, uid = path.rpartition("/")
         if method == "GET" and newer == "/apis/dashboard.grafana.app/v2/namespaces/default/dashboards":
             return {"apiVersion": "dashboard.grafana.app/v2", "spec": {"tags": self.newer[uid], "elements": {}}}
@@ -66,6 +71,15 @@ class FakeGrafana:
             case "POST", "dashboards":
                 return self._save(body)
         raise Refusal(404, "")
+
+    def _of_sources(self, path):
+        if self.sources is None:
+            raise Refusal(403, "Permissions needed: datasources:read")
+        if path == "/api/datasources":
+            return [{"name": name, "uid": name.lower(), "type": "prometheus"} for name in self.sources]
+        if (clusters := self.sources[path.split("/")[5].capitalize()]) is None:
+            raise Refusal(502, "")
+        return {"data": {"result": [{} for each in clusters if f'cluster="{each}"' in path]}}
 
     @staticmethod
     def _found(things, uid, message):

@@ -252,3 +252,21 @@ def test_a_difference_is_told_with_its_place():
         "new is missing in Grafana",
         "only is only in Grafana",
     ] == list(differences(there, ours))
+
+
+def test_the_dashboards_open_on_the_data_source_with_our_series(run, grafana):
+    """A choice survives later imports, also while its Prometheus is down or the token may not list data sources."""
+
+    def imported(*options):
+        output = run("import", *options).output
+        [uid] = {each["dashboard"]["templating"]["list"][0]["current"]["value"] for each in grafana.dashboards.values()}
+        return uid, "WARNING" in output
+
+    assert ("nomad", False) == imported()
+    assert "it has 'Apps', 'Broken'" in run("import", "--datasource", "Typo").output
+    grafana.sources["Other"] = ["demo"]
+    assert ("other", False) == imported("--datasource", "Other") == imported()
+    grafana.sources["Other"] = None
+    assert ("other", True) == imported()
+    grafana.sources = None
+    assert ("other", True) == imported()

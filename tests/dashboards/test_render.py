@@ -324,3 +324,19 @@ def test_lines_of_many_have_no_areas_below_them():
     assert 0 == found["Host CPU usage"]
     assert 10 == found["Commit latency"]
     assert 10 == found["Nodes by status"]
+
+
+@each_dashboard
+def test_variables_start_on_our_data_source_and_survive_a_refresh(document):
+    """With `refresh: 2`, Grafana queries a variable at every refresh, and an empty answer drops its value."""
+    variables = document["templating"]["list"]
+
+    assert ("datasource", "outrider") == (variables[0]["type"], variables[0]["current"]["value"])
+    assert {1} == {each["refresh"] for each in variables}
+
+
+def test_a_negative_number_of_tolerated_failures_reads_quorum_lost():
+    panels = [json.dumps(panel) for each in DOCUMENTS.values() for panel in each["panels"]]
+    margins = [each for each in panels if '"expr": "' in each and "clamp_min(outrider:servers_up" in each]
+
+    assert [True] * 3 == ['"text": "quorum lost"' in each for each in margins]

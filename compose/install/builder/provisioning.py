@@ -6,12 +6,12 @@ Source: Grafana's provisioning of dashboards and data sources.
 from typing import Any
 
 from alert_rules.output.yaml_files import to_yaml
-from dashboards.render import FOLDER
+from dashboards.render import FOLDER, PROVISIONED
 from telemetry.scrape.description import ClusterDescription
 from telemetry.scrape.duration import format_duration
 from telemetry.shared.address import watcher
 
-TITLE, UID = "Outrider", "outrider"
+TITLE, UID = PROVISIONED
 """Names our folder and data source. The operator's data source, usually called Prometheus, stays untouched."""
 DASHBOARDS_PATH = f"/etc/outrider/{FOLDER}"
 """Where Grafana finds the dashboards on its machine."""
