@@ -51,7 +51,7 @@ ALERTMANAGER = Program(
     name="alertmanager", image="prom/alertmanager:v0.33.1", program="alertmanager", port=9093, memory_mb=128
 )
 GRAFANA = Program(
-    name="grafana", image="grafana/grafana:12.1.0", program="/usr/share/grafana/bin/grafana", port=3000, memory_mb=512
+    name="grafana", image="grafana/grafana:12.4.12", program="/usr/share/grafana/bin/grafana", port=3000, memory_mb=512
 )
 PROGRAMS = (SERVE, PROMETHEUS, ALERTMANAGER, GRAFANA)
 

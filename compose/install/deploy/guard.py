@@ -1,5 +1,6 @@
 """Configures login and TLS for the job's ports in each program's files."""
 
+import base64
 import hashlib
 import re
 import ssl
@@ -20,6 +21,7 @@ from telemetry.apis.job_login import USER
 from telemetry.apis.tls import client_context
 from telemetry.scrape.configuration import JOB_ALERTMANAGER, JOB_EXPORTERS, JOB_PROMETHEUS
 
+HEADER_FILE = "grafana.header"
 PASSWORD_BYTES_MAX = 72
 """bcrypt's limit."""
 _COST = 8
@@ -93,13 +95,18 @@ def versioned(text: str, values: Mapping[str, str], salt: str) -> tuple[str, dic
     return re.sub(rf"((?:password|credentials)_file: {SECRETS}/)(\w+)", renamed, text), copies
 
 
+def login_header(password: str) -> str:
+    """Return the content of `HEADER_FILE`. Grafana would expand a `$` in a plain password, even in one from a file."""
+    return "Basic " + base64.b64encode(f"{USER}:{password}".encode()).decode()
+
+
 def data_source(text: str, deploy: DeploySettings, address: str) -> str:
     """Point Grafana's data source in *text* at the Prometheus in the same allocation, at *address*."""
     config = load_values(text)
     [source] = config["datasources"]
-    files = {"basicAuthPassword": deploy.password_file, "tlsCACert": deploy.ca_file}
+    files = {"httpHeaderValue1": deploy.password_file and f"{SECRETS}/{HEADER_FILE}", "tlsCACert": deploy.ca_file}
     source["url"] = f"{deploy.scheme(PROMETHEUS.name)}://{address}"
     source["jsonData"]["tlsAuthWithCACert"] = bool(deploy.ca_file)
     source["secureJsonData"] = {name: f"$__file{{{path}}}" for name, path in files.items() if path}
-    source |= {"basicAuth": bool(deploy.password_file), "basicAuthUser": USER}
+    source["jsonData"] |= {"httpHeaderName1": "Authorization"} if deploy.password_file else {}
     return to_yaml(config)

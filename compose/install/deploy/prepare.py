@@ -108,6 +108,8 @@ def files_of(task: Task, found: Wanted, folder: Path, *, is_back: bool = False) 
     copies: dict[str, str] = {}
     if "prometheus.yml" in files:
         files["prometheus.yml"], copies = guard.versioned(files["prometheus.yml"], found.values, task["NOMAD_ALLOC_ID"])
+    if deploy.password_file:
+        copies[guard.HEADER_FILE] = guard.login_header(found.values[Path(deploy.password_file).name])
     return [
         *(
             File(folder / name, text, Way.REPLACE, 0o600)

@@ -1,5 +1,6 @@
 """The first task of the job."""
 
+import base64
 import http.server
 import json
 import socket
@@ -16,7 +17,7 @@ from compose.install.builder import carried
 from compose.install.builder.generate import artefacts
 from compose.install.deploy import catching_up, deployment, guard
 from compose.install.deploy.errors import DeployError
-from compose.install.deploy.prepare import Task, configuration, prepare
+from compose.install.deploy.prepare import Task, Wanted, configuration, files_of, prepare
 from compose.install.deploy.reloading import Follower
 from compose.settings.deploy import DeploySettings
 from compose.settings.file import parse_settings
@@ -157,6 +158,20 @@ def test_serve_shows_jobs_only_with_the_password(folder, monkeypatch):
         job_login.admits("/metrics", each) for each in ("", "Basic é", "Basic b3V0cmlkZXI6and0")
     ]
     assert job_login.admits("/runbooks/", "")
+
+
+def test_grafana_signs_in_with_a_password_that_has_a_dollar_sign(folder):
+    """Grafana expands variables in the text that it reads from a file."""
+    places = {"IP": "127.0.0.1", "PORT": "1"}
+    env = {f"NOMAD_{key}_{name}": places[key] for key in places for name in ("prometheus", "alertmanager", "serve")}
+    found = Wanted("", SETTINGS + "deploy: {password_file: pw}\n", {"pw": "a$HOME$$"})
+    task = task_in(folder, **env)
+    files = {each.path: each.content for each in files_of(task, found, Path(carried.SECRETS))}
+
+    [source] = load_values(files[task.config / "provisioning/datasources/outrider.yml"])["datasources"]
+    header = files[Path(source["secureJsonData"]["httpHeaderValue1"].removeprefix("$__file{").removesuffix("}"))]
+    assert "Authorization" == source["jsonData"]["httpHeaderName1"]
+    assert b"outrider:a$HOME$$" == base64.b64decode(header.removeprefix("Basic "))
 
 
 def test_a_new_password_changes_prometheus_yml():
