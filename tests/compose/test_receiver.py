@@ -228,3 +228,12 @@ def test_a_record_that_is_none_is_an_error(tmp_path):
 
     with pytest.raises(msgspec.ValidationError):
         read_records(tmp_path / "record.jsonl")
+
+
+def test_the_heartbeat_is_shown_once_and_always_recorded(receiver, out, tmp_path):
+    """Its end is news."""
+    for each in (alert("Watchdog"), alert(), alert("Watchdog"), alert("Watchdog", "resolved")):
+        receiver.take(body(each))
+
+    assert 2 == out.getvalue().count("Watchdog") == receiver.page().count("Watchdog")
+    assert 4 == len(read_records(tmp_path / "record.jsonl"))

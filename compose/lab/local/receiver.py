@@ -17,6 +17,7 @@ from typing import Any, TextIO, cast
 import click
 import msgspec
 
+from alert_rules.choices.settings import WATCHDOG
 from alert_rules.runbooks import runbook_pages
 from compose.serve.process import Process, listening
 from telemetry.shared.bounded_http import BoundedHandler, BoundedServer
@@ -135,9 +136,10 @@ class Receiver:
         self._lock = threading.Lock()
         self._last: deque[str] = deque(maxlen=KEPT_NOTIFICATIONS)
         self._count = 0
+        self._heartbeat: list[tuple[str, dict[str, str]]] = []
 
     def take(self, body: bytes) -> None:
-        """Show and record one webhook body; raises msgspec.MsgspecError when it is not one."""
+        """Record one webhook body, and show it unless it repeats the heartbeat. Raises msgspec.MsgspecError."""
         notification = msgspec.json.decode(body, type=Notification)
         with self._lock:
             received_at = self._clock.wall()
@@ -146,8 +148,12 @@ class Receiver:
                 self._record.write(msgspec.json.encode(Record(received_at, notification)) + b"\n")
                 self._record.flush()
                 os.fsync(self._record.fileno())
-            self._last.append(text)
             self._count += 1
+            if {each.labels.get("alertname") for each in notification.alerts} == {WATCHDOG}:
+                before, self._heartbeat = self._heartbeat, [(each.status, each.labels) for each in notification.alerts]
+                if before == self._heartbeat:
+                    return
+            self._last.append(text)
             self._out.write(text + "\n")
             self._out.flush()
 
