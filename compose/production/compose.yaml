@@ -65,7 +65,7 @@ services:
     entrypoint: [sh, -c, "python prepare.py /secrets && outrider build -o /generated"]
     depends_on: {}
     volumes:
-      - .:/site:ro
+      - .:/site:ro,z
       - generated:/generated
       - secrets-operator:/secrets/operator
       - secrets-server:/secrets/server
@@ -81,7 +81,7 @@ services:
     working_dir: /site
     entrypoint: [python, bootstrap.py]
     environment: *operator
-    volumes: [".:/site:ro", "secrets-operator:/secrets:ro", "secrets-monitoring:/monitoring"]
+    volumes: [".:/site:ro,z", "secrets-operator:/secrets:ro", "secrets-monitoring:/monitoring"]
 
   # The command line with the management token: docker compose run --rm cli node status
   cli:
@@ -92,67 +92,67 @@ services:
     entrypoint: [sh, -c, 'NOMAD_TOKEN=$$(cat /secrets/nomad.token) exec outrider "$$@"', cli]
     environment: *operator
     depends_on: {}
-    volumes: [".:/site:ro", "secrets-operator:/secrets:ro"]
+    volumes: [".:/site:ro,z", "secrets-operator:/secrets:ro"]
 
   consul-a:
     <<: *consul
     command: [-node=consul-a]
     networks: {default: {ipv4_address: "${NET:-172.29.46}.10"}}
-    volumes: [".:/site:ro", "secrets-consul:/secrets:ro", "consul-a:/consul/data"]
+    volumes: [".:/site:ro,z", "secrets-consul:/secrets:ro", "consul-a:/consul/data"]
 
   server-a:
     <<: *server
     command: [-node=server-a, -dc=a]
     environment: {CONSUL_HTTP_ADDR: "consul-a:8501"}
     networks: {default: {ipv4_address: "${NET:-172.29.46}.11", aliases: [servers]}}
-    volumes: [".:/site:ro", "secrets-server:/secrets:ro", "server-a:/var/lib/outrider"]
+    volumes: [".:/site:ro,z", "secrets-server:/secrets:ro", "server-a:/var/lib/outrider"]
 
   client-a:
     <<: *client
     command: [-node=client-a, -dc=a]
     environment: {CONSUL_HTTP_ADDR: "consul-a:8501"}
     networks: {default: {ipv4_address: "${NET:-172.29.46}.12"}}
-    volumes: [".:/site:ro", "secrets-client:/secrets:ro", "client-a:/var/lib/outrider"]
+    volumes: [".:/site:ro,z", "secrets-client:/secrets:ro", "client-a:/var/lib/outrider"]
 
   consul-b:
     <<: *consul
     command: [-node=consul-b]
     networks: {default: {ipv4_address: "${NET:-172.29.46}.20"}}
-    volumes: [".:/site:ro", "secrets-consul:/secrets:ro", "consul-b:/consul/data"]
+    volumes: [".:/site:ro,z", "secrets-consul:/secrets:ro", "consul-b:/consul/data"]
 
   server-b:
     <<: *server
     command: [-node=server-b, -dc=b]
     environment: {CONSUL_HTTP_ADDR: "consul-b:8501"}
     networks: {default: {ipv4_address: "${NET:-172.29.46}.21", aliases: [servers]}}
-    volumes: [".:/site:ro", "secrets-server:/secrets:ro", "server-b:/var/lib/outrider"]
+    volumes: [".:/site:ro,z", "secrets-server:/secrets:ro", "server-b:/var/lib/outrider"]
 
   client-b:
     <<: *client
     command: [-node=client-b, -dc=b]
     environment: {CONSUL_HTTP_ADDR: "consul-b:8501"}
     networks: {default: {ipv4_address: "${NET:-172.29.46}.22"}}
-    volumes: [".:/site:ro", "secrets-client:/secrets:ro", "client-b:/var/lib/outrider"]
+    volumes: [".:/site:ro,z", "secrets-client:/secrets:ro", "client-b:/var/lib/outrider"]
 
   consul-c:
     <<: *consul
     command: [-node=consul-c]
     networks: {default: {ipv4_address: "${NET:-172.29.46}.30"}}
-    volumes: [".:/site:ro", "secrets-consul:/secrets:ro", "consul-c:/consul/data"]
+    volumes: [".:/site:ro,z", "secrets-consul:/secrets:ro", "consul-c:/consul/data"]
 
   server-c:
     <<: *server
     command: [-node=server-c, -dc=c]
     environment: {CONSUL_HTTP_ADDR: "consul-c:8501"}
     networks: {default: {ipv4_address: "${NET:-172.29.46}.31", aliases: [servers]}}
-    volumes: [".:/site:ro", "secrets-server:/secrets:ro", "server-c:/var/lib/outrider"]
+    volumes: [".:/site:ro,z", "secrets-server:/secrets:ro", "server-c:/var/lib/outrider"]
 
   client-c:
     <<: *client
     command: [-node=client-c, -dc=c]
     environment: {CONSUL_HTTP_ADDR: "consul-c:8501"}
     networks: {default: {ipv4_address: "${NET:-172.29.46}.32"}}
-    volumes: [".:/site:ro", "secrets-client:/secrets:ro", "client-c:/var/lib/outrider"]
+    volumes: [".:/site:ro,z", "secrets-client:/secrets:ro", "client-c:/var/lib/outrider"]
 
   exporter:
     <<: *outrider
@@ -163,7 +163,7 @@ services:
       - --state-file=/var/lib/outrider/exporter.json
       - --listen=0.0.0.0:4650
     depends_on: {bootstrap: {condition: service_completed_successfully}}
-    volumes: [".:/site:ro", "secrets-monitoring:/secrets:ro", "exporter:/var/lib/outrider"]
+    volumes: [".:/site:ro,z", "secrets-monitoring:/secrets:ro", "exporter:/var/lib/outrider"]
 
   prometheus-1:
     <<: *prometheus

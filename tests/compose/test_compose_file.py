@@ -12,29 +12,35 @@ from compose.settings.file import load_settings
 
 ROOT = Path(__file__).parents[2]
 COMPOSE = ROOT / "compose"
-DOCUMENT = yaml.safe_load((COMPOSE / "compose.yaml").read_text(encoding="utf-8"))
+DOCUMENT = yaml.safe_load((ROOT / "compose.yaml").read_text(encoding="utf-8"))
 SERVICES = DOCUMENT["services"]
 SETTINGS = load_settings(COMPOSE / "outrider.yaml")
 
-LASTING = {name: service for name, service in SERVICES.items() if name != "jobs"}
-"""What runs until it is stopped; `jobs` registers two jobs and ends."""
+LASTING = {name: service for name, service in SERVICES.items() if name not in {"files", "jobs"}}
+"""What runs until it is stopped."""
 
 each_service = pytest.mark.parametrize("service", SERVICES.values(), ids=SERVICES.keys())
 each_lasting_service = pytest.mark.parametrize("service", LASTING.values(), ids=LASTING.keys())
 
 
-def test_the_root_file_only_includes():
-    """`docker compose up` in a fresh clone runs compose/compose.yaml and nothing else."""
-    root = yaml.safe_load((ROOT / "compose.yaml").read_text(encoding="utf-8"))
+def test_the_file_in_the_package_only_includes():
+    """podman-compose resolves every path against the first file, so the root file includes nothing."""
+    assert {"include": ["../compose.yaml"]} == yaml.safe_load((COMPOSE / "compose.yaml").read_text(encoding="utf-8"))
+    assert "include" not in DOCUMENT
 
-    assert {"name": "outrider", "include": ["compose/compose.yaml"]} == root
+
+def test_only_the_service_that_copies_the_files_reads_the_clone():
+    """The others run as users who cannot read a clone made with umask 027."""
+    readers = {name for name, each in SERVICES.items() for volume in each.get("volumes", ()) if volume.startswith(".")}
+
+    assert {"files"} == readers == {name for name, each in SERVICES.items() if {"cap_add", "user"} & each.keys()}
 
 
 def test_the_whole_cluster_is_there():
     """Three servers, two clients with jobs, what watches them, and who gets the notifications."""
     agents = {"server-1", "server-2", "server-3", "client-1", "client-2"}
 
-    assert agents | {"jobs", "exporter", "prometheus", "alertmanager", "receiver", "grafana"} == set(SERVICES)
+    assert agents | {"files", "jobs", "exporter", "prometheus", "alertmanager", "receiver", "grafana"} == set(SERVICES)
 
 
 def test_the_jobs_are_registered_before_the_exporter_starts():
@@ -91,8 +97,8 @@ def test_configuration_is_mounted_read_only(service):
     for volume in service.get("volumes", []):
         source = volume.split(":")[0]
         if source.startswith("."):
-            assert volume.endswith(":ro"), volume
-            assert (COMPOSE / source).exists(), volume
+            assert volume.endswith(":ro,z"), volume
+            assert (ROOT / source).exists(), volume
         else:
             assert source in DOCUMENT["volumes"], volume
 
@@ -102,7 +108,8 @@ def test_the_image_is_built_once_from_the_locks():
     builders = [name for name, service in SERVICES.items() if "build" in service]
     recipe = (COMPOSE / "Dockerfile").read_text(encoding="utf-8")
 
-    assert ["server-1"] == builders
+    assert ["files"] == builders
+    assert "never" == SERVICES["files"]["pull_policy"], "a build at every `up` can recreate every container"
     assert "--require-hashes" in recipe
     assert "USER outrider" in recipe
     assert 2 == len(re.findall(r"^FROM python:3\.13-slim", recipe, re.MULTILINE))

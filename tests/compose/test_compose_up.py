@@ -37,10 +37,10 @@ class Containers:
     def __init__(self, folder: Path) -> None:
         self._clock = SystemClock()
         self._pause = threading.Event()
-        document = yaml.safe_load((ROOT / "compose" / "compose.yaml").read_text(encoding="utf-8"))
+        document = yaml.safe_load((ROOT / "compose.yaml").read_text(encoding="utf-8"))
         self.ports = dict(zip(document["services"], free_ports(len(document["services"])), strict=True))
         self._command = ["docker", "compose", "-p", f"outrider-{uuid.uuid4().hex[:8]}"]
-        self._command += ["-f", str(ROOT / "compose" / "compose.yaml"), "-f", str(self._override(folder))]
+        self._command += ["-f", str(ROOT / "compose.yaml"), "-f", str(self._override(folder))]
 
     def _override(self, folder: Path) -> Path:
         """Write what differs from the shipped files: ports, the intervals, and a record of what is received."""
@@ -183,7 +183,9 @@ def test_killed_servers_page_and_their_return_resolves(containers):
     containers.run("kill", second)
     paged = containers.wait_for(("NomadQuorumLost", "firing"), 60)
 
-    containers.run("start", first, second)
+    before = containers.run("ps", "--all", "--quiet")
+    containers.run("up", "--detach")
+    assert before == containers.run("ps", "--all", "--quiet"), "no container is recreated"
     resolved = containers.wait_for(("NomadQuorumLost", "resolved"), 180)
 
     assert {"NomadQuorumAtRisk", "NomadQuorumLost"} == {name for name, _ in containers.notifications()}

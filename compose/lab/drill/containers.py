@@ -180,8 +180,8 @@ class ContainerStage(Watched):
         self._compose("kill", *names)
 
     def revive(self) -> None:
-        """Start every exited container, except the one-shot container that registers the jobs."""
-        ended = [name for name in self._in_state("exited") if name != "jobs"]
+        """Start every exited container, except the one-shot containers."""
+        ended = [name for name in self._in_state("exited") if name not in {"files", "jobs"}]
         if ended:
             self._compose("start", *ended)
 
@@ -228,10 +228,10 @@ class ContainerStage(Watched):
         (folder / "record").chmod(0o777)
         (folder / "outrider.yaml").write_text(yaml.safe_dump(document), "utf-8")
         build(load_settings(folder / "outrider.yaml"), folder / "generated")
-        services = yaml.safe_load((_COMPOSE_FOLDER / "compose.yaml").read_text("utf-8"))["services"]
+        services = yaml.safe_load((_COMPOSE_FOLDER.parent / "compose.yaml").read_text("utf-8"))["services"]
         self._ports = dict(zip(services, _free_ports(len(services)), strict=True))
         (folder / "override.yaml").write_text(override(self._ports, folder.absolute()), "utf-8")
-        files = ("-f", str(_COMPOSE_FOLDER / "compose.yaml"), "-f", str(folder / "override.yaml"))
+        files = ("-f", str(_COMPOSE_FOLDER.parent / "compose.yaml"), "-f", str(folder / "override.yaml"))
         self._command = ["docker", "compose", "-p", self._project, *files]
 
     @property

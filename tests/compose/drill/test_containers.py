@@ -40,7 +40,7 @@ def test_the_override_moves_every_port_and_keeps_a_record():
 
 def test_the_services_are_those_of_compose_yaml():
     """Servers and clients have the names that compose.yaml gives them."""
-    services = yaml.safe_load(Path("compose/compose.yaml").read_text(encoding="utf-8"))["services"]
+    services = yaml.safe_load(Path("compose.yaml").read_text(encoding="utf-8"))["services"]
 
     assert set(SERVERS) | set(CLIENTS) == {name for name in services if name.startswith(("server-", "client-"))}
 
