@@ -13,7 +13,7 @@ from typing import Any
 from alert_rules.alertmanager.configuration import inhibit_rules, receiver_entries, time_intervals
 from alert_rules.alertmanager.routes import label, route_of
 from alert_rules.alertmanager.templates import TEMPLATES_FILE
-from alert_rules.choices.settings import PREFIX, RuleSettings
+from alert_rules.choices.settings import PREFIX, WATCHDOG, RuleSettings, Severity
 from alert_rules.queries.matchers import equal, one_of
 
 MARK_LABEL = "outrider_merged_by"
@@ -21,7 +21,7 @@ MARK_LABEL = "outrider_merged_by"
 OWN_LABEL, OWN_VALUE = "alert_source", "outrider"
 """If set in `alert_labels`, this label separates our alerts from the operator's with the same name and cluster.
 
-It is not a default, because adding a label resolves every open alert and fires it again. `outrider configure` adds it
+It is not a default, because adding a label sends every open alert again. `outrider configure` adds it
 to new files.
 """
 
@@ -89,16 +89,31 @@ def fragment_comment(parts: dict[str, Any]) -> str:
 
 
 def _parents(settings: RuleSettings, alerts: Mapping[str, bool], prefix: str) -> Iterator[dict[str, Any]]:
-    """Yield one route for alerts that always have a `cluster` label, and one for the rest. Skip empty routes."""
+    """Yield the routes for alerts that always have a `cluster` label, and those for the rest. Skip empty routes."""
     cluster = label(settings, "cluster")
     others = (name for receiver in settings.receivers for name in receiver.clusters)
     of_ours = [one_of(cluster, dict.fromkeys((*settings.clusters, *others)))] if cluster else []
     for is_named, scope in ((True, of_ours), (False, [])):
         names = sorted(name for name, has_cluster in alerts.items() if has_cluster == is_named)
-        if names:
-            route = route_of(settings, prefix)
-            yield {
-                "receiver": route.pop("receiver"),
-                "matchers": [one_of("alertname", names), *scope, *own_matchers(settings)],
-                **route,
-            }
+        for taken, ours in _told_apart(settings, names):
+            if taken:
+                route = route_of(settings, prefix)
+                yield {
+                    "receiver": route.pop("receiver"),
+                    "matchers": [one_of("alertname", taken), *scope, *ours],
+                    **route,
+                }
+
+
+def _told_apart(settings: RuleSettings, names: list[str]) -> list[tuple[list[str], list[str]]]:
+    """Split *names*, each part with the matchers that exclude the operator's alerts with the same names.
+
+    Without `OWN_LABEL`, only the severity can differ. No receiver of ours would get an alert with another severity.
+    """
+    if own := own_matchers(settings):
+        return [(names, own)]
+    usual = one_of("severity", (each.value for each in Severity if each is not Severity.NONE))
+    return [
+        ([each for each in names if each != WATCHDOG], [usual]),
+        ([each for each in names if each == WATCHDOG], [equal("severity", Severity.NONE.value)]),
+    ]

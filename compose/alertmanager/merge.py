@@ -80,10 +80,11 @@ def _taken_by_name(route: yaml.Node) -> set[tuple[str, bool]]:
     Each name is paired with a flag that is true if the route also requires `OWN_LABEL`.
     """
     matchers, receiver = list(map(text_at, items_at(route, "matchers"))), text_at(route, "receiver")
-    others = [each for each in matchers if not each.startswith(f"{OWN_LABEL}=")]
+    others = [each for each in matchers if not each.startswith((f"{OWN_LABEL}=", "severity="))]
     if len(others) != 1 or not (receiver.startswith(PREFIX) and receiver.endswith(f"/{NOBODY}")):
         return set()
-    return {(name, others != matchers) for name in others[0].partition('"')[2].rstrip('"').split("|")}
+    has_label = any(each.startswith(f"{OWN_LABEL}=") for each in matchers)
+    return {(name, has_label) for name in others[0].partition('"')[2].rstrip('"').split("|")}
 
 
 def _check(top: yaml.Node | None, wanted: Iterable[str], file: str) -> None:

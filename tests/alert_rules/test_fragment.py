@@ -6,7 +6,8 @@ from alert_rules.alertmanager.fragment import fragment, mark_of
 from alert_rules.rule_set import rule_set
 from tests.alert_rules.receiver_set_ups import NONE, SET_UPS, hook
 
-ALERTS = {"NomadQuorumLost": True, "Watchdog": True, "OutriderTest": True}
+ALERTS = {"NomadQuorumLost": True, "OutriderTest": True}
+USUAL = 'severity=~"critical|warning|info"'
 TWO = replace(NONE, receivers=(hook("one", watchdog=True), hook("two", clusters=("eu",))))
 
 
@@ -27,7 +28,7 @@ def test_one_route_takes_our_alerts_of_our_clusters():
     """It names the alerts and every cluster that a receiver may want, and ends their way."""
     [route] = fragment(TWO, ALERTS)["routes"]
 
-    assert ['alertname=~"NomadQuorumLost|OutriderTest|Watchdog"', 'cluster=~"demo|eu"'] == route["matchers"]
+    assert ['alertname=~"NomadQuorumLost|OutriderTest"', 'cluster=~"demo|eu"', USUAL] == route["matchers"]
     assert "continue" not in route
     assert ["alertname", "cluster", "region"] == route["group_by"]
 
@@ -52,14 +53,14 @@ def test_alerts_that_name_no_cluster_are_taken_by_their_name():
     """A matcher on a label that they lack would match none."""
     [route] = fragment(replace(TWO, label_names={"cluster": ""}), ALERTS)["routes"]
 
-    assert 1 == len(route["matchers"])
+    assert [USUAL] == route["matchers"][1:]
 
 
 def test_an_alert_that_may_name_no_cluster_is_taken_by_its_name():
     """What is about Prometheus itself has a route of its own, with the same receivers."""
     named, unnamed = fragment(TWO, ALERTS | {"OutriderRulesFailing": False})["routes"]
 
-    assert ['alertname="OutriderRulesFailing"'] == unnamed["matchers"]
+    assert ['alertname="OutriderRulesFailing"', USUAL] == unnamed["matchers"]
     assert named["routes"] == unnamed["routes"]
 
 

@@ -79,6 +79,16 @@ def test_their_alerts_keep_their_routes_in_any_tree(seed):
     assert text == undo.removal(SETTINGS, ALERTMANAGER, after).rest.text
 
 
+def test_without_our_label_another_severity_keeps_their_route():
+    """None of our receivers would get such an alert."""
+    text = merged(with_routes([{"receiver": "b"}]), parse_settings(PLAIN)).text
+    routing = Routing("", yaml.safe_load(text)["route"], ("a", "b"))
+
+    for name, severity in (("Watchdog", "critical"), ("NomadJobDown", "page"), ("OutriderRulesFailing", "")):
+        assert ("b",) == routing.notified({"alertname": name, "severity": severity, "cluster": "lab"})
+    assert () == routing.notified({"alertname": "Watchdog", "severity": "none", "cluster": "lab"})
+
+
 def test_without_our_label_a_shared_name_stops_only_the_first_merge():
     """An installation that runs must still take changes."""
     first = merged(with_routes([{"receiver": "b", "matchers": ["alertname=Watchdog"]}]), parse_settings(PLAIN))
