@@ -53,7 +53,7 @@ def hook(tmp_path):
 
 
 def test_old_alerts_end_in_silence_and_their_successors_arrive(tmp_path, hook):
-    """The return to the old rules ends the silences of their alerts."""
+    """A later change ends the silence of an alert that returns, and keeps the others."""
     route = {"receiver": "a", "group_by": ["..."], "group_wait": "0s", "group_interval": "1s"}
     routes, file = tmp_path / "alertmanager.yml", tmp_path / "prometheus.yml"
     routes.write_text(json.dumps({"route": route, "receivers": [{"name": "a", "webhook_configs": [{"url": hook}]}]}))
@@ -88,4 +88,9 @@ def test_old_alerts_end_in_silence_and_their_successors_arrive(tmp_path, hook):
             assert ["External", "Indirect", "Labelled", "Query", "Removed"] == silenced_after(NEW)
             wait_until(lambda: len(received()) >= 11, 60, "the successors arrive")
             assert {"firing"} == {status for status, _ in received()}
-            assert ["External+", "Indirect+", "Labelled+", "Query+"] == silenced_after(OLD)
+            third = OLD.replace("severity:", "rack: b\n      severity:", 4)  # up to the rule Labelled
+            assert {"Labelled", "Labelled+", "Query+"} == {"Labelled", "Labelled+", "Query", "Query+"} & {
+                *silenced_after(third)
+            }
+            wait_until(lambda: len(received()) >= 15, 60, "the successors arrive")
+            assert {"firing"} == {status for status, _ in received()}

@@ -9,7 +9,7 @@ import re
 import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 
 from alert_rules.choices.settings import NOTIFYING
@@ -82,7 +82,7 @@ class Handover:
             changed = _changed(loaded, set(_written(rules))) if alerts else set()
             self._open = [each for each in alerts if each.rule.name in changed]
             for labels in _with_recent(prometheus, self._open) if reloads and self._open else ():
-                silence = _silence(_equal(labels), _HOLD, "The rule of this alert is being changed.")
+                silence = _silence(_equal(labels), _HOLD)
                 self._holds.append(_alertmanagers(settings).add_silence(silence))
 
     def finish(self, settings: Settings) -> None:
@@ -109,13 +109,20 @@ class Handover:
             if all(is_evaluated for rule, is_evaluated in loaded.items() if rule.name in names):
                 break
             pause(1)
-        for silence in earlier:
-            if any(silence.covers(each.labels) for each in alerts):
-                api.end_silence(silence.id)
         external = load_values(prometheus.read("status/config")["yaml"])["global"].get("external_labels", {})
+        for silence in earlier:
+            labels = {each.name: each.value for each in silence.matchers if each.value and not each.is_regex}
+            if all(each.labels != labels for each in alerts):
+                # The new rules may add labels that the silence does not exclude yet.
+                api.add_silence(replace(silence, matchers=_only(labels, loaded, alerts, external)))
+            api.end_silence(silence.id)
         kept = [each.labels for each in alerts if each.is_firing or each.rule.for_seconds <= _PENDING_SECONDS]
         for old in (each for each in self._open if each.labels not in kept):
-            api.add_silence(_last_silence(old, loaded, alerts, external))
+            # A rule with the same labels can fire this alert again, so its silence is as short as possible.
+            can_return = any((each.name, each.labels) == (old.rule.name, old.rule.labels) for each in loaded)
+            api.add_silence(
+                _silence(_only(old.labels, loaded, alerts, external), _RESENT if can_return else _FORGOTTEN)
+            )
             self._say(
                 f"note: the new rules replace or drop the alert {{{', '.join(map(str, _equal(old.labels)))}}}. No"
                 ' "resolved" is sent for it, so close it in your pager by hand'
@@ -184,26 +191,24 @@ def _with_recent(prometheus: Prometheus, alerts: Sequence[_Alert]) -> list[Label
     return [*(each.labels for each in alerts), *(each.labels for each in prometheus.query(query, SystemClock().wall()))]
 
 
-def _last_silence(old: _Alert, rules: Iterable[_Rule], alerts: Iterable[_Alert], external: Labels) -> Silence:
-    """Return a silence that covers *old*, but no successor that only has more labels."""
-    static = [each.labels for each in rules if each.name == old.rule.name]
-    names = {INCIDENT, TOGETHER, ABOUT, *(name for labels in static for name, _ in labels)}
-    names.update(*(each.labels for each in alerts if each.rule.name == old.rule.name))
+def _only(old: Labels, rules: Iterable[_Rule], alerts: Iterable[_Alert], external: Labels) -> tuple[Matcher, ...]:
+    """Return matchers that select the alert *old*, but no successor that only has more labels."""
+    names = {INCIDENT, TOGETHER, ABOUT}
+    names.update(*(dict(each.labels) for each in rules if each.name == old.get("alertname")))
+    names.update(*(each.labels for each in alerts if each.rule.name == old.get("alertname")))
     absent = (
         Matcher(name, alternatives(("", str(external[name]))), is_regex=True) if name in external else Matcher(name, "")
-        for name in sorted(names - old.labels.keys())
+        for name in sorted(names - old.keys())
     )
-    # A rule with the same labels can fire this alert again, so its silence is as short as possible.
-    can_return = old.rule.labels in static
-    comment = 'The rule of this alert was changed. This silence prevents a false "resolved".'
-    return _silence((*_equal(old.labels), *absent), _RESENT if can_return else _FORGOTTEN, comment)
+    return (*_equal(old), *absent)
 
 
 def _equal(labels: Labels) -> tuple[Matcher, ...]:
     return tuple(Matcher(*pair) for pair in labels.items())
 
 
-def _silence(matchers: tuple[Matcher, ...], span: timedelta, comment: str) -> Silence:
+def _silence(matchers: tuple[Matcher, ...], span: timedelta) -> Silence:
+    comment = 'The rule of this alert was changed. This silence prevents a false "resolved".'
     now = datetime.fromtimestamp(SystemClock().wall(), UTC)
     # A start in the past takes effect at once, even if Alertmanager's clock is behind.
     return Silence(matchers=matchers, starts_at=now - span, ends_at=now + span, created_by=AUTHOR, comment=comment)
