@@ -9,6 +9,8 @@ import yaml
 
 from compose.alertmanager.api import Alertmanagers
 from compose.install.builder import effect
+from compose.install.builder.apply import apply
+from compose.install.builder.handover import Handover
 from compose.install.builder.merged import PROMETHEUS, Merged
 from compose.lab.local.receiver import Receiver, ReceiverServer, read_records
 from compose.settings.file import parse_settings
@@ -94,3 +96,12 @@ def test_old_alerts_end_in_silence_and_their_successors_arrive(tmp_path, hook):
             }
             wait_until(lambda: len(received()) >= 15, 60, "the successors arrive")
             assert {"firing"} == {status for status, _ in received()}
+
+            # As after a restart, Prometheus forgets the alert of a rule with new labels.
+            handover, last = Handover("rules.yml", (said := []).append), third.replace("rack: b", "rack: c", 1)
+            handover.begin(settings, NEW, reloads=False)
+            (tmp_path / "rules.yml").write_text(last)
+            same = Merged(program=PROMETHEUS, theirs=file, text=config, beside={}, sign="")
+            list(apply(same, [f"http://127.0.0.1:{prometheus.port}"]))
+            handover.finish(settings)
+            assert [True] == ['"Same"' in line for line in said if 'rack="b"' in line]

@@ -58,6 +58,10 @@ class _Alert:
     labels: Labels
     is_firing: bool
 
+    @property
+    def notifies(self) -> bool:
+        return self.is_firing and self.labels.get("severity") in {each.value for each in NOTIFYING}
+
 
 class Handover:
     """One change of the rule file whose path ends with *file*. Call `begin` before it, and `finish` even if it fails.
@@ -67,23 +71,26 @@ class Handover:
 
     def __init__(self, file: str, say: Callable[[str], object]) -> None:
         self._file, self._say = file, say
-        self._open: list[_Alert] = []
-        self._holds: list[str] = []
+        self._changed: dict[str, _Rule] = {}
+        self._holds: dict[str, _Alert | None] = {}
+        """The open alert of each silence, by its id; None for an alert that had resolved before."""
 
     def begin(self, settings: Settings, rules: str, *, reloads: bool = True) -> None:
-        """Find the open alerts that the new *rules* can end.
+        """Silence the open alerts that a reload with the new *rules* can resolve.
 
-        Only a reload can resolve them at once. After a restart they expire, which leaves time for `finish`.
+        A restart takes too long for that, and resolves no alert at once. `finish` then finds the old alerts in
+        Alertmanager before they expire, so that Alertmanager must have only our alerts.
         """
         with self._reporting():
             prometheus, loaded, alerts = self._read(settings)
-            severities = {each.value for each in NOTIFYING}
-            alerts = [each for each in alerts if each.is_firing and each.labels.get("severity") in severities]
-            changed = _changed(loaded, set(_written(rules))) if alerts else set()
-            self._open = [each for each in alerts if each.rule.name in changed]
-            for labels in _with_recent(prometheus, self._open) if reloads and self._open else ():
-                silence = _silence(_equal(labels), _HOLD)
-                self._holds.append(_alertmanagers(settings).add_silence(silence))
+            changed, api = _changed(loaded, set(_written(rules))), _alertmanagers(settings)
+            if not reloads:
+                self._changed = {each.name: each for each in loaded if each.name in changed}
+            elif held := [each for each in alerts if each.notifies and each.rule.name in changed]:
+                for labels in _resent(prometheus, held):
+                    self._holds[api.add_silence(_silence(_equal(labels), _HOLD))] = None
+                for each in held:
+                    self._holds[api.add_silence(_silence(_equal(each.labels), _HOLD))] = each
 
     def finish(self, settings: Settings) -> None:
         """Silence the alerts that the change has ended, and end our silences of all active alerts."""
@@ -91,16 +98,25 @@ class Handover:
         try:
             with self._reporting():
                 earlier = [each for each in api.silences() if each.created_by == AUTHOR and each.id not in self._holds]
-                if self._open or earlier:
+                if earlier or self._open(api):
                     self._settle(settings, earlier)
         finally:
             with self._reporting("open alerts stay silenced for up to five minutes"):
                 for each in self._holds:
                     api.end_silence(each)
 
+    def _open(self, api: Alertmanagers) -> list[_Alert]:
+        """Return the alerts of changed rules for which no "resolved" has been sent."""
+        active = (each["labels"] for each in (api.alerts() or () if self._changed else ()))
+        found = (
+            _Alert(rule, each, is_firing=True) for each in active if (rule := self._changed.get(each.get("alertname")))
+        )
+        return [each for each in (*self._holds.values(), *found) if each and each.notifies]
+
     def _settle(self, settings: Settings, earlier: Sequence[Silence]) -> None:
         api, pause = _alertmanagers(settings), threading.Event().wait
-        names = {each.rule.name for each in self._open}
+        before = self._open(api)
+        names = {each.rule.name for each in before}
         names |= {each.value for silence in earlier for each in silence.matchers if each.name == "alertname"}
         self._say("waiting for the new rules to take over the open alerts")
         pause(_EVALUATIONS * settings.rules.times.evaluation_interval_seconds)
@@ -116,8 +132,10 @@ class Handover:
                 # The new rules may add labels that the silence does not exclude yet.
                 api.add_silence(replace(silence, matchers=_only(labels, loaded, alerts, external)))
             api.end_silence(silence.id)
-        kept = [each.labels for each in alerts if each.is_firing or each.rule.for_seconds <= _PENDING_SECONDS]
-        for old in (each for each in self._open if each.labels not in kept):
+        kept = [
+            external | each.labels for each in alerts if each.is_firing or each.rule.for_seconds <= _PENDING_SECONDS
+        ]
+        for old in (each for each in self._open(api) if each in before and external | each.labels not in kept):
             # A rule with the same labels can fire this alert again, so its silence is as short as possible.
             can_return = any((each.name, each.labels) == (old.rule.name, old.rule.labels) for each in loaded)
             api.add_silence(
@@ -129,8 +147,8 @@ class Handover:
             )
 
     def _read(self, settings: Settings) -> tuple[Prometheus, dict[_Rule, bool], list[_Alert]]:
-        """Return the first Prometheus that answers, whether it has evaluated each rule, and its active alerts."""
-        errors = []
+        """Return a Prometheus that answers, whether each rule is evaluated, and the active alerts of all replicas."""
+        errors, answering, loaded, alerts = [], [], dict[_Rule, bool](), list[_Alert]()
         for address in settings.description.prometheus_servers:
             prometheus = Prometheus(watcher(address).url, credentials=settings.login.credentials())
             try:
@@ -138,14 +156,16 @@ class Handover:
             except PrometheusFailure as error:
                 errors.append(str(error))
                 continue
-            loaded, alerts = {}, list[_Alert]()
+            answering.append(prometheus)
             for group, body in ((each["name"], one) for each in groups for one in each["rules"]):
                 labels = frozenset((body.get("labels") or {}).items())
                 rule = _Rule(body["name"], group, _comparable(body["query"]), labels, body.get("duration", 0))
-                loaded[rule] = body["health"] != "unknown"
+                loaded[rule] = loaded.get(rule, True) and body["health"] != "unknown"
                 alerts += (_Alert(rule, each["labels"], each["state"] == "firing") for each in body.get("alerts") or ())
-            return prometheus, loaded, alerts
-        raise PrometheusFailure("; ".join(errors))
+        if not answering:
+            raise PrometheusFailure("; ".join(errors))
+        unique = {(frozenset(each.labels.items()), each.is_firing): each for each in alerts}
+        return answering[0], loaded, list(unique.values())
 
     @contextmanager
     def _reporting(self, effect: str = 'an open alert whose rule changes may get a false "resolved"') -> Iterator[None]:
@@ -180,15 +200,15 @@ def _changed(old: Iterable[_Rule], new: set[_Rule]) -> set[str]:
     return changed
 
 
-def _with_recent(prometheus: Prometheus, alerts: Sequence[_Alert]) -> list[Labels]:
-    """Return the labels of *alerts*, and of the resolved alerts with the same names that Prometheus still resends.
+def _resent(prometheus: Prometheus, alerts: Sequence[_Alert]) -> list[Labels]:
+    """Return the resolved alerts with the names of *alerts* that Prometheus still resends.
 
     Alertmanager reports a group as resolved if its only unsilenced alert is resolved.
     """
     names = one_of("alertname", sorted({each.rule.name for each in alerts}))
     series = f'ALERTS{{alertstate="firing", {names}}}'
     query = f"group without (alertstate) (last_over_time({series}[15m]) unless {series})"
-    return [*(each.labels for each in alerts), *(each.labels for each in prometheus.query(query, SystemClock().wall()))]
+    return [each.labels for each in prometheus.query(query, SystemClock().wall())]
 
 
 def _only(old: Labels, rules: Iterable[_Rule], alerts: Iterable[_Alert], external: Labels) -> tuple[Matcher, ...]:
