@@ -245,5 +245,5 @@ inhibit_rules:
   - cluster
   - region
 time_intervals:
-- name: outrider/demo/built-b4fde73e
+- name: outrider/demo/built-3774c1e3
   time_intervals: []
