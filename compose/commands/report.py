@@ -139,6 +139,17 @@ def _login(settings: "Settings") -> str:
 
 
 def _read(source: HistorySource, nomad: ApiSettings, login: str, query: dict[str, str]) -> Report:
+    """Return the report of the first process that answers."""
+    failures = []
+    for each in source.in_turn():
+        try:
+            return _read_one(each, nomad, login, query)
+        except ApiUnreachable as error:
+            failures.append(f"{error}\nCheck that `outrider serve` runs at {each.url}.")
+    raise _NoReport("\n".join(failures))
+
+
+def _read_one(source: HistorySource, nomad: ApiSettings, login: str, query: dict[str, str]) -> Report:
     if objection := source.objection(nomad):
         raise _NoReport(objection)
     # Send only the token: Nomad's login and certificates are for Nomad.
@@ -154,8 +165,8 @@ def _read(source: HistorySource, nomad: ApiSettings, login: str, query: dict[str
         is_older = error.status == 404 and error.body.startswith("Outrider: see")
         reason = "it is too old for reports; upgrade it" if is_older else printable(error.body.strip()[:500])
         raise _NoReport(f"{source.url} sent no report: {reason} ({error.status})") from None
-    except ApiUnreachable as error:
-        raise _NoReport(f"{error}\nCheck that `outrider serve` runs at {source.url}.") from None
+    except ApiUnreachable:
+        raise
     except ApiFailure as error:
         raise _NoReport(f"{printable(str(error))}\nCheck that `outrider serve` listens at {source.url}.") from None
     if report is None:

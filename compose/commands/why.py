@@ -171,7 +171,10 @@ def history_source(url: str, settings: "Settings | None", *, is_named: bool) -> 
     if serve is None or not serve.history.enabled:
         return None
     return HistorySource(
-        url=serve.home, is_named=is_named, ca_file=settings.deploy.ca_file if settings and serve.tls else ""
+        url=serve.home,
+        other_urls=() if serve.url else serve.direct_urls[1:],
+        is_named=is_named,
+        ca_file=settings.deploy.ca_file if settings and serve.tls else "",
     )
 
 

@@ -48,7 +48,12 @@ class ServeSettings:
     @property
     def home(self) -> str:
         """The URL that people use."""
-        return self.url or f"{'https' if self.tls else 'http'}://{self.addresses[0]}"
+        return self.url or self.direct_urls[0]
+
+    @property
+    def direct_urls(self) -> tuple[str, ...]:
+        """The URL of each process, without a proxy."""
+        return tuple(f"{'https' if self.tls else 'http'}://{address}" for address in self.addresses)
 
     @property
     def targets(self) -> tuple[Target, ...]:

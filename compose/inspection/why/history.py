@@ -1,6 +1,6 @@
 """Asks `outrider serve` for the history of a job."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from urllib.parse import urlsplit
 
 import msgspec
@@ -22,6 +22,12 @@ class HistorySource:
     is_named: bool = True
     allows_http: bool = False
     ca_file: str = ""
+    other_urls: tuple[str, ...] = ()
+    """The other `serve` processes."""
+
+    def in_turn(self) -> list["HistorySource"]:
+        """Return one source for each process. Ask the next one if a process is down."""
+        return [replace(self, url=url, other_urls=()) for url in (self.url, *self.other_urls)]
 
     def objection(self, nomad: ApiSettings) -> str:
         """Return why the caller's token must not be sent there; "" if it may."""
@@ -34,6 +40,16 @@ class HistorySource:
 
     def read(self, nomad: ApiSettings, region: str, namespace: str, job: str) -> History:
         """Return the history of a job. If it cannot be read, it is empty and has a note."""
+        failures = []
+        for source in self.in_turn():
+            try:
+                return source._read(nomad, region, namespace, job)  # noqa: SLF001, the same class
+            except ApiUnreachable as error:
+                failures.append(f"The job history was not read: {error}")
+                failures += source._exposure(nomad)  # noqa: SLF001
+        return noted(*failures)
+
+    def _read(self, nomad: ApiSettings, region: str, namespace: str, job: str) -> History:
         if objection := self.objection(nomad):
             return noted(objection)
         place = {"cluster": self.cluster, "region": region, "namespace": namespace, "job": job}
@@ -48,17 +64,19 @@ class HistorySource:
                 ).value
         except ApiError as error:
             history = noted(f"The job history at {self.url} was not read: {error.body.strip()[:300]} ({error.status}).")
-        except ApiUnreachable as error:
-            history = noted(f"The job history was not read: {error}")
+        except ApiUnreachable:
+            raise
         except ApiFailure:
             history = noted(
                 f"The job history was not read: {self.url} sent an unexpected response. Check that `outrider serve`"
                 " listens at that address."
             )
         history = history or noted(f"The job history was not read: {self.url} sent an empty answer.")
-        if self._is_clear_text(nomad):
-            history.notes.append(f"Your token was sent unencrypted to {self.url}.")
+        history.notes.extend(self._exposure(nomad))
         return history
+
+    def _exposure(self, nomad: ApiSettings) -> list[str]:
+        return [f"Your token was sent unencrypted to {self.url}."] if self._is_clear_text(nomad) else []
 
     def _is_clear_text(self, nomad: ApiSettings) -> bool:
         parts = urlsplit(self.url)
