@@ -13,7 +13,7 @@ from alert_rules.runbooks.pages import own_labels, runbook_names
 from compose.api_access import credentials_for
 from compose.settings.file import Settings
 from telemetry.apis.prometheus_api import Credentials, Prometheus, PrometheusFailure
-from telemetry.shared.address import watcher
+from telemetry.shared.address import Watcher, watcher
 
 ASK_SECONDS = 3.0
 """How long a page waits for Prometheus, which may be the thing that is broken."""
@@ -34,8 +34,11 @@ p code, li > code {{ background: #8882; white-space: pre-wrap; overflow-wrap: an
 """
 
 
-def subject_of(settings: Settings, labels: Mapping[str, str]) -> Subject:
-    """Return what the settings know about an alert with *labels*. A single cluster or region needs no label."""
+def subject_of(settings: Settings, labels: Mapping[str, str], running: str = "") -> Subject:
+    """Return what the settings know about an alert with *labels*. A single cluster or region needs no label.
+
+    *running* is a URL of a copy of the monitoring that has just answered.
+    """
     described = settings.description
     places = [({CLUSTER: each.cluster or described.cluster, REGION: each.name}, each) for each in described.regions]
     places = [(own, each) for own, each in places if all(labels.get(name) in {None, "", own[name]} for name in own)]
@@ -45,6 +48,13 @@ def subject_of(settings: Settings, labels: Mapping[str, str]) -> Subject:
     prometheuses = [watcher(each) for each in described.prometheus_servers]
     alertmanagers = [watcher(each) for each in described.alertmanagers]
     urls = {each.address: each.url for each in (*prometheuses, *alertmanagers)}
+    of_the_job = {*urls.values(), *(f"http://{each}" for each in (settings.serve.addresses if settings.serve else ()))}
+    home = urlsplit(running or settings.rules.links.serve_url).hostname
+
+    def likely_up(among: list[Watcher]) -> str:
+        """Avoid the alert's instance, and prefer the copy that has answered or serves this page."""
+        return min(among, key=lambda each: (each.address == instance, urlsplit(each.url).hostname != home)).url
+
     servers: list[str] = []
     if len(places) == 1:
         region, scheme = places[0][1], described.access.scheme
@@ -55,9 +65,10 @@ def subject_of(settings: Settings, labels: Mapping[str, str]) -> Subject:
     return Subject(
         labels={**labels, **implied},
         servers=tuple(servers),
-        prometheus=min(prometheuses, key=lambda each: each.address == instance).url,
-        alertmanager=min(alertmanagers, key=lambda each: each.address == instance).url,
+        prometheus=likely_up(prometheuses),
+        alertmanager=likely_up(alertmanagers),
         address=urls.get(instance or "", ""),
+        with_login=frozenset(of_the_job if settings.deploy.password_file else ()),
     )
 
 
@@ -66,7 +77,7 @@ def filled_page(settings: Settings, alert: str, labels: Mapping[str, str], prome
 
     Prometheus is asked for the address of an instance that the settings do not list.
     """
-    subject = subject_of(settings, {name: labels[name] for name in own_labels(alert) & labels.keys()})
+    subject = subject_of(settings, {name: labels[name] for name in own_labels(alert) & labels.keys()}, prometheus)
     subject = replace(subject, prometheus=prometheus or subject.prometheus)
     if subject.labels.get(INSTANCE) and not subject.address:
         subject = replace(

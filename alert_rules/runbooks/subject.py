@@ -10,6 +10,8 @@ import shlex
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 
+from telemetry.apis.job_login import USER
+
 LABELS: Mapping[str, str] = {
     "CLUSTER": "cluster",
     "REGION": "region",
@@ -58,6 +60,8 @@ class Subject:
     prometheus: str = ""
     alertmanager: str = ""
     address: str = ""
+    with_login: frozenset[str] = frozenset()
+    """The URLs that need the password of the deployed job."""
 
 
 def with_subject(page: str, alert: str, subject: Subject) -> str:
@@ -98,11 +102,18 @@ def shell_word(text: str) -> str:
 def _set_up(alert: str, names: list[str], subject: Subject) -> Iterator[str]:
     """Yield commands that set the shell variables *names*, and instructions for variables with unknown values."""
     urls = {"PROMETHEUS": subject.prometheus, "ALERTMANAGER": subject.alertmanager, "ADDRESS": subject.address}
-    lines = {name: f"{name}={shell_word(url)}" for name, url in urls.items() if url and name in names}
+    lines = {name: f"{name}={_url_word(url, subject)}" for name, url in urls.items() if url and name in names}
+    if signs_in := any(urls[name] in subject.with_login for name in lines):
+        yield (
+            "To sign in, run `read -rs PASSWORD` and paste the password of the monitoring. `outrider deploy` saves it\n"
+            "in `outrider-password`. If you chose a password with punctuation, percent-encode it."
+        )
     if subject.servers and "NOMAD_ADDR" in names:
         lines["NOMAD_ADDR"] = _choice_of_server(subject.servers)
     if lines:
-        yield "\n".join(["Paste this into your shell first:", "```sh", *lines.values(), "```"])
+        yield "\n".join(
+            ["Then paste this:" if signs_in else "Paste this into your shell first:", "```sh", *lines.values(), "```"]
+        )
     if unknown := [name for name in names if name not in lines]:
         items = (f"- `{name}`: {VARIABLES[name]}." for name in unknown)
         yield "\n".join(["Set these shell variables:", *items])
@@ -113,6 +124,14 @@ def _set_up(alert: str, names: list[str], subject: Subject) -> Iterator[str]:
         )
     if "NOMAD_ADDR" in names:
         yield "If Nomad uses ACLs or TLS, also export `NOMAD_TOKEN` and your certificate variables."
+
+
+def _url_word(url: str, subject: Subject) -> str:
+    """Return *url* as one shell word, with the login if it needs one. The page never has the password itself."""
+    if url not in subject.with_login:
+        return shell_word(url)
+    scheme, _, rest = url.partition("://")
+    return f'{scheme}://{USER}:"$PASSWORD"@{shell_word(rest)}'
 
 
 def _choice_of_server(servers: tuple[str, ...]) -> str:
