@@ -107,6 +107,7 @@ PROMISES: Mapping[str, Promise] = {
     "NomadVersionSkew": Promise(3_615),
     "OutriderAlertmanagerDown": Promise(80),
     "OutriderConfigRejected": Promise(75),
+    "OutriderCopyDown": Promise(65),
     "OutriderCredentialExpiring": Promise(165),
     "OutriderDiscoveryStale": Promise(135),
     "OutriderExporterDenied": Promise(105),

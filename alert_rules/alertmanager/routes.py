@@ -22,6 +22,12 @@ JOB_LABELS = ("namespace", "exported_job")
 """The labels that identify a job within its region."""
 START_DELAY = "--dispatch.start-delay=70s"
 """Lets a restarted Alertmanager wait until Prometheus has repeated every alert, which takes a minute and an evaluation."""
+PEER_WAIT_SECONDS = 4.0
+"""How long the deployed job's second Alertmanager waits for the first to notify: 3 s for the receiver, 1 s for gossip.
+
+The second also waits if the first has just died, and NomadQuorumLost has no more time to spare. A longer wait also
+repeats more pages that have just ended, because the second sends the alerts as they were before the wait.
+"""
 
 # A shared incident sends at most one update in five minutes, or sooner with a shorter group_interval in the settings.
 _UPDATE_SECONDS, _UPDATE_INTERVALS = 300.0, 5
@@ -29,8 +35,9 @@ _UPDATE_SECONDS, _UPDATE_INTERVALS = 300.0, 5
 _BATCH_SECONDS = 2.0
 
 # An alert that joins an existing group waits for group_interval. That wait must be short: a page is due within 60 s,
-# and takes up to 41 s to reach Alertmanager.
-_JOB_INTERVAL_SECONDS = 10.0
+# and takes up to 41 s to reach Alertmanager. But the interval is also the time that a receiver has to answer. After that,
+# Alertmanager cancels the request and sends the page again, at every interval.
+_JOB_INTERVAL_SECONDS = 13.0
 # The second Alertmanager of a pair waits 15 s (--cluster.peer-timeout). It then sends its notification, unless that
 # matches the first Alertmanager's last notification. With a shorter group_interval, the first could send "resolved"
 # during the wait, and the second would page again.

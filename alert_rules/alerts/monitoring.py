@@ -4,9 +4,13 @@ from alert_rules.choices.settings import WATCHDOG, Severity
 from alert_rules.model import budget
 from alert_rules.model.groups import Group
 from alert_rules.model.spec import AlertSpec, Number
+from alert_rules.recording.evidence import current
 from alert_rules.texts.views import CLUSTER, FLEET, TELEMETRY, Also
 from telemetry.catalogue.external import UP
 from telemetry.catalogue.metric import Unit
+
+# A moved copy leaves the series of its old address behind.
+_PROMETHEUS_UP, _ALERTMANAGER_UP = current('up{role="prometheus"}'), current('up{role="alertmanager"}')
 
 RULES_FAILING = AlertSpec(
     alert="OutriderRulesFailing",
@@ -146,10 +150,10 @@ ALERTMANAGER_DOWN = AlertSpec(
     alert="OutriderAlertmanagerDown",
     group=Group.MONITORING,
     why="In a pair, the other Alertmanager delivers this alert. With a single Alertmanager, only Prometheus shows it.",
-    expr="""
-    up{role="alertmanager"} == 0
+    expr=f"""
+    {_ALERTMANAGER_UP} == 0
     or
-    prometheus_notifications_alertmanagers_discovered{role="prometheus"} < $alertmanagers
+    prometheus_notifications_alertmanagers_discovered{{role="prometheus"}} < $alertmanagers
     """,
     onset=budget.GONE,
     hold_seconds=60.0,
@@ -185,7 +189,7 @@ PROMETHEUS_DOWN = AlertSpec(
     alert="OutriderPrometheusDown",
     group=Group.MONITORING,
     why="Only a second Prometheus can fire this alert. Watchdog covers a single one.",
-    expr='up{role="prometheus"} == 0',
+    expr=f"{_PROMETHEUS_UP} == 0",
     onset=budget.GONE,
     hold_seconds=60.0,
     hold_why="Longer than a restart.",
@@ -204,7 +208,33 @@ PROMETHEUS_DOWN = AlertSpec(
     no_fault="Needs a second Prometheus that watches the first.",
 )
 
-ALERTS = (PROMETHEUS_DOWN, ALERTMANAGER_DOWN, CONFIG_REJECTED, RULES_FAILING, NOTIFICATIONS_FAILING)
+COPY_DOWN = AlertSpec(
+    alert="OutriderCopyDown",
+    group=Group.MONITORING,
+    why="Only the targets of a deployed job with two copies have the label `monitoring_copy`.",
+    expr=f"""
+    {current('up{role="prometheus", monitoring_copy!=""}')} == 0
+    and on (monitoring_copy) up{{role="alertmanager", monitoring_copy!=""}} == 0
+    """,
+    onset=budget.GONE,
+    hold_seconds=45.0,
+    hold_why="Longer than a restart, and shorter than that of the alerts about the copy's programs, which it inhibits.",
+    keep_firing_seconds=30.0,
+    unit=UP.unit,
+    severity=Severity.WARNING,
+    summary="The monitoring on client {{ $labels.monitoring_copy }} ({{ $labels.instance }}) is stopped."
+    " The other copy pages.",
+    description="""
+    Run `outrider check` to see whether the client is drained or down. Its Prometheus and its
+    Alertmanager do not answer (`up` is {{ $value }}). The copy returns with its client. If the other copy stops too,
+    nobody is paged.
+    """,
+    dashboard=TELEMETRY,
+    panels=("Target availability",),
+    no_fault="Needs a deployed job with two copies. `make year` drains and moves one.",
+)
+
+ALERTS = (COPY_DOWN, PROMETHEUS_DOWN, ALERTMANAGER_DOWN, CONFIG_REJECTED, RULES_FAILING, NOTIFICATIONS_FAILING)
 
 
 DEAD_MANS_SWITCH = AlertSpec(

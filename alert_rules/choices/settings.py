@@ -110,6 +110,8 @@ class Links:
     """Where people reach `outrider serve`, which has a page for each incident."""
     alertmanager_url: str = ""
     """The Alertmanager URL for links on the incident page. Empty means the address that Prometheus uses."""
+    runbooks_of_copies: tuple[tuple[str, str], ...] = ()
+    """For each of two deployed copies, the `instance` of its `serve` and the URL of its runbooks."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -1,5 +1,6 @@
 """Alert and recording rules. Their constructors parse and check the PromQL, so an invalid rule cannot be built."""
 
+import json
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -180,9 +181,14 @@ class AlertRule:
         """Return the template of the runbook's address."""
         if not links.runbook_takes_labels:
             return f"{links.runbook_base_url}/{self.alert}.md"
+        base = links.runbook_base_url
         if self.is_about_serve:
-            return f"{Links().runbook_base_url}/{self.alert}.md"
-        return f"{links.runbook_base_url}/{self.alert}.md?{self._query(dialect, _IN_LINKS)}".removesuffix("?")
+            if not links.runbooks_of_copies or "instance" not in self.surely_labelled:
+                return f"{Links().runbook_base_url}/{self.alert}.md"
+            (name, first), (_, second) = links.runbooks_of_copies
+            is_first = f"eq $labels.{dialect.label('instance')} {json.dumps(name)}"
+            base = f"{{{{ if {is_first} }}}}{second}{{{{ else }}}}{first}{{{{ end }}}}"
+        return f"{base}/{self.alert}.md?{self._query(dialect, _IN_LINKS)}".removesuffix("?")
 
     def _incident(self, links: Links, dialect: Dialect) -> str:
         """Return the URL template of the incident page, or "" if there is no such page."""

@@ -29,6 +29,9 @@ from alert_rules.queries.tree import (
 from telemetry.catalogue import TARGET_LABELS, Catalogue
 from telemetry.catalogue.metric import Role, Unit
 
+COPY_LABEL = "monitoring_copy"
+"""The client of a deployed copy. Few targets have this label, so a query must select it before it can use it."""
+
 _FOR_COUNTERS = {"rate", "irate", "increase", "resets"}
 _FOR_GAUGES = {"delta", "idelta", "deriv", "predict_linear"}
 _KEEP_UNIT = {
@@ -158,6 +161,7 @@ class _Reader:
             return Shape()
         self.metrics.add(entry.name)
         labels = entry.labels if entry.metric.exporter is Role.RULE else entry.labels | TARGET_LABELS
+        labels |= {COPY_LABEL} & {matcher.label for matcher in selector.matchers}
         for matcher in selector.matchers:
             if matcher.label not in labels:
                 self.problems.append(f"{entry.name} has no label {matcher.label!r}")

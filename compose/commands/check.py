@@ -46,13 +46,13 @@ from compose.inspection.check.gather import (
     validities,
     with_disks,
 )
-from compose.inspection.check.installation import NO_SWITCH, lacks_switch
+from compose.inspection.check.installation import NO_SWITCH, lacks_switch, without_stopped_copy
 from compose.inspection.check.needed import needed_series, pages_of, rule_names, series_queries, shortest_window_seconds
 from compose.inspection.check.options import asks_agents, url_of
 from compose.inspection.check.silent import Silent, silent_alerts, silent_as_json
 from compose.inspection.check.targets import unscraped_watchers
 from compose.install.builder.generate import alertmanager_fragment, mark_in, unrouted_severities
-from compose.install.deploy.status import ask_job
+from compose.install.deploy.status import ask_job, rules_of_copies
 from compose.settings.file import Settings, load_settings
 from compose.settings.yaml_reader import SettingsError, read_sections
 from telemetry.apis.nomad_api import ApiSettings
@@ -115,7 +115,7 @@ def check_group(
         if with_alerts:
             raise click.UsageError("--alerts and --architecture are separate checks; give one of them")
         sys.exit(_architecture(settings, file or DEFAULT_FILE, api, addresses, prometheus, as_json=as_json))
-    facts = gathered(settings, file or DEFAULT_FILE, api, addresses, prometheus)
+    facts = without_stopped_copy(gathered(settings, file or DEFAULT_FILE, api, addresses, prometheus))
     findings, things = looked_at(CHECKS, facts)
     answering = sum(agent.answered for agent in facts.agents)
     unasked = [error for region in facts.regions for error in region.errors]
@@ -233,6 +233,7 @@ def gathered(
         has_unrouted_pages=settings is not None and _leaves_pages(settings, file),
         token_files={} if settings is None else prometheus_token_files(settings.description),
         job=_job(settings, api, wanted, agents),
+        of_copies=rules_of_copies(settings) if settings else {},
         certificates=validities(settings.description.access.cert_file, settings.deploy.cert_file) if settings else {},
         version=version("outrider"),
         shortest_window_seconds=shortest_window_seconds(rules),

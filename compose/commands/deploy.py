@@ -24,6 +24,7 @@ from compose.install.deploy.cluster import Cluster
 from compose.install.deploy.errors import DeployError
 from compose.install.deploy.prepare import Task
 from compose.install.deploy.reloading import POLL_SECONDS, Follower
+from compose.install.deploy.remains import open_alerts
 from compose.install.deploy.steps import OPERATORS_VARIABLE, Planner, Step, volume_of
 from compose.serve.process import Process, start_log
 from compose.settings.deploy import DeploySettings, Driver
@@ -42,6 +43,7 @@ _SAVED = {
     "second_client": ("second_client",),
     "copies": ("copies",),
     "login": ("login",),
+    "gossip_tls": ("gossip_tls",),
     "namespace": ("namespace",),
     "driver": ("driver",),
     "volume": ("volume",),
@@ -78,6 +80,11 @@ def _shared_options(command: Callable[..., None]) -> Callable[..., None]:
 )
 @click.option(
     "--login/--no-login", default=None, help="Whether the ports ask for a password. [default: login, for a new job]"
+)
+@click.option(
+    "--gossip-tls/--no-gossip-tls",
+    default=None,
+    help="Whether the Alertmanagers of two copies use mutual TLS. [default: gossip-tls, for a new pair]",
 )
 @click.option("--namespace", metavar="NAME", help="The job's namespace. [default: default]")
 @click.option(
@@ -175,9 +182,9 @@ def _configured(api: ApiSettings) -> str:
 def _with_options(settings: Settings, file: Path, options: Mapping[str, Any]) -> Settings:
     document = Document(settings.source)
     for name, path in _SAVED.items():
-        if options[name] == "" and name != "volume":
+        if options.get(name) == "" and name != "volume":
             raise click.UsageError(f"--{name} is empty; give a value")
-        if options[name] is not None:
+        if options.get(name) is not None:
             document.put("deploy", *path, value=options[name])
     if options["second_client"] and options["copies"] == 1:
         raise click.UsageError("--second-client and --copies 1 cannot be combined; give one of them")
@@ -254,13 +261,13 @@ def _deploy(
 def _destroy(cluster: Cluster, settings: Settings, *, deletes_data: bool, asks: bool, dry_run: bool) -> None:
     deployed = cluster.deployed()
     volume = volume_of(deployed.job) if deployed.job else settings.deploy.volume or VOLUME
-    steps = Planner(cluster, deployed, rollout.Waiting()).destroying(volume, deletes_data=deletes_data)
-    _carry_out(
-        steps,
-        ["Without the monitoring job, Outrider does not monitor the cluster."] if deployed.job else [],
-        asks=asks,
-        dry_run=dry_run,
-    )
+    planner = Planner(cluster, deployed, rollout.Waiting())
+    steps = planner.destroying(volume, deletes_data=deletes_data)
+    unwatched = "Without the monitoring job, Outrider does not monitor the cluster."
+    _carry_out(steps, [unwatched, *open_alerts(settings)] if deployed.job else [], asks=asks, dry_run=dry_run)
+    if deployed.job and not dry_run:
+        for warning in planner.secrets_left(volume, deletes_data=deletes_data):
+            say(f"WARNING: {warning}")
     if any(each["Name"] == volume for each in deployed.volumes):
         if not deletes_data:
             say(

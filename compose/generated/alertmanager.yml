@@ -61,14 +61,14 @@ route:
       - exported_job
       - incident
       - about
-      group_interval: 10s
+      group_interval: 13s
     - matchers:
       - alertname=~"NomadQuorumLost|NomadZoneDown|NomadManyClientsDown"
       group_wait: 0s
-      group_interval: 10s
+      group_interval: 13s
     - matchers:
       - severity="critical"
-      group_interval: 10s
+      group_interval: 13s
 receivers:
 - name: nobody
 - name: screen
@@ -245,5 +245,5 @@ inhibit_rules:
   - cluster
   - region
 time_intervals:
-- name: outrider/demo/built-3b7a874d
+- name: outrider/demo/built-99802aee
   time_intervals: []

@@ -20,6 +20,11 @@ SERIES_PER_SIZE = 100_000
 _GB_PER_SIZE = 16
 """Disk for SERIES_PER_SIZE series: 15 days of samples every 5 s, at 0.6 bytes per sample."""
 _MB_PER_SIZE = {"prometheus": 1024, "serve": 64}
+SMALL = "small"
+"""The `size` below 1, with 1,024 MB for a whole copy. docs/operate/size.md has the measurements."""
+SMALL_SERIES = 20_000
+_SMALL_MB = {"prometheus": 288, "alertmanager": 64, "grafana": 320}
+_HELPER_MB, _SMALL_HELPER_MB = 192, 96
 FILES = ("password_file", "cert_file", "key_file", "ca_file")
 
 
@@ -77,12 +82,37 @@ class DeploySettings:
     gossip_port: int = 9094
     node_pool: str = "default"
     size: int = 1
+    """0 stands for SMALL."""
     retention_gb: int = _GB_PER_SIZE
     wants_login: bool | None = None
     password_file: str = ""
     cert_file: str = ""
     key_file: str = ""
     ca_file: str = ""
+    wants_gossip_tls: bool | None = None
+
+    @property
+    def has_gossip_tls(self) -> bool:
+        """Whether two Alertmanagers use mutual TLS."""
+        return bool(self.addresses and self.wants_gossip_tls)
+
+    @property
+    def helper_mb(self) -> int:
+        """The memory of each task that is none of the *programs*. Only one runs beside them."""
+        return _HELPER_MB if self.size else _SMALL_HELPER_MB
+
+    @property
+    def series_max(self) -> int:
+        """The series that fit in Prometheus's memory."""
+        memory = next(each.memory_mb for each in self.programs if each.name == PROMETHEUS.name)
+        if memory < PROMETHEUS.memory_mb:
+            return SMALL_SERIES * memory // _SMALL_MB[PROMETHEUS.name]
+        return SERIES_PER_SIZE * memory // PROMETHEUS.memory_mb
+
+    @property
+    def clients_by_address(self) -> dict[str, str]:
+        """The clients of two copies. A client that the settings do not name is called by its address."""
+        return dict(zip(self.addresses, self.clients if self.second_client else self.addresses, strict=False))
 
     @property
     def clients(self) -> tuple[str, ...]:
@@ -106,12 +136,11 @@ def read_deploy(top: Section, regions: int) -> DeploySettings:
     section = top.fields("deploy")
     shipped = DeploySettings()
     programs: list[Program] = []
-    size, retention = _whole(section, "size", 1), section.seconds("retention", _RETENTION_SECONDS)
+    size = 0 if section.optional_text("size") == SMALL else _whole(section, "size", 1)
+    retention = section.seconds("retention", _RETENTION_SECONDS)
     for default in PROGRAMS:
         own = section.fields(default.name)
-        program = _program(
-            own, replace(default, memory_mb=default.memory_mb + (size - 1) * _MB_PER_SIZE.get(default.name, 0))
-        )
+        program = _program(own, replace(default, memory_mb=_memory_mb(default, size)))
         if default is not GRAFANA or own.boolean("enabled", default=True):
             if other := next((each.name for each in programs if each.port == program.port), None):
                 raise own.error("port", f"is {program.port}, but {other} already uses that port; choose another port")
@@ -130,12 +159,18 @@ def read_deploy(top: Section, regions: int) -> DeploySettings:
         node_pool=section.optional_text("node_pool") or shipped.node_pool,
         size=size,
         retention_gb=_whole(
-            section, "retention_gb", math.ceil(size * _GB_PER_SIZE * max(1, retention / _RETENTION_SECONDS))
+            section, "retention_gb", math.ceil(max(1, size) * _GB_PER_SIZE * max(1, retention / _RETENTION_SECONDS))
         ),
     )
     found = _with_login(section, _with_copies(section, found))
     section.finish()
     return found
+
+
+def _memory_mb(program: Program, size: int) -> int:
+    if not size:
+        return _SMALL_MB.get(program.name, program.memory_mb)
+    return program.memory_mb + (size - 1) * _MB_PER_SIZE.get(program.name, 0)
 
 
 def _whole(section: Section, name: str, default: int, most: int = _PORT_MAX) -> int:
@@ -156,7 +191,10 @@ def _with_copies(section: Section, found: DeploySettings) -> DeploySettings:
         is_pair = False
     if addresses and not is_pair:
         raise section.error("addresses", f"is {list(addresses)}; two copies need two different IP addresses")
-    return replace(found, second_client=second, copies=copies, addresses=addresses, gossip_port=port)
+    tls = section.boolean("gossip_tls", default=True) if section.has("gossip_tls") else None
+    return replace(
+        found, second_client=second, copies=copies, addresses=addresses, gossip_port=port, wants_gossip_tls=tls
+    )
 
 
 def _with_login(section: Section, found: DeploySettings) -> DeploySettings:

@@ -18,7 +18,7 @@ from compose.settings.jobs import read_job_defaults
 from compose.settings.receivers import read_mute_times, read_receivers, read_version
 from compose.settings.rules import label_names, label_values, manifest_of, rule_choices, selectors, windows_of
 from compose.settings.scrape import read_lookups, read_scrape
-from compose.settings.serve import ServeSettings, read_serve, served
+from compose.settings.serve import RUNBOOKS_PATH, ServeSettings, read_serve, served
 from compose.settings.telling_apart import refuse_same_labels, selectors_apart
 from compose.settings.topology import read_clusters, read_text
 from compose.settings.yaml_reader import Section, read_sections
@@ -65,7 +65,7 @@ def parse_settings(text: str, file: str = "outrider.yaml") -> Settings:
     regions = served(top, regions, serve)
     deploy = read_deploy(top, len(regions))
     serve = _with_certificate(serve, deploy)
-    links = _links(top.fields("links"), serve)
+    links = _links(top.fields("links"), serve, deploy)
     mute_times, version = read_mute_times(top), read_version(top)
     receivers = read_receivers(top, version, mute_times)
     watchers = {name: _addresses(top, name, default) for name, default in _WATCHERS.items()}
@@ -170,7 +170,7 @@ def _with_certificate(serve: ServeSettings | None, deploy: DeploySettings) -> Se
     return serve
 
 
-def _links(section: Section, serve: ServeSettings | None) -> Links:
+def _links(section: Section, serve: ServeSettings | None, deploy: DeploySettings) -> Links:
     # There is no default URL, because a dead link wastes time during an incident.
     links = Links(
         dashboard_url=section.optional_text("dashboard") or "",
@@ -181,4 +181,7 @@ def _links(section: Section, serve: ServeSettings | None) -> Links:
     section.finish()
     if runbooks:
         return replace(links, runbook_base_url=runbooks.rstrip("/"))
+    if serve and len(serve.addresses) == len(deploy.addresses):
+        copies = zip(serve.targets, serve.direct_urls, strict=True)
+        links = replace(links, runbooks_of_copies=tuple((each.name, url + RUNBOOKS_PATH) for each, url in copies))
     return replace(links, runbook_base_url=serve.runbooks, runbook_takes_labels=True) if serve else links

@@ -211,8 +211,8 @@ def test_every_page_has_the_short_interval():
     """Those without a cause among the alerts do not wait at all."""
     at_once, others = alertmanager_config(SET_UPS["webhook"][0])["route"]["routes"][1]["routes"][-2:]
 
-    assert ("0s", "10s") == (at_once["group_wait"], at_once["group_interval"])
-    assert {"matchers": ['severity="critical"'], "group_interval": "10s"} == others
+    assert ("0s", "13s") == (at_once["group_wait"], at_once["group_interval"])
+    assert {"matchers": ['severity="critical"'], "group_interval": "13s"} == others
 
 
 def test_labels_that_alerts_lack_are_nowhere():

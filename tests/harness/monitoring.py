@@ -41,7 +41,7 @@ def run_prometheus(program, config, data, port=None, *, flags=()):
     return _running(program, config, data, port or free_port(), [f"--storage.tsdb.path={data}", *flags])
 
 
-def run_alertmanager(program, config, data, port=None, *, gossip=None, peers=(), flags=()):
+def run_alertmanager(program, config, data, port=None, *, gossip=None, peers=(), peer_seconds=5, flags=()):
     """Run *program* as `run_prometheus` does. *gossip* is its port for *peers*; without one it runs alone."""
     port = port or free_port()
     cluster = ["--cluster.listen-address="]
@@ -50,7 +50,7 @@ def run_alertmanager(program, config, data, port=None, *, gossip=None, peers=(),
             f"--cluster.listen-address=127.0.0.1:{gossip}",
             f"--cluster.advertise-address=127.0.0.1:{gossip}",
             "--cluster.settle-timeout=1s",
-            "--cluster.peer-timeout=5s",
+            f"--cluster.peer-timeout={peer_seconds}s",
             *(f"--cluster.peer=127.0.0.1:{peer}" for peer in peers),
         ]
     own = [f"--storage.path={data}", f"--web.external-url=http://127.0.0.1:{port}/"]

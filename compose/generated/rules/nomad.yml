@@ -5062,9 +5062,39 @@ groups:
   interval: 5s
   rules:
 
+  # Only the targets of a deployed job with two copies have the label `monitoring_copy`.
+  - alert: OutriderCopyDown
+    expr: |-
+      (
+        up{job="prometheus", monitoring_copy!=""}
+        and present_over_time(up{job="prometheus", monitoring_copy!=""}[22s])
+      ) == 0
+      and on (monitoring_copy) up{job="alertmanager", monitoring_copy!=""} == 0
+    for: 45s
+    keep_firing_for: 30s
+    labels:
+      severity: warning
+    annotations:
+      summary: The monitoring on client {{ $labels.monitoring_copy }} ({{ $labels.instance }}) is stopped. The other copy
+        pages.
+      description: Run `outrider check` to see whether the client is drained or down. Its Prometheus and its Alertmanager
+        do not answer (`up` is {{ $value }}). The copy returns with its client. If the other copy stops too, nobody is paged.
+      incident_url: http://127.0.0.1:4650/incident?alert=OutriderCopyDown&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
+      runbook_url: http://127.0.0.1:4650/runbooks/OutriderCopyDown.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
+        | urlquery }}&instance={{ $labels.instance | urlquery }}
+      dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
+        | urlquery }}&viewPanel=256574
+      __dashboardUid__: outrider-telemetry
+      __panelId__: '256574'
+
   # Only a second Prometheus can fire this alert. Watchdog covers a single one.
   - alert: OutriderPrometheusDown
-    expr: up{job="prometheus"} == 0
+    expr: |-
+      (
+        up{job="prometheus"}
+        and present_over_time(up{job="prometheus"}[22s])
+      ) == 0
     for: 1m
     labels:
       severity: warning
@@ -5084,7 +5114,10 @@ groups:
   # In a pair, the other Alertmanager delivers this alert. With a single Alertmanager, only Prometheus shows it.
   - alert: OutriderAlertmanagerDown
     expr: |-
-      up{job="alertmanager"} == 0
+      (
+        up{job="alertmanager"}
+        and present_over_time(up{job="alertmanager"}[22s])
+      ) == 0
       or prometheus_notifications_alertmanagers_discovered{job="prometheus"} < 1
     for: 1m
     labels:

@@ -14,6 +14,7 @@ from alert_rules.choices.settings import RuleSettings
 from alert_rules.queries.dialect import SELECTORS_WITH_BOTH, SHIPPED_SELECTORS, Dialect
 from alert_rules.queries.promql import canonical
 from compose.alertmanager.notified import Routing
+from compose.settings.deploy import DeploySettings
 from telemetry.apis.certificate import Validity
 from telemetry.apis.prometheus_api import Result
 from telemetry.catalogue.comparison import AgentState
@@ -340,6 +341,7 @@ class JobFacts:
     copies: int = 1
     missing: Mapping[str, Node | None] = field(default_factory=dict)
     error: str = ""
+    deploy: DeploySettings = field(default_factory=DeploySettings)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -380,6 +382,8 @@ class Facts:
     """The version of this command."""
     shortest_window_seconds: float = 60.0
     longest_scrape_interval_seconds: float = 15.0
+    of_copies: Mapping[str, RuleSettings] = field(default_factory=dict)
+    """The *settings* of each of two deployed copies, by its IP address. They differ in their links."""
 
     @property
     def clusters(self) -> frozenset[str]:

@@ -1,11 +1,14 @@
 """Checks of the installation itself: its job, its certificate, and the delivery of notifications."""
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from urllib.parse import urlsplit
 
 from alert_rules.choices.settings import WATCHDOG, Severity
 from compose.inspection.check.check import Check, Seen
 from compose.inspection.check.facts import Facts, JobFacts
 from telemetry.scrape.duration import format_duration
+from telemetry.shared.address import join_host_port
 from telemetry.shared.finding import Weight
 
 NO_SWITCH = "no dead man's switch gets the alert Watchdog, so nobody is notified if the monitoring stops"
@@ -18,6 +21,33 @@ def lacks_switch(facts: Facts) -> bool:
     return bool(routings and beats) and not any(each.notified(beat) for each in routings for beat in beats)
 
 
+def without_stopped_copy(facts: Facts) -> Facts:
+    """Leave out the dead programs of a stopped copy if the other copy pages. One finding reports that copy."""
+    if facts.job is None or not _other_pages(facts.job, facts):
+        return facts
+    deploy = facts.job.deploy
+    hosts = [host for host, client in deploy.clients_by_address.items() if client in facts.job.missing]
+    stopped = {join_host_port(host, each.port) for host in hosts for each in deploy.programs}
+    return replace(
+        facts,
+        prometheus=tuple(
+            replace(one, targets=tuple(each for each in one.targets if each.address not in stopped))
+            for one in facts.prometheus
+            if urlsplit(one.url).netloc not in stopped
+        ),
+        alertmanagers=tuple(each for each in facts.alertmanagers if urlsplit(each.url).netloc not in stopped),
+    )
+
+
+def _other_pages(job: JobFacts, facts: Facts) -> bool:
+    """Return whether a copy runs whose Prometheus and Alertmanager answer."""
+    return bool(
+        {host for host, client in job.deploy.clients_by_address.items() if client not in job.missing}
+        & {urlsplit(each.url).hostname for each in facts.prometheus if not each.error}
+        & {urlsplit(each.url).hostname for each in facts.alertmanagers if not each.error}
+    )
+
+
 def _job(facts: Facts) -> Sequence[JobFacts]:
     return [facts.job] if facts.job else []
 
@@ -28,19 +58,36 @@ def _copies(job: JobFacts, facts: Facts) -> Iterator[Seen]:
     for client, node in job.missing.items():
         seen, remedy = f"the monitoring does not run on client {client}", ""
         if node is None or node.Status != "ready":
+            option = "--second-client" if client == job.deploy.second_client else "--client"
             seen, remedy = (
                 f"{seen}, which is down",
-                "Start the client, or move the job with `outrider deploy --client`.",
+                f"Start the client, or move the job with `outrider deploy {option}`.",
             )
         elif not node.takes_work:
             seen, remedy = f"{seen}, which is drained", f"Run `nomad node drain -disable {node.ID[:8]}`."
-        yield Seen(Weight.ERROR, "job outrider", seen, remedy=remedy)
+        if _other_pages(job, facts):
+            why = "If the other copy stops too, nobody is paged."
+            yield Seen(Weight.WARNING, "job outrider", f"{seen}; the other copy pages", why, remedy)
+        else:
+            yield Seen(Weight.ERROR, "job outrider", seen, remedy=remedy)
     yield from (Seen(Weight.ERROR, each.url, each.error) for each in facts.alertmanagers if each.error)
 
 
 def _switch(job: JobFacts, facts: Facts) -> Iterator[Seen]:
     if job.copies == 1 and lacks_switch(facts):
         yield Seen(Weight.WARNING, "job outrider", NO_SWITCH)
+
+
+def _gossip(job: JobFacts, _: Facts) -> Iterator[Seen]:
+    if job.deploy.addresses and job.deploy.wants_gossip_tls is None:
+        yield Seen(Weight.WARNING, "job outrider", f"port {job.deploy.gossip_port} of the Alertmanagers has no login")
+
+
+def _size(job: JobFacts, facts: Facts) -> Iterator[Seen]:
+    series = max((each.head_series or 0 for each in facts.prometheus), default=0)
+    if series > job.deploy.series_max:
+        seen = f"Prometheus holds {series} series, but has memory for {job.deploy.series_max}"
+        yield Seen(Weight.WARNING, "job outrider", seen)
 
 
 def _delivery(_: object, facts: Facts) -> Iterator[Seen]:
@@ -66,6 +113,22 @@ INSTALLATION_CHECKS = (
         remedy="See `nomad job status outrider`, then run `outrider deploy`.",
         subjects=_job,
         look=_copies,
+    ),
+    Check(
+        name="monitoring-size",
+        what="After `outrider deploy`, the series should fit in Prometheus's memory.",
+        why="If Prometheus runs out of memory, no alert fires.",
+        remedy="Raise `deploy.size` in outrider.yaml, then run `outrider deploy`.",
+        subjects=_job,
+        look=_size,
+    ),
+    Check(
+        name="gossip-tls",
+        what="The Alertmanagers of two copies should use mutual TLS, unless `deploy.gossip_tls` is `false`.",
+        why="Anyone who can reach the port can silence all alerts.",
+        remedy="Run `outrider deploy --gossip-tls`.",
+        subjects=_job,
+        look=_gossip,
     ),
     Check(
         name="delivery",

@@ -4,6 +4,7 @@ It compares contents, not timestamps. A recent reload may have read an old file,
 """
 
 from collections.abc import Iterator, Sequence
+from urllib.parse import urlsplit
 
 from alert_rules.alertmanager.fragment import prefix_of
 from alert_rules.model.groups import Group
@@ -22,7 +23,8 @@ def _alerts(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
     Such an alert is disabled in the settings, or has the right expression but the wrong `for`, labels or annotations.
     """
     assert facts.settings is not None
-    groups = rule_files(facts.settings)[NOMAD_FILE]["groups"]
+    settings = facts.of_copies.get(urlsplit(prometheus.url).hostname or "", facts.settings)
+    groups = rule_files(settings)[NOMAD_FILE]["groups"]
     written = {
         (rule["alert"], canonical(rule["expr"])): (
             parse_duration(rule.get("for", "0s")),

@@ -11,15 +11,18 @@ from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import PurePosixPath
+from urllib.parse import urlsplit
 
 from compose.install.builder.document import Document
 from compose.settings.deploy import ALERTMANAGER, FILES, GRAFANA, PROMETHEUS, SERVE, DeploySettings
-from telemetry.shared.address import join_host_port, split_address
+from telemetry.shared.address import join_host_port, split_address, watcher
 
 SECRETS = "/alloc/secrets"
 """The folder in which tasks find the variable's items, one file per item."""
 TOKEN_ITEM = "nomad_token"  # noqa: S105, a name
 """The token of `serve`, where it cannot use its workload identity."""
+GOSSIP_ITEM = "outrider_gossip"
+"""The certificate and key of the two Alertmanagers."""
 UPDATE_ITEM = "outrider_update"
 """Holds an `Update`."""
 
@@ -78,7 +81,10 @@ def for_monitoring(source: str, deploy: DeploySettings) -> Carried:
     document = Document(source)
     place(document, {each.name: f"127.0.0.1:{each.port}" for each in deploy.programs})
     kept = {name: path for name in FILES if (path := getattr(deploy, name))}
-    document.put("deploy", value=kept | ({"addresses": list(deploy.addresses)} if deploy.addresses else {}))
+    if deploy.addresses:
+        kept |= {"addresses": list(deploy.addresses), "namespace": deploy.namespace}
+        kept |= dict(zip(("client", "second_client"), deploy.clients, strict=False))
+    document.put("deploy", value=kept)
     return _carried(document, deploy)
 
 
@@ -113,6 +119,29 @@ def place(document: Document, addresses: Mapping[str, str]) -> None:
         document.put("discovery", value="http")
 
 
+def link_to(document: Document, host: str) -> None:
+    """Point the links at the copy on *host*, so that they work without the other copy. The operator's URLs stay."""
+    hosts = document.texts_at("deploy", "addresses")
+
+    def own(*path: str) -> str:
+        return next((each for each in document.texts_at(*path) if urlsplit(watcher(each).url).hostname == host), "")
+
+    serve, alertmanager = own(SERVE.name, "address"), own(ALERTMANAGER.name)
+    if host not in hosts or not (serve and alertmanager):
+        return
+    if not document.text_at("serve", "url"):
+        files = {name: document.text_at("deploy", name) for name in ("cert_file", "key_file")}
+        if all(files.values()) and not document.has("serve", "tls"):
+            # A `serve` with a URL does not inherit the job's certificate.
+            document.put("serve", "tls", value=files)
+        document.put("serve", "url", value=f"{'https' if document.has('serve', 'tls') else 'http'}://{serve}")
+    if not document.text_at("links", "alertmanager"):
+        document.put("links", "alertmanager", value=watcher(alertmanager).url)
+    ours = rf"(https?://)\[?{re.escape(hosts[0])}\]?:(\d+){_DASHBOARD}"
+    if link := re.fullmatch(ours, document.text_at("links", "dashboard")):
+        document.put("links", "dashboard", value=link[1] + join_host_port(host, int(link[2])) + _DASHBOARD)
+
+
 def use_items(document: Document) -> None:
     """Replace each file path with the path of its variable item."""
     nodes = document.files(_WITH_FILES)
@@ -123,13 +152,14 @@ def use_items(document: Document) -> None:
 
 def _carried(document: Document, deploy: DeploySettings) -> Carried:
     items = {name: path for path, name in _item_names([node.value for node in document.files(_WITH_FILES)]).items()}
+    items |= {GOSSIP_ITEM: ""} if deploy.has_gossip_tls else {}
     return Carried(document.bare(), items | ({} if deploy.has_identity else {TOKEN_ITEM: ""}))
 
 
 def _item_names(paths: list[str]) -> dict[str, str]:
     """Map each path to an item name: the file name, plus a hash of the path if names collide."""
     short = {path: re.sub(r"[^A-Za-z0-9]", "_", PurePosixPath(path).name) for path in paths}
-    uses = Counter([*short.values(), TOKEN_ITEM, UPDATE_ITEM, ""])
+    uses = Counter([*short.values(), TOKEN_ITEM, GOSSIP_ITEM, UPDATE_ITEM, ""])
     return {
         path: name if uses[name] == 1 else f"{name}_{hashlib.sha256(path.encode()).hexdigest()[:6]}"
         for path, name in short.items()

@@ -14,6 +14,7 @@ Source: Nomad, client/allocrunner/taskrunner and client/widmgr.
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
+from alert_rules.alertmanager.routes import PEER_WAIT_SECONDS
 from compose.install.builder import carried
 from compose.install.builder.carried import SECRETS, TOKEN_ITEM, Carried
 from compose.install.builder.hcl import Block, Code, Lines, interpolated
@@ -24,7 +25,7 @@ from telemetry.apis.job_login import FILE_VARIABLE, USER
 from telemetry.shared.address import join_host_port
 
 JOB, SERVE_JOB = "outrider", "outrider-serve"
-GROUP, PREPARE = "monitoring", "prepare"
+GROUP, PREPARE, FORGET = "monitoring", "prepare", "forget"
 MARK = {"managed_by": "outrider"}
 """Marks our job in its `meta`. `outrider deploy` never changes a job without this mark."""
 CONFIG = "/alloc/config"
@@ -34,13 +35,15 @@ RENDERED = "variables"
 """On Outrider's agent, the variable items are rendered to this file in the first task's `secrets`."""
 WEB_FILE = ".web.yml"
 """A file in the secrets folder that configures login and TLS for Prometheus and Alertmanager."""
+GOSSIP_FILE = ".gossip.yml"
+"""A file in the secrets folder that configures mutual TLS between the Alertmanagers."""
+GOSSIP_TLS_FLAG = f"--cluster.tls-config={SECRETS}/{GOSSIP_FILE}"
 FOLLOW = "OUTRIDER_FOLLOW"
 STAMP = "reload"
 """Prometheus and Alertmanager reload when this generated file changes. `serve` watches its own files."""
 
 _PRIORITY = 80
 """Above the default of 50, so that ordinary jobs cannot preempt it."""
-_HELPER_RESOURCES = {"cpu": 200, "memory": 192}
 _SETTLED = "90s"
 """Time until a new copy can page, given Alertmanager's start delay of 70 s. Only then may the other copy stop."""
 _RELOADING = (
@@ -246,7 +249,7 @@ def _task(
             Block("config", config | ({"args": words} if words else {})),
             *more,
             _if_set("volume_mount", "volume", {"volume": "data", "destination": "/data"}),
-            Block("resources", resources if name == program.name else _HELPER_RESOURCES),
+            Block("resources", resources if name == program.name else {"cpu": 200, "memory": deploy.helper_mb}),
             Block("logs", {"max_files": 3}),
         ),
     )
@@ -289,7 +292,7 @@ def _wait(deploy: DeploySettings) -> Block:
 def _forget(deploy: DeploySettings) -> Block:
     folder = interpolated("${local.data}/secrets/${NOMAD_ALLOC_ID}")
     blocks = Block("lifecycle", {"hook": "poststop"}), Block("restart", {"attempts": 0, "mode": "fail"})
-    task = _task("forget", deploy, SERVE, [folder], *blocks, script='rm -rf "$1"')
+    task = _task(FORGET, deploy, SERVE, [folder], *blocks, script='rm -rf "$1"')
     return replace(
         task,
         comment="This task deletes the secrets. Otherwise the secrets would stay on disk after the allocation stops.",
@@ -319,10 +322,14 @@ def _gossip(deploy: DeploySettings) -> Iterator[object]:
         return
     yield from (interpolated(f"--cluster.{use}-address=${{NOMAD_ADDR_gossip}}") for use in ("listen", "advertise"))
     yield from (f"--cluster.peer={join_host_port(each, deploy.gossip_port)}" for each in deploy.addresses)
-    # The second Alertmanager waits this long, then sends the alerts as they were before the wait. If the first has sent
-    # "resolved" in the meantime, the receiver is paged again. With a 5 s timeout, this happened to three of 14 pages on
-    # a busy machine.
-    yield "--cluster.peer-timeout=2s"
+    yield f"--cluster.peer-timeout={PEER_WAIT_SECONDS:g}s"
+    if deploy.has_gossip_tls:
+        yield GOSSIP_TLS_FLAG
+
+
+def _heap_limit(program: Program) -> dict[str, Code]:
+    """Make Go collect garbage at 700 of each 1,024 KiB that the task may use. Prometheus sets its own limit."""
+    return {"GOMEMLIMIT": interpolated(f"${{var.{program.name}_memory * 700}}KiB")}
 
 
 def _prometheus(deploy: DeploySettings) -> Block:
@@ -345,7 +352,7 @@ def _alertmanager(deploy: DeploySettings) -> Block:
         *_gossip(deploy),
         *_web(ALERTMANAGER, deploy),
     ]
-    env = Block("env", {"NFLOG": interpolated("${local.data}/alertmanager/nflog")})
+    env = Block("env", {"NFLOG": interpolated("${local.data}/alertmanager/nflog")} | _heap_limit(ALERTMANAGER))
     task = _task(ALERTMANAGER.name, deploy, ALERTMANAGER, words, env, script=_ALERTMANAGER_SCRIPT)
     why = (
         "After a restart, Alertmanager waits until Prometheus has sent every alert again. Otherwise, Alertmanager "
@@ -384,7 +391,7 @@ def _grafana(deploy: DeploySettings, inside: Carried, password: str) -> Block:
     if script:
         # Only the exec driver needs these paths. The Docker image has folders that every user may write.
         env |= {"GF_PATHS_DATA": "/alloc/tmp", "GF_PATHS_PLUGINS": "/alloc/tmp/plugins", "GF_LOG_MODE": "console"}
-    task = _task(GRAFANA.name, deploy, GRAFANA, [], Block("env", env), script=script)
+    task = _task(GRAFANA.name, deploy, GRAFANA, [], Block("env", env | _heap_limit(GRAFANA)), script=script)
     return replace(
         task,
         comment="Grafana keeps no data: its dashboards are provisioned, and only a new database takes a new password.",

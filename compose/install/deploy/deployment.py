@@ -13,14 +13,15 @@ from secrets import token_urlsafe
 from compose.install.builder import carried
 from compose.install.builder.document import Document
 from compose.install.builder.generate import artefacts
+from compose.install.builder.job import PREPARE
 from compose.install.deploy import choices, rollout
 from compose.install.deploy.cluster import Body, Cluster, Deployed
 from compose.install.deploy.errors import DeployError
 from compose.install.deploy.guard import PASSWORD_BYTES_MAX, try_certificate
 from compose.install.deploy.risks import losses, risks
-from compose.install.deploy.steps import Planner, Step, Wish, misfit, task_of, uploads
+from compose.install.deploy.steps import Planner, Step, Wish, gossips_in_clear, misfit, task_of, uploads
 from compose.serve.files import policy_text
-from compose.settings.deploy import SERIES_PER_SIZE, SERVE, Driver
+from compose.settings.deploy import SERIES_PER_SIZE, SERVE, SMALL, SMALL_SERIES, Driver
 from compose.settings.file import Settings, parse_settings
 from telemetry.nomad.bodies import Node
 from telemetry.scrape.description import Discovery
@@ -140,10 +141,16 @@ def _places(
 def _completed(settings: Settings, file: str, cluster: Cluster, deployed: Deployed, running: str) -> str:
     """Fill in the client-independent settings: size, image and login. *running* is the deployed job's settings."""
     document, deploy = Document(settings.source), settings.deploy
-    # Use powers of two, because a new size restarts the job. Assume that other regions are as large as this one.
-    size = 1 << (cluster.series() * len(settings.description.regions) // SERIES_PER_SIZE).bit_length()
-    if size > deploy.size:
-        document.put("deploy", "size", value=size)
+    # Assume that other regions are as large as this one.
+    series = cluster.series() * len(settings.description.regions)
+    # A small job has room for twice its series. Then use powers of two, because a new size restarts the job.
+    size = 0 if 2 * series <= SMALL_SERIES else 1 << (series // SERIES_PER_SIZE).bit_length()
+    # Never shrink a running job, or one that returns to its data.
+    memory = task_of(deployed.job, PREPARE).get("Resources", {}).get("MemoryMB")
+    has_data = any(each["Name"] == (deploy.volume or choices.VOLUME) for each in deployed.volumes)
+    may_be_small = memory < deploy.helper_mb if memory else not has_data
+    if size > deploy.size or (not size and may_be_small and not document.has("deploy", "size")):
+        document.put("deploy", "size", value=size or SMALL)
     image = task_of(deployed.job, SERVE.name).get("Config", {}).get("image")
     if image == _FORMER_IMAGE and not document.has("deploy", "serve", "image"):
         document.put("deploy", "serve", "image", value=image)
@@ -162,6 +169,8 @@ def _settled(
     for node in reversed(nodes):
         choices.settle(document, node, driver, has_acl=deployed.has_acl, regions=len(settings.description.regions))
     choices.settle_copies(document, nodes, settings.deploy.host_network)
+    if nodes[1:] and settings.deploy.wants_gossip_tls is None and not gossips_in_clear(deployed.job):
+        document.put("deploy", "gossip_tls", value=True)
     choices.add_receivers(document, secrets, [each.name for each in settings.rules.receivers])
     return document.edited()
 

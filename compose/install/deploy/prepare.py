@@ -16,12 +16,12 @@ from http import HTTPStatus
 from pathlib import Path
 from urllib.parse import urlencode
 
-from compose.install.builder.carried import place, update_in, use_items
+from compose.install.builder.carried import GOSSIP_ITEM, SECRETS, link_to, place, update_in, use_items
 from compose.install.builder.document import Document
 from compose.install.builder.generate import alertmanager_fragment, artefacts, mark_in
-from compose.install.builder.job import CONFIG, GRAFANA_PASSWORD, RENDERED, STAMP, WEB_FILE, variable_paths
+from compose.install.builder.job import CONFIG, GOSSIP_FILE, GRAFANA_PASSWORD, RENDERED, STAMP, WEB_FILE, variable_paths
 from compose.install.builder.provisioning import DASHBOARDS_PATH
-from compose.install.deploy import catching_up, guard
+from compose.install.deploy import catching_up, gossip, guard, pair
 from compose.install.deploy.errors import DeployError
 from compose.settings.deploy import PROGRAMS, PROMETHEUS
 from compose.settings.file import parse_settings
@@ -105,14 +105,12 @@ def files_of(task: Task, found: Wanted, folder: Path, *, is_back: bool = False) 
     web = guard.web_file(deploy, found.values[Path(deploy.password_file).name] if deploy.password_file else "")
     if is_back and catching_up.other_runs(deploy, task.addresses):
         files["prometheus.yml"] = catching_up.holding(files["prometheus.yml"])
+    guards = {WEB_FILE: web, GOSSIP_FILE: gossip.tls_file(f"{SECRETS}/{GOSSIP_ITEM}")}
     copies: dict[str, str] = {}
     if "prometheus.yml" in files:
         files["prometheus.yml"], copies = guard.versioned(files["prometheus.yml"], found.values, task["NOMAD_ALLOC_ID"])
     return [
-        *(
-            File(folder / name, text, Way.REPLACE, 0o600)
-            for name, text in {**found.values, **copies, WEB_FILE: web}.items()
-        ),
+        *(File(folder / name, text, Way.REPLACE, 0o600) for name, text in {**found.values, **copies, **guards}.items()),
         *(File(task.config / name, text, Way.REPLACE) for name, text in files.items()),
     ]
 
@@ -129,18 +127,23 @@ def configuration(text: str, addresses: Mapping[str, str]) -> dict[str, str]:
     if PROMETHEUS.name not in addresses:
         use_items(document)
         return {"outrider.yaml": document.bare()}
-    if split_address(addresses[PROMETHEUS.name])[0] not in document.texts_at("deploy", "addresses"):
+    host = split_address(addresses[PROMETHEUS.name])[0]
+    if host not in document.texts_at("deploy", "addresses"):
         # The client's address has changed, so run this copy without its peer. It still pages, and the other copy
         # reports it as lost.
         document.drop("deploy", "addresses")
     place(document, addresses)
     outside = parse_settings(document.bare())
+    link_to(document, host)
     use_items(document)
     inside = parse_settings(document.bare())
     files = artefacts(inside)
     # `outrider check` expects the fingerprint of outrider.yaml, which has the operator's paths.
     built, expected = (mark_in(alertmanager_fragment(each)) for each in (inside, outside))
     files["alertmanager.yml"] = files["alertmanager.yml"].replace(built, expected)
+    if inside.deploy.addresses:
+        files["prometheus.yml"] = pair.with_copy_labels(files["prometheus.yml"], inside)
+        files["alertmanager.yml"] = pair.with_inhibitions(files["alertmanager.yml"], inside)
     return {name: content for name, content in files.items() if name.startswith(_LOADED)} | {
         "outrider.yaml": document.bare(),
         "provisioning/datasources/outrider.yml": guard.data_source(

@@ -4,6 +4,7 @@ No failure here stops a program, so the job keeps paging without a server.
 """
 
 import logging
+import math
 import re
 from collections.abc import Sequence
 from dataclasses import replace
@@ -11,16 +12,19 @@ from pathlib import Path
 
 import requests
 
-from compose.install.deploy import catching_up
+from compose.alertmanager.api import AlertmanagerError
+from compose.install.deploy import catching_up, pair
 from compose.install.deploy.errors import DeployError
 from compose.install.deploy.prepare import Task, Wanted, files_of, new_stamp, prepare, wanted
 from compose.install.deploy.rollout import LOADED, NOT_LOADED, RELOAD_SECONDS, Waiting
 from compose.settings.deploy import ALERTMANAGER, PROMETHEUS, DeploySettings
 from compose.settings.file import load_settings
 from compose.settings.yaml_reader import SettingsError
+from telemetry.apis.prometheus_api import PrometheusFailure
 from telemetry.shared.whole_files import File, Way, write_files
 
 POLL_SECONDS = 3.0
+_RESOLVE_SECONDS = 15.0
 _RELOADED = re.compile(r"^\w+_config_last_reload_(successful|success_timestamp_seconds) (\S+)", re.MULTILINE)
 
 log = logging.getLogger("outrider.deploy")
@@ -37,12 +41,15 @@ class Follower:
         self._task, self._items, self._waiting = task, items, waiting
         self._tried = prepare(task, data, items)
         self._problem = ""
+        self._began = waiting.clock.wall()
+        self._resolves_at = self._began + _RESOLVE_SECONDS if PROMETHEUS.name in task.addresses else math.inf
         if self._tried:
             log.info("%s %s", LOADED, self._tried.name)
 
     def look(self) -> None:
         """Load what has changed in the variables, and log the outcome."""
         self._catch_up()
+        self._resolve_forgotten()
         try:
             found = wanted(self._task, self._items)
         except DeployError as error:
@@ -68,6 +75,18 @@ class Follower:
             if not catching_up.is_behind(deploy, self._task.addresses, began, self._waiting.clock.wall()):
                 write_files([File(file, catching_up.sending(text), Way.REPLACE), new_stamp(self._task)])
                 log.info("this copy sends alerts again")
+
+    def _resolve_forgotten(self) -> None:
+        """Resolve the warnings from before this start. Try again until that is done."""
+        now = self._waiting.clock.wall()
+        if now < self._resolves_at:
+            return
+        self._resolves_at, settings = now + _RESOLVE_SECONDS, load_settings(self._task.config / "outrider.yaml")
+        try:
+            if pair.resolve_forgotten(settings, self._task.addresses[PROMETHEUS.name], self._began, now):
+                self._resolves_at = math.inf
+        except (PrometheusFailure, AlertmanagerError) as error:
+            log.warning("cannot resolve the warnings from before this start: %s", error)
 
     def _load(self, found: Wanted) -> None:
         files = files_of(self._task, found, self._task.config.with_name("secrets"))

@@ -6,7 +6,7 @@ from alert_rules.choices.settings import Severity
 from compose.install.builder.fitness import discovery_warnings, form_warnings
 from compose.install.builder.generate import unrouted_severities
 from compose.install.deploy.cluster import Deployed
-from compose.install.deploy.steps import task_of, volume_of
+from compose.install.deploy.steps import gossips_in_clear, task_of, volume_of
 from compose.settings.deploy import PROMETHEUS, DeploySettings, Driver
 from compose.settings.file import Settings
 from telemetry.scrape.duration import parse_duration
@@ -34,8 +34,11 @@ def risks(settings: Settings, servers: Collection[str]) -> Iterator[str]:
             "The job's ports require no login. Anyone who can reach the ports can read all metrics and silence alerts."
             " To require a login, run `outrider deploy --login`."
         )
-    elif deploy.second_client:
-        yield f"The Alertmanagers share silences on port {deploy.gossip_port}, which has no login. Open it only to the two clients."
+    if deploy.second_client and not deploy.has_gossip_tls:
+        yield (
+            f"Anyone who can reach port {deploy.gossip_port} of the Alertmanagers can silence all alerts. To require"
+            " mutual TLS, run `outrider deploy --gossip-tls`."
+        )
     if deploy.driver is not Driver.DOCKER:
         yield f"The job's programs must be installed on {' and '.join(deploy.clients)}; see docs/start/deploy.md."
     if deploy.driver is Driver.DOCKER and "/" not in image:
@@ -54,6 +57,8 @@ def losses(deploy: DeploySettings, deployed: Deployed) -> Iterator[str]:
         yield "The only copy restarts. Nobody is paged for about 100 s, and a page that ends meanwhile is not resolved."
     elif len(deployed.clients) < len(deploy.clients):
         yield "Until both copies run, a page can arrive twice, and the new copy warns that the other one is down."
+    elif deploy.has_gossip_tls == gossips_in_clear(deployed.job):
+        yield "Until both copies have restarted, their Alertmanagers cannot connect, and a page can arrive twice."
     volume = volume_of(deployed.job)
     fate = f"They stay on its host volume {volume}." if volume else "Nomad deletes them."
     for client in deployed.clients:

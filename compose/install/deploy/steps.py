@@ -8,14 +8,16 @@ from functools import partial
 from pathlib import Path
 from secrets import token_hex
 
-from compose.install.builder.carried import TOKEN_ITEM, UPDATE_ITEM, Carried, Update, update_in
-from compose.install.builder.job import GROUP, JOB, PREPARE, monitoring_job, variable_paths
+from compose.install.builder.carried import GOSSIP_ITEM, TOKEN_ITEM, UPDATE_ITEM, Carried, Update, update_in
+from compose.install.builder.job import GOSSIP_TLS_FLAG, GROUP, JOB, PREPARE, monitoring_job, variable_paths
 from compose.install.builder.nomad_templates import literal
 from compose.install.deploy.cluster import Body, Cluster, Deployed
 from compose.install.deploy.errors import DeployError
+from compose.install.deploy.gossip import new_certificate
+from compose.install.deploy.remains import clients_with_secrets
 from compose.install.deploy.rollout import Waiting, reloaded
 from compose.serve.files import policy_text
-from compose.settings.deploy import GRAFANA, SERVE, DeploySettings, Driver
+from compose.settings.deploy import ALERTMANAGER, GRAFANA, SERVE, DeploySettings, Driver
 from telemetry.shared.saved_text import NoText, read_saved
 
 OWN_VARIABLE, OPERATORS_VARIABLE = variable_paths(JOB)
@@ -79,6 +81,8 @@ def uploads(inside: Carried, given: Mapping[str, str], deployed: Deployed) -> di
             continue
         if name in given:
             found[name] = (given[name], f"--{name.replace('_', '-')}")
+        elif name == GOSSIP_ITEM:
+            found[name] = (deployed.own.items.get(name) or new_certificate(), "a new certificate for the Alertmanagers")
         elif (text := _saved(path)) is not None:
             found[name] = (text, path)
         elif not deployed.own.items.get(name):
@@ -117,6 +121,7 @@ class Planner:
         self._cluster = cluster
         self._deployed = deployed
         self._waiting = waiting
+        self._stopped: list[Body] = []
 
     def trial(self, wish: Wish) -> Body:
         """Return the scheduler's plan. A volume that is still to be created is left out, or no client would fit."""
@@ -142,6 +147,7 @@ class Planner:
         return bool(
             wish.without_volume
             or trial["Diff"]["Type"] != "None"
+            or GOSSIP_ITEM in items
             or any(wish.inside.items[name] in read_once for name in items)
             or (size > _VARIABLE_BYTES_MAX and (items or self._changes(wish)))
         )
@@ -220,6 +226,18 @@ class Planner:
             for each in deployed.volumes
             if deletes_data and each["Name"] == volume
         ]
+
+    def secrets_left(self, volume: str, *, deletes_data: bool) -> Iterator[str]:
+        """Yield where secrets may remain after the steps of `destroying` have removed a job."""
+        with_volume = {each["NodeID"] for each in self._deployed.volumes if each["Name"] == volume}
+        names = {each.ID: each.Name for each in self._cluster.clients()}
+        folder = f"secrets/ of the host volume {volume}" if volume else "alloc/data/secrets/ of the job's allocation"
+        for node in sorted(clients_with_secrets(self._stopped, with_volume) - (with_volume if deletes_data else set())):
+            option = ", run `outrider deploy --destroy --delete-data`" * (node in with_volume)
+            yield (
+                f"Client {names.get(node, node)} may still have the job's secrets in plain text, in {folder}. Delete"
+                f" that folder{option}, or replace the password, keys and receiver URLs."
+            )
 
     def _policy(self, wish: Wish) -> Iterator[Step]:
         name, old = self._cluster.policy_name, self._deployed.policy
@@ -305,6 +323,7 @@ class Planner:
             )
 
         self._waiting.until(running, _STOP_SECONDS)
+        self._stopped = self._cluster.allocations()
         self._cluster.delete(f"/v1/job/{JOB}", {"purge": "true"})
 
     def _details(self, wish: Wish) -> Iterator[str]:
@@ -333,6 +352,12 @@ def task_of(job: Body | None, name: str) -> Body:
     """Return the task *name* of a deployed *job*; empty if there is none."""
     tasks = (task for group in (job or {}).get("TaskGroups", ()) for task in group["Tasks"])
     return next((task for task in tasks if task["Name"] == name), {})
+
+
+def gossips_in_clear(job: Body | None) -> bool:
+    """Return whether a deployed *job* has two Alertmanagers without mutual TLS."""
+    flags = task_of(job, ALERTMANAGER.name).get("Config", {}).get("args", ())
+    return GOSSIP_TLS_FLAG not in flags and any(each.startswith("--cluster.peer=") for each in flags)
 
 
 def _first_task(job: Body | None) -> Body:

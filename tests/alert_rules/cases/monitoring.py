@@ -35,7 +35,37 @@ def _drops(*counts: str) -> dict[str, str]:
     return series | {_STARTED: flat(1_000, 900)}
 
 
+def _copy(prometheus: str, alertmanager: str, label: str = ',monitoring_copy="c1"') -> dict[str, str]:
+    return {f"up{{{_PROMETHEUS}{label}}}": prometheus, f"up{{{_ALERTMANAGER}{label}}}": alertmanager}
+
+
 CASES = (
+    Case(
+        alert="OutriderCopyDown",
+        name="a copy stops and returns",
+        series=_copy("1x11 0x23 1x30", "1x11 0x23 1x30"),
+        fires=(fires(105.0, monitoring_copy="c1", value=0), fires(200.0)),
+        silent=(100.0, 220.0),
+    ),
+    *(
+        Case(alert="OutriderCopyDown", name=name, series=series, silent=(70.0, 130.0), alone=True)
+        for name, series in {
+            "only its Prometheus is down": _copy("0x40", "1x40")
+            | {'up{job="alertmanager",instance="a2",monitoring_copy="c2"}': "0x40"},
+            "only its Alertmanager is down": _copy("1x40", "0x40"),
+            "the programs are not deployed": _copy("0x40", "0x40", ""),
+        }.items()
+    ),
+    *(
+        Case(
+            alert=alert,
+            name="the old address of a moved copy",
+            series=_copy("0x2", "0x2"),
+            silent=(70.0, 130.0),
+            alone=True,
+        )
+        for alert in ("OutriderCopyDown", "OutriderPrometheusDown", "OutriderAlertmanagerDown")
+    ),
     *(
         Case(
             alert="OutriderNotificationsFailing", name=name, series=_drops("0x79 6x100", other), alone=True, **expected
