@@ -105,7 +105,7 @@ install-deploy: $(TESTS) tools $(if $(filter docker,$(DRIVERS)),needs-docker) ne
 	@program=$$(compose/fetch-nomad $(VERSION)) && for driver in $(DRIVERS); do for agent in $(AGENTS); do \
 		$(BIN)/python -m tests.install.deployed --driver $$driver $$([ $$agent = outrider ] || echo --nomad "$$program") $(ARGS) || exit 1; done; done
 
-year: $(TESTS) tools needs-root ## Changes, rotations, drains and an upgrade, while jobs break and must page. ONLY=deploy SEED=7
+year: $(TESTS) tools needs-root ## Changes, rotations, drains and an upgrade, while jobs break and must page. ONLY=deploy SEED=7 ARGS="--driver exec"
 	@program=$$(compose/fetch-nomad $(VERSION)) && for kind in $(or $(ONLY),deploy existing); do \
 		unshare --net --pid --mount-proc --kill-child bash -c '"$$@"; exit' year \
 		$(BIN)/python -m tests.install.year "$$program" $$kind --seed $(SEED) $(ARGS) || exit 1; done

@@ -13,7 +13,7 @@ import sys
 import sysconfig
 import time
 import uuid
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from importlib.metadata import distribution
 from pathlib import Path
 
@@ -25,13 +25,19 @@ from telemetry.apis.nomad_api import ApiFailure, ApiSettings
 from telemetry.shared.clock import SystemClock
 from tests import tools
 from tests.certificates import Authority
+from tests.harness.slow_receiver import slow_receiver
 from tests.harness.waiting import wait_until
+from tests.install.engine import start_engine
 
 RELEASE = "df76fb2c"
 PACKAGES = ("agent", "alert_rules", "compose", "dashboards", "telemetry")
-HOSTS = {name: f"127.0.0.{number}" for number, name in enumerate(("s1", "s2", "s3", "s4", "c1", "c2", "w1", "w2"), 11)}
+HOSTS = {
+    name: f"127.0.0.{number}" for number, name in enumerate(("s1", "s2", "s3", "s4", "c1", "c2", "w1", "w2", "c3"), 11)
+}
 """Servers, the clients of the monitoring, and those of the other jobs."""
 HOOK = "http://127.0.0.1:9095/"
+HOOK_SECONDS = 3
+"""How long the receiver takes to answer."""
 AGENT = """\
 name = "{name}"
 data_dir = "{folder}/{name}"
@@ -47,6 +53,7 @@ server {{ enabled = true bootstrap_expect = 3 raft_multiplier = 3 server_join {{
 """
 CLIENT = """\
 plugin "raw_exec" {{ config {{ enabled = true }} }}
+plugin "docker" {{ config {{ gc {{ image = false dangling_containers {{ enabled = false }} }} }} }}
 client {{
   enabled = true
   servers = {servers}
@@ -61,7 +68,8 @@ client {{
 class Premises:
     """The processes in *folder*. *operator* has the NOMAD_* variables."""
 
-    def __init__(self, folder, nomad):
+    def __init__(self, folder, nomad, driver="exec"):
+        self.driver = driver
         self.folder, self.table = folder, ProcessTable(folder, SystemClock(), time.sleep)
         self.authority, self.release, self._nomad = Authority(folder / "tls"), "old", nomad
         self.record, self.file = folder / "record", folder / "outrider.yaml"
@@ -76,14 +84,17 @@ class Premises:
 
     def open(self, *clients):
         subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
-        self.table.start("receiver", [self.program, "receiver", "--listen=127.0.0.1:9095", f"--record={self.record}"])
+        if self.driver == "docker":
+            start_engine(self.table, self.folder, RELEASE)
+        self._receiver = ExitStack()
+        self._receiver.enter_context(slow_receiver(self.record, HOOK_SECONDS, 9095))
         for name in ("s1", "s2", "s3", *clients):
             self.start(name)
         self.until(lambda: self.put("/v1/acl/bootstrap", {"BootstrapSecret": self.operator["NOMAD_TOKEN"]}), "ACLs")
         self.until(lambda: all(self.node(name).get("Status") == "ready" for name in clients), "the clients are ready")
 
     def renew(self, name, role):
-        addresses = (HOSTS["c1"], HOSTS["c2"]) if name == "ports" else (HOSTS.get(name, "127.0.0.1"),)
+        addresses = (HOSTS["c1"], HOSTS["c2"], HOSTS["c3"]) if name == "ports" else (HOSTS.get(name, "127.0.0.1"),)
         return self.authority.certificate(role, as_name=name, days=365, addresses=addresses)
 
     def start(self, name):
@@ -95,7 +106,7 @@ class Premises:
             folder=self.folder,
             host=HOSTS[name],
             servers=json.dumps([HOSTS["s2"], HOSTS["s3"]]),
-            driver="exec" if name[0] == "c" else "raw_exec",
+            driver=self.driver if name[0] == "c" else "raw_exec",
             chroot=" ".join(f'"{here}" = "{there}"' for here, there in self._chroot.items()),
         )
         file.write_text(text + self.renew(name, role).stanza(verify_https_client=True))
@@ -104,6 +115,11 @@ class Premises:
     @property
     def program(self):
         return str(self.folder / f"opt/outrider-{self.release}")
+
+    @property
+    def release_option(self):
+        """The option of `deploy` that names the current release."""
+        return f"--image outrider-year:{self.release}" if self.driver == "docker" else f"--program {self.program}"
 
     def run(self, command, *, must_succeed=True):
         """Type `outrider COMMAND`."""
@@ -184,6 +200,9 @@ def copy_distribution(name, into):
     for top in {file.parts[0] for file in found.files} - {"..", "__pycache__"}:
         if (source := Path(found.locate_file(top))).is_dir():
             shutil.copytree(source, into / top, dirs_exist_ok=True)
+        elif source.suffix in {".py", ".so"}:
+            into.mkdir(exist_ok=True)
+            shutil.copy(source, into)
     for needed in map(Requirement, found.requires or ()):
         if not needed.marker or needed.marker.evaluate({"extra": ""}):
             copy_distribution(needed.name, into)

@@ -23,18 +23,22 @@ from compose.lab.local.receiver import read_records
 from telemetry.shared.nomad_version import is_older
 from tests import tools
 from tests.harness.monitoring import run_alertmanager, run_prometheus
+from tests.install.deployed import processes
+from tests.install.engine import IMAGES
 from tests.install.existing import ALERTMANAGER, PROMETHEUS
 from tests.install.premises import HOOK, HOSTS, Premises
 from tests.integration.test_check import OF_THE_MACHINE
 
-STEPS = ("threshold", "rotate", "add_client", "replace_server", "drain", "kill", "quorum")
+STEPS = ("threshold", "rotate", "add_client", "replace_server", "drain", "kill", "quorum", "move")
 PROMISES = {"NomadJobDown": 60, "NomadQuorumLost": 27}
-COPY_DOWN = {"OutriderPrometheusDown", "OutriderAlertmanagerDown", "OutriderExporterDown"}
+COPY_DOWN = "OutriderCopyDown"
+PROGRAM_DOWN = {"OutriderPrometheusDown", "OutriderAlertmanagerDown", "OutriderExporterDown"}
 TRUE_WARNINGS = {
-    "upgrade": {*COPY_DOWN, "OutriderJobsUnwatched"},  # The new rules see the old `serve`.
+    "upgrade": {COPY_DOWN, *PROGRAM_DOWN, "OutriderJobsUnwatched"},  # The new rules see the old `serve`.
     "replace_server": {"NomadQuorumAtRisk"},
-    "drain": COPY_DOWN,
-    "kill": {*COPY_DOWN, "NomadClientDown"},
+    "drain": {COPY_DOWN},
+    "move": {COPY_DOWN},
+    "kill": {COPY_DOWN, "NomadClientDown"},
 }
 """The warnings that may fire in each step."""
 
@@ -48,7 +52,7 @@ class Year:
 
     def live(self, steps):
         names = [f"{when}-{step}" for step in steps for when in ("during", "after")]
-        for name in names:
+        for name in (*names, "alone"):
             script = f"while [ ! -e {self.site.folder}/{name} ]; do sleep 1; done; exit 1"
             body = jobs.with_job(jobs.job(name, command=("/bin/sh", "-c", script)), Datacenters=["*"])
             self.site.put("/v1/jobs", jobs.with_task(body, LogConfig={"Disabled": True}))
@@ -90,17 +94,18 @@ class Year:
         return [at for at, its, alert in self.notified() if (its, alert.status) == (key, status)]
 
     def expect_findings(self, wanted):
-        """`check` must put one of *wanted* first, or find nothing. A change gets a few scrapes to show."""
+        """`check` must find *wanted*, or nothing if that is empty. A change gets a few scrapes to show."""
         for _ in range(3):
             said = json.loads(self.site.run("check --json", must_succeed=False).stdout)["findings"]
             found = [each for each in said if each["check"] not in OF_THE_MACHINE]
-            if {each["check"] for each in found[:1]} == wanted:
-                return
+            if wanted <= {each["check"] for each in found} and bool(found) == bool(wanted):
+                return found
             time.sleep(10)
         self.wrong.append(
             f"check: expected {wanted or 'nothing'}, got {[(each['place'], each['seen']) for each in found]}"
         )
         print(self.wrong[-1], flush=True)
+        return found
 
     def judge(self):
         for key, began in self.faults.items():
@@ -109,6 +114,9 @@ class Year:
             print(*key, f"paged after {seconds:.0f} s; {len(fired)} firing, {len(ended)} resolved")
             if not 0 < seconds <= PROMISES[key[0]]:
                 self.wrong.append(f"{key} paged after {seconds:.0f} s")
+            # The copy of the last release has no peer, so it and the first new copy can both page.
+            if len(fired) > 1 and key[1] != "during-upgrade":
+                self.wrong.append(f"{key} paged {len(fired)} times")
             if not ended or min(ended) < max([self.repairs.get(key, float("inf")), *fired]):
                 self.wrong.append(f"{key} was not resolved, or too early")
         for at, key, alert in self.notified():
@@ -181,10 +189,12 @@ class Deployed(Year):
 
     def install(self):
         self.configure()
-        self.edit(
-            "deploy", value={name: {"program": f"/opt/{name}/bin/{name}"} for name in ("prometheus", "alertmanager")}
-        )
-        self.site.run(f"deploy -y --no-grafana --program {self.site.program} --webhook {HOOK}")
+        programs = {
+            name: {"image": image} if self.site.driver == "docker" else {"program": f"/opt/{name}/bin/{name}"}
+            for name, image in IMAGES.items()
+        }
+        self.edit("deploy", value=programs)
+        self.site.run(f"deploy -y --no-grafana {self.site.release_option} --webhook {HOOK}")
 
     def configure(self):
         self.site.run("configure")
@@ -194,7 +204,8 @@ class Deployed(Year):
         site.release = "new"
         for name, path in {"cert_file": files.certificate, "key_file": files.key, "ca_file": files.ca}.items():
             self.edit("deploy", name, value=str(path))
-        site.run(f"deploy -y --copies 2 --login --program {site.program}")
+        self.edit("deploy", "size", value="small")
+        site.run(f"deploy -y --copies 2 --login {site.release_option}")
         for url in ("http://{}:4650/metrics", "https://{}:9090/api/v1/rules", "https://{}:9093/api/v2/silences"):
             assert 401 == requests.get(url.format(HOSTS["c1"]), verify=files.ca, timeout=30).status_code
 
@@ -218,17 +229,40 @@ class Deployed(Year):
         self.apply(f"--webhook {HOOK}?rotated")
 
     def drain(self):
-        path = f"/v1/node/{self.site.node('c1')['ID']}/drain"
-        self.site.put(path, {"DrainSpec": {"Deadline": 60 * 10**9}})
-        began = time.time()
-        self.site.until(lambda: len(self.copies()) == 1, "one copy has stopped")
-        self.expect_findings({"monitoring-job"})
-        self.site.until(
-            lambda: max(self.times(("OutriderPrometheusDown", ""), "firing"), default=0) > began,
-            "the other copy reports it",
-        )
-        self.site.put(path, {"DrainSpec": None, "MarkEligible": True})
+        site, began = self.site, time.time()
+        path = self.stop_copy("c1")
+        self.break_job("alone")
+        self.repair_job("alone")
+        for alert in (each for at, key, each in self.notified() if at > began and key[1] == "alone"):
+            assert HOSTS["c1"] not in alert.annotations["incident_url"]
+            assert requests.get(alert.annotations["runbook_url"], verify=site.operator["NOMAD_CACERT"], timeout=30).ok
+        assert "was not read" not in site.run("why -f outrider.yaml alone", must_succeed=False).stdout
+        site.run("report -f outrider.yaml")
+        site.put(path, {"DrainSpec": None, "MarkEligible": True})
         self.returns()
+        self.warned("resolved", began)
+
+    def move(self):
+        site, began = self.site, time.time()
+        site.start("c3")
+        path = self.stop_copy("c2")
+        site.run("deploy -y --second-client c3")
+        site.put(path, {"DrainSpec": None, "MarkEligible": True})
+        self.warned("resolved", began)
+
+    def stop_copy(self, client):
+        """Drain *client*, wait for the warning, and return the path that ends the drain."""
+        path, began = f"/v1/node/{self.site.node(client)['ID']}/drain", time.time()
+        self.site.put(path, {"DrainSpec": {"Deadline": 60 * 10**9}})
+        self.site.until(lambda: len(self.copies()) == 1, "one copy has stopped")
+        self.warned("firing", began)
+        found = self.expect_findings({"monitoring-job"})
+        if [each["weight"] for each in found] != ["warning"]:
+            self.wrong.append(f"check: expected one warning about {client}, got {found}")
+        return path
+
+    def warned(self, status, since):
+        self.site.until(lambda: max(self.times((COPY_DOWN, ""), status), default=0) > since, f"{COPY_DOWN} is {status}")
 
     def kill(self):
         self.site.table.signal("c1", signal.SIGKILL)
@@ -243,6 +277,11 @@ class Deployed(Year):
         assert "Nothing to change" in self.site.run("deploy").stdout
 
     def remove(self):
+        for allocation, tasks in self.copies().items():
+            used = {task: sum(each.memory_info().rss for each in processes(allocation, task)) >> 20 for task in tasks}
+            print(f"resident MB: {used}; restarts: {tasks}")
+        said = self.site.run("deploy --destroy -y").stdout
+        assert ([], False) == ([*self.site.folder.glob("*/host_volumes/*/secrets/*")], "may still have" in said)
         self.site.run("deploy --destroy --delete-data -y")
         lists = ("/v1/jobs", "/v1/vars", "/v1/acl/policies", "/v1/acl/tokens", "/v1/volumes?type=host")
         self.site.until(lambda: "outrider" not in str([self.site.get(path) for path in lists]), "nothing is left")
@@ -251,7 +290,7 @@ class Deployed(Year):
 class Existing(Year):
     """The operator's Prometheus and Alertmanager run on no client, so the step `kill` hits `serve`."""
 
-    clients, steps = ("w1",), tuple(each for each in STEPS if each != "drain")
+    clients, steps = ("w1",), tuple(each for each in STEPS if each not in {"drain", "move"})
     merges = "--merge-prometheus prometheus.yml --merge-alertmanager alertmanager.yml"
 
     def install(self):
@@ -312,8 +351,10 @@ def main():
     parser.add_argument("kind", choices=["deploy", "existing"])
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--steps", nargs="*", choices=STEPS)
+    parser.add_argument("--driver", choices=["docker", "exec"], default="docker")
     given = parser.parse_args()
-    if is_older(tools.find("alertmanager")[-1].version, "0.30"):
+    driver = given.driver if given.kind == "deploy" else "exec"
+    if driver == "exec" and is_older(tools.find("alertmanager")[-1].version, "0.30"):
         sys.exit(f"cannot run: it needs Alertmanager 0.30 or newer; name its folder in ${tools.FOLDERS_VARIABLE}")
     if os.getppid() != 1:
         sys.exit("run it with `make year`, whose namespaces end every process and mount")
@@ -323,7 +364,7 @@ def main():
     folder = Path(tempfile.mkdtemp(prefix="y", dir="/tmp"))
     folder.chmod(0o755)
     print(f"the logs stay in {folder}; steps: {steps}", flush=True)
-    year = kind(Premises(folder, given.nomad.resolve()))
+    year = kind(Premises(folder, given.nomad.resolve(), driver))
     try:
         year.site.open(*kind.clients)
         year.live(["upgrade", *steps])
