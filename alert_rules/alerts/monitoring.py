@@ -153,7 +153,7 @@ ALERTMANAGER_DOWN = AlertSpec(
     expr=f"""
     {_ALERTMANAGER_UP} == 0
     or
-    prometheus_notifications_alertmanagers_discovered{{role="prometheus"}} < $alertmanagers
+    {current('prometheus_notifications_alertmanagers_discovered{role="prometheus"}')} < $alertmanagers
     """,
     onset=budget.GONE,
     hold_seconds=60.0,

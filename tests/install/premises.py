@@ -69,7 +69,7 @@ class Premises:
     """The processes in *folder*. *operator* has the NOMAD_* variables."""
 
     def __init__(self, folder, nomad, driver="exec"):
-        self.driver = driver
+        self.driver, self.interrupted = driver, []
         self.folder, self.table = folder, ProcessTable(folder, SystemClock(), time.sleep)
         self.authority, self.release, self._nomad = Authority(folder / "tls"), "old", nomad
         self.record, self.file = folder / "record", folder / "outrider.yaml"
@@ -87,7 +87,7 @@ class Premises:
         if self.driver == "docker":
             start_engine(self.table, self.folder, RELEASE)
         self._receiver = ExitStack()
-        self._receiver.enter_context(slow_receiver(self.record, HOOK_SECONDS, 9095))
+        self._receiver.enter_context(slow_receiver(self.record, HOOK_SECONDS, 9095, self.interrupted.append))
         for name in ("s1", "s2", "s3", *clients):
             self.start(name)
         self.until(lambda: self.put("/v1/acl/bootstrap", {"BootstrapSecret": self.operator["NOMAD_TOKEN"]}), "ACLs")

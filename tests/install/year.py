@@ -114,8 +114,10 @@ class Year:
             print(*key, f"paged after {seconds:.0f} s; {len(fired)} firing, {len(ended)} resolved")
             if not 0 < seconds <= PROMISES[key[0]]:
                 self.wrong.append(f"{key} paged after {seconds:.0f} s")
+            # Alertmanager must repeat a request that a stop or a reload has interrupted.
+            answered = [at for at in fired if all(abs(at - each) > 0.5 for each in self.site.interrupted)]
             # The copy of the last release has no peer, so it and the first new copy can both page.
-            if len(fired) > 1 and key[1] != "during-upgrade":
+            if len(answered) > 1 and key[1] != "during-upgrade":
                 self.wrong.append(f"{key} paged {len(fired)} times")
             if not ended or min(ended) < max([self.repairs.get(key, float("inf")), *fired]):
                 self.wrong.append(f"{key} was not resolved, or too early")

@@ -5118,7 +5118,10 @@ groups:
         up{job="alertmanager"}
         and present_over_time(up{job="alertmanager"}[22s])
       ) == 0
-      or prometheus_notifications_alertmanagers_discovered{job="prometheus"} < 1
+      or (
+        prometheus_notifications_alertmanagers_discovered{job="prometheus"}
+        and present_over_time(prometheus_notifications_alertmanagers_discovered{job="prometheus"}[22s])
+      ) < 1
     for: 1m
     labels:
       severity: warning

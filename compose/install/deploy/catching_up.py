@@ -1,6 +1,7 @@
-"""Keeps a restarted copy from sending alerts until it has caught up, as long as the other copy runs.
+"""Keeps a starting copy from sending alerts until it has caught up, as long as the other copy runs.
 
-Its Prometheus still has the alerts that were firing when it stopped, and would page again for resolved ones.
+Its Prometheus still has the alerts that were firing when it stopped, and would page again for resolved ones. A new
+Prometheus would page for the alerts that have just ended, which `serve` still exports.
 """
 
 import socket

@@ -80,7 +80,7 @@ def prepare(task: Task, data: Path, items: Sequence[str]) -> Wanted | None:
         # This is a restart, perhaps without a leader. The link is created last, so all files exist.
         return None
     found = wanted(task, items)
-    files = files_of(task, found, own, is_back=(data / PROMETHEUS.name).exists())
+    files = files_of(task, found, own, is_back=True)
     try:
         # An allocation on a lost client may have left its secrets behind.
         shutil.rmtree(own.parent, ignore_errors=True)
@@ -98,7 +98,7 @@ def prepare(task: Task, data: Path, items: Sequence[str]) -> Wanted | None:
 def files_of(task: Task, found: Wanted, folder: Path, *, is_back: bool = False) -> list[File]:
     """Return the configuration files, and the secret files to write to *folder*. Raises SettingsError.
 
-    *is_back* is true if this copy starts with Prometheus data from an earlier run.
+    *is_back* is true if this copy is starting, and false for a reload.
     """
     files = configuration(found.text, task.addresses)
     deploy = parse_settings(files["outrider.yaml"]).deploy

@@ -60,7 +60,7 @@ CASES = (
         Case(
             alert=alert,
             name="the old address of a moved copy",
-            series=_copy("0x2", "0x2"),
+            series=_copy("0x2", "0x2") | {f"prometheus_notifications_alertmanagers_discovered{{{_PROMETHEUS}}}": "0x2"},
             silent=(70.0, 130.0),
             alone=True,
         )

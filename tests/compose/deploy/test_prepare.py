@@ -181,9 +181,8 @@ def test_a_returned_copy_holds_its_alerts_only_while_it_is_behind_and_the_other_
 
 
 @pytest.mark.slow
-def test_a_returned_copy_sends_alerts_once_the_other_one_stops(folder):
+def test_a_new_copy_sends_alerts_once_the_other_one_stops(folder):
     """Also if its first task has crashed meanwhile. Prometheus must accept the file that holds them back."""
-    (folder / "data/prometheus").mkdir()
     (folder / "local/outrider.yaml").write_text(SETTINGS + "deploy: {addresses: [127.0.0.1, 127.0.0.2]}\n")
     with socket.create_server(("127.0.0.2", 0)) as other:
         place = {"IP": "127.0.0.1", "PORT": str(other.getsockname()[1])}
