@@ -31,7 +31,11 @@ def without_stopped_copy(facts: Facts) -> Facts:
     return replace(
         facts,
         prometheus=tuple(
-            replace(one, targets=tuple(each for each in one.targets if each.address not in stopped))
+            replace(
+                one,
+                targets=tuple(each for each in one.targets if each.address not in stopped),
+                exporter_views=tuple(each for each in one.exporter_views if each.labels.get("peer") not in stopped),
+            )
             for one in facts.prometheus
             if urlsplit(one.url).netloc not in stopped
         ),

@@ -25,7 +25,7 @@ EXPIRY = 240.0
 _DELIVERY = 30.0
 """A page may arrive this long after its cause has ended."""
 _LINGERS = 100.0
-"""Time for a page to resolve: 87 s plus a 13 s `group_interval`, or 40 s plus a 60 s `group_interval`."""
+"""The promised time for a page to resolve, including `group_interval`."""
 _NEW_OUTAGE = 20.0
 """If the cluster recovers for less than this, the previous outage's page may stay open."""
 _PROBE = 1.0
