@@ -3,6 +3,7 @@
 import json
 import threading
 from io import StringIO
+from types import SimpleNamespace
 
 import pytest
 import yaml
@@ -10,7 +11,7 @@ import yaml
 from compose.alertmanager.api import Alertmanagers
 from compose.install.builder import effect
 from compose.install.builder.apply import apply
-from compose.install.builder.handover import Handover
+from compose.install.builder.handover import Handover, _resent
 from compose.install.builder.merged import PROMETHEUS, Merged
 from compose.lab.local.receiver import Receiver, ReceiverServer, read_records
 from compose.settings.file import parse_settings
@@ -105,3 +106,10 @@ def test_old_alerts_end_in_silence_and_their_successors_arrive(tmp_path, hook):
             list(apply(same, [f"http://127.0.0.1:{prometheus.port}"]))
             handover.finish(settings)
             assert [True] == ['"Same"' in line for line in said if 'rack="b"' in line]
+
+
+def test_a_resolved_alert_of_another_incident_is_not_silenced():
+    """Its "resolved" may still be waiting in Alertmanager."""
+    same, other = (SimpleNamespace(rule=SimpleNamespace(name="A"), labels={"about": each}) for each in "ab")
+
+    assert [same.labels] == _resent(SimpleNamespace(query=lambda *_: [same, other]), [same])

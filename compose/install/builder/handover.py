@@ -201,14 +201,15 @@ def _changed(old: Iterable[_Rule], new: set[_Rule]) -> set[str]:
 
 
 def _resent(prometheus: Prometheus, alerts: Sequence[_Alert]) -> list[Labels]:
-    """Return the resolved alerts with the names of *alerts* that Prometheus still resends.
+    """Return the resolved alerts that Prometheus still resends, and that can share a group with one of *alerts*.
 
     Alertmanager reports a group as resolved if its only unsilenced alert is resolved.
     """
     names = one_of("alertname", sorted({each.rule.name for each in alerts}))
+    titles = {each.labels.get(ABOUT) for each in alerts}
     series = f'ALERTS{{alertstate="firing", {names}}}'
     query = f"group without (alertstate) (last_over_time({series}[15m]) unless {series})"
-    return [each.labels for each in prometheus.query(query, SystemClock().wall())]
+    return [each.labels for each in prometheus.query(query, SystemClock().wall()) if each.labels.get(ABOUT) in titles]
 
 
 def _only(old: Labels, rules: Iterable[_Rule], alerts: Iterable[_Alert], external: Labels) -> tuple[Matcher, ...]:
