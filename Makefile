@@ -8,7 +8,7 @@ TESTS := .venv/tests
 VERSION := 1.11.3
 # The modules that write a reference page. They run in one process, because their imports take longer than their work.
 PAGES := telemetry.render agent.config.telemetry_page alert_rules.output.alerts_page alert_rules.output.rules_page \
-	alert_rules.output.receivers_page compose.inspection.check.checks tests.house.commands_page tests.compatibility.pages
+	alert_rules.output.receivers_page compose.inspection.check.checks tests.house.commands_page tests.agent.compatibility.pages
 FAST_WORKERS := -n 3 --dist loadfile --no-loadscope-reorder
 # Three in the foreground and two in the background: see tests/workers.py.
 WORKERS := -n 5 --dist loadfile --no-loadscope-reorder
@@ -134,4 +134,4 @@ runbooks-samples: $(TESTS) tools nomad
 
 # Record how a real Nomad renders the generated templates.
 templates-record: $(TESTS)
-	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/python -m tests.sequences.record "$$program"
+	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/python -m tests.agent.sequences.record "$$program"

@@ -53,7 +53,7 @@ runbooks: $(TESTS) tools nomad ## The commands of every runbook during its fault
 	@RUNBOOKS=all $(BIN)/pytest -rs tests/integration/test_runbooks.py $(ARGS)
 
 why-proof: $(TESTS) tools needs-root ## The causes that `outrider why` names for random failures. SEED="7 8"
-	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/python -m tests.why.proof $(or $(SEED),1) --nomad "$$program"
+	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/python -m tests.compose.why.proof $(or $(SEED),1) --nomad "$$program"
 
 quorum-proof: $(TESTS) tools needs-firewall ## `ok-to-stop` in 100 broken states, rolling restarts, and recovery plans. AGENTS=nomad SEED=7
 	@program=$$(compose/fetch-nomad $(VERSION)) && for agent in $(AGENTS); do \
@@ -145,13 +145,13 @@ upgrade: $(TESTS) ## A running cluster of each release is upgraded one agent at 
 	@for release in $(or $(FROM),$(RELEASES)); do $(BIN)/python -m tests.integration.upgrade --from $$release || exit 1; done
 
 sequences: $(TESTS) needs-root ## 500 generated sequences of jobs and commands, on our agent and on a real Nomad. ARGS="--only 7"
-	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/python -m tests.sequences.compare "$$program" --seed $(SEED) $(ARGS)
+	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/python -m tests.agent.sequences.compare "$$program" --seed $(SEED) $(ARGS)
 
 acl-matrix: $(TESTS) ## Every request with every token, on our agent and on a real Nomad.
-	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/python -m tests.acl.matrix "$$program"
+	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/python -m tests.agent.acl.matrix "$$program"
 
 vault: $(TESTS) needs-vault ## Logins, renewals, templates and an outage on a real Vault. VAULT=/path/to/vault
-	@VAULT_PROGRAM=$(or $(VAULT),vault) $(BIN)/pytest tests/vault
+	@VAULT_PROGRAM=$(or $(VAULT),vault) $(BIN)/pytest tests/agent/vault
 
 hostile: $(TESTS) ## Hostile input for every port of real agents, and hostile files for the commands.
 	@$(BIN)/python -m tests.hostile.run $(ARGS)

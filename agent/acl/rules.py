@@ -1,6 +1,6 @@
 """Who may call each remote procedure, and what of its answer they see. A server does not start if one has no rule.
 
-Source: the answers of Nomad 1.11.3 to `tests/acl/matrix.py`. Management tokens pass every rule but those for agents.
+Source: the answers of Nomad 1.11.3 to `tests/agent/acl/matrix.py`. Management tokens pass every rule but those for agents.
 """
 
 from collections.abc import Callable

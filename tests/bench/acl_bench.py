@@ -9,7 +9,7 @@ import json
 import tempfile
 from pathlib import Path
 
-from tests.acl.matrix import POLICIES, token, written
+from tests.agent.acl.matrix import POLICIES, token, written
 from tests.bench.figures import figure, progress, sized
 from tests.bench.servers import cpu_seconds
 from tests.harness.agents import ACL, batch_job, server_agents

@@ -27,7 +27,7 @@ from telemetry.history.store import Store
 from telemetry.judging.records import Record
 from telemetry.shared.clock import ManualClock, SystemClock
 from tests.bench.figures import figure, progress, sized
-from tests.why.test_history import Serving
+from tests.compose.why.test_history import Serving
 
 JOBS, OUTAGES, DAY = sized(20_000, 20), sized(60_000, 60), 86_400.0
 NOW = time.time()

@@ -26,8 +26,8 @@ from telemetry.shared.clock import SystemClock
 from tests.bench.figures import figure, progress, sized
 from tests.bench.servers import real_nomad
 from tests.bench.workload_bench import scrape
+from tests.compose.why.proof import OneServer
 from tests.harness.ports import free_ports
-from tests.why.proof import OneServer
 
 JOBS, RUNS, AIM_SECONDS = sized(5_000, 4), sized(9, 1), 2.0
 PORTS = free_ports(BLOCK)[0]

@@ -14,7 +14,7 @@ from compose.serve.snapshots import EACH_JOB_MAX, Snapshot, kept, snapshot_of
 from compose.serve.witness import DUE_SECONDS, EACH_INCIDENT_MAX, RETRY_SECONDS, Turns
 from telemetry.explaining.evidence import Evidence
 from telemetry.judging.records import Record, Shared
-from tests.why.bodies import allocation
+from tests.compose.why.bodies import allocation
 
 RELEASED = Path(__file__).parents[1] / "releases/d34599e1/serve/incidents@production@global.json"
 

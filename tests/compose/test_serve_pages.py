@@ -26,9 +26,9 @@ from telemetry.jobs.workload import Workload
 from telemetry.judging.records import Record, Shared
 from telemetry.scrape.endpoint import query_of
 from telemetry.shared.clock import SystemClock
+from tests.compose.why.bodies import recorded, show
 from tests.harness.waiting import wait_until
 from tests.telemetry.exporting.fake_nomad import FakeNomad
-from tests.why.bodies import recorded, show
 
 NOW, DAY = float(int(time.time())), 86_400.0
 ODD = "a\"b'/<script>{{7*7}}&c"

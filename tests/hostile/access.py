@@ -24,11 +24,11 @@ from agent.rpc.caller import node_token
 from agent.rpc.client import RpcClient
 from agent.rpc.records import VARIABLE_READ
 from telemetry.metrics.recorder import NullRecorder
-from tests.acl.matrix import POLICIES, output, run, written
-from tests.acl.provider import Provider
+from tests.agent.acl.matrix import POLICIES, output, run, written
+from tests.agent.acl.provider import Provider
+from tests.agent.jobs.stage import stage
 from tests.harness.agents import ROOT, batch_job
 from tests.hostile.run import GROWTH_BYTES_MAX
-from tests.jobs.stage import stage
 
 _TEXTS = (
     "",

@@ -22,7 +22,7 @@ import pytest
 import requests
 
 from agent.consul.api import CONNECTIONS_MAX
-from tests.consul.consul import Consul
+from tests.agent.consul.consul import Consul
 from tests.harness.agents import ADVERTISE, Agent, Ports, server_agents
 from tests.harness.cluster import running
 from tests.harness.waiting import wait_until

@@ -18,8 +18,8 @@ RECIPES = {
 }
 NOT_PROOFS = {
     "tests.agent.client.agent_process", "tests.agent.rpc.server_process", "tests.hostile.trapped",
-    "tests.jobs.test_bridge", "tests.releases.stored_jobs",
-    "tests.compatibility.record", "tests.detection.recordings", "tests.jobs.runs",
+    "tests.agent.jobs.test_bridge", "tests.releases.stored_jobs",
+    "tests.agent.compatibility.record", "tests.alert_rules.detection.recordings", "tests.agent.jobs.runs",
     "tests.telemetry.exporting.cron_questions", "tests.alert_rules.nomad_commands",
 }  # fmt: skip
 """Programs that a test starts, and programs that record test data."""

@@ -2,7 +2,7 @@
 
 Each is one way in which consensus was got wrong somewhere. `plant` patches the code for as long as it is entered. Three
 voters do not show all of them: for `old-acknowledgement` one of five must lead, lose to another that overwrites a
-follower, and lead again while that follower's answer is under way (`tests/scenarios/test_raft_old_acknowledgement.py`).
+follower, and lead again while that follower's answer is under way (`tests/sim/scenarios/test_raft_old_acknowledgement.py`).
 
     python -m tests.sim.planted [--seeds N] [--only WORDS]
 """

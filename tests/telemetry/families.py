@@ -10,9 +10,9 @@ from collections import defaultdict
 from telemetry.catalogue import client, find, state
 from telemetry.catalogue.job import RESCHEDULE_LIMIT, SUMMARY_RUNNING
 from telemetry.shared.scraped import read_exposition
+from tests.agent.jobs.stage import drivers_of, stage
 from tests.harness.agents import ROOT
 from tests.harness.waiting import wait_until
-from tests.jobs.stage import drivers_of, stage
 
 TELEMETRY = 'telemetry { collection_interval = "1s" disable_hostname = true }\n'
 LATER = ("nomad_nomad_rpc_request", "nomad_nomad_fsm_node_status_update", "nomad_nomad_client_update_status")

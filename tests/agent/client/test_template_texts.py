@@ -1,4 +1,4 @@
-"""Templates give the same text as on Nomad 1.11.3. `tests.sequences.record` renews the recorded texts."""
+"""Templates give the same text as on Nomad 1.11.3. `tests.agent.sequences.record` renews the recorded texts."""
 
 import json
 
@@ -17,8 +17,8 @@ from agent.model.records import Variable
 from agent.model.template_functions import NAMES, warnings
 from agent.rpc import records as r
 from agent.vault.query import VaultQuery
-from tests.sequences.record import RECORDED
-from tests.sequences.templates import ITEMS, SERVICES, whole
+from tests.agent.sequences.record import RECORDED
+from tests.agent.sequences.templates import ITEMS, SERVICES, whole
 
 VARIABLES = [Variable("default", "nomad/jobs", ITEMS)]
 INSTANCES = [

@@ -9,9 +9,9 @@ from click.testing import CliRunner
 from compose.commands.check import check_group
 from compose.inspection.check.architecture import ARCHITECTURE_CHECKS, unmeasured
 from compose.inspection.check.check import looked_at
+from tests.agent.jobs.stage import stage
 from tests.compose.check.world import healthy, with_agent, with_body, with_region, with_samples
 from tests.harness.agents import ROOT
-from tests.jobs.stage import stage
 from tests.tools import newest_nomad
 
 

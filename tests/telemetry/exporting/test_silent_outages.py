@@ -12,7 +12,7 @@ from telemetry.jobs.workload import Workload
 from telemetry.judging.ledger import Ledger
 from telemetry.nomad import job_bodies as bodies
 from telemetry.nomad.diagnosis import Kind
-from tests.why.bodies import NOW, allocation, crash, event, task, unplaced, version
+from tests.compose.why.bodies import NOW, allocation, crash, event, task, unplaced, version
 
 OLD = 9_000
 RAN = [event("Started", OLD)]
