@@ -1,1 +1,1 @@
-"""Access control: policies, what they allow, who a token is, and the rule of every remote procedure."""
+"""Access control: policies, rights, principals, and the access rule of each RPC."""

@@ -31,14 +31,14 @@ from agent.state.store import State
 
 RECORD_BYTES_MAX = 128 * 1024
 REDACTED = "redacted"
-"""Shown in place of a client secret. Posted back, it keeps the secret."""
+"""Shown in place of a client secret. Posting it back leaves the secret unchanged."""
 
 _NAME = re.compile(r"[a-zA-Z0-9-]{1,128}")
 
 
 @dataclass(frozen=True, slots=True)
 class Admission:
-    """One moment of one region."""
+    """Validates ACL records against one region's state at one point in time."""
 
     state: State
     settings: AclSettings

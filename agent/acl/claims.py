@@ -1,4 +1,4 @@
-"""From somebody else's JWT to a token: verifies its claims, and applies the binding rules. Raises ValueError."""
+"""Exchanges an external JWT for a token: verifies its claims and applies the binding rules. Raises ValueError."""
 
 # ruff: noqa: PLC0415 - the libraries for JWTs would add 40 ms to each start of an agent
 

@@ -35,12 +35,12 @@ def new_signing_key() -> bytes:
 
 
 def workload_of(alloc: Allocation, task: str) -> Workload:
-    """Return who a task is. A dispatched or periodic job counts as its parent."""
+    """Return a task's workload identity. A dispatched or periodic job counts as its parent."""
     return Workload(alloc.namespace, (alloc.job and alloc.job.started_by) or alloc.job_id, alloc.task_group, task)
 
 
 def claims_of(alloc: Allocation, task: str, identity: Identity, region: str, now: int) -> dict[str, Any]:
-    """Return what the JWT for one *identity* of a task says; *now* is Unix seconds."""
+    """Return the JWT claims for one *identity* of a task; *now* is Unix seconds."""
     who = workload_of(alloc, task)
     audience = identity.audience or [AUDIENCE] * (identity.name == DEFAULT_IDENTITY)
     return {
@@ -54,7 +54,7 @@ def claims_of(alloc: Allocation, task: str, identity: Identity, region: str, now
 def vault_claims(
     alloc: Allocation, task: str, vault: Vault, node: Node | None, extra: Mapping[str, str]
 ) -> dict[str, Any]:
-    """Return what an identity for Vault says in addition; *extra* are the servers' `extra_claims`."""
+    """Return the additional claims of a Vault identity; *extra* are the servers' `extra_claims`."""
     who, job, node = workload_of(alloc, task), alloc.job or Job(), node or Node(id=alloc.node_id, name="")
     words = {
         "job.region": job.region, "job.namespace": who.namespace, "job.id": who.job_id, "job.node_pool": job.node_pool,

@@ -82,7 +82,7 @@ _PATH = _Block({}, "list read write destroy", {"read": "list"}, r"[^/\0][^\0]{0,
 
 
 class Grant(NamedTuple):
-    """What one block allows on the things whose name matches `pattern`."""
+    """The capabilities that one block grants on objects whose name matches `pattern`."""
 
     block: str
     pattern: str

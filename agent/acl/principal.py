@@ -35,7 +35,7 @@ class Principal:
     expires: float = math.inf
 
     def may_on_variable(self, capability: str, namespace: str, path: str) -> bool:
-        """A task may read the variables of its job, group and name, unless a policy speaks of them."""
+        """A task may read the variables of its job, group and name, unless a policy covers those paths."""
         task, key = self.workload, scoped(namespace, path)
         if task is None or self.rights.closest(VARIABLES, key) is not None:
             return self.rights.may(VARIABLES, capability, key)
@@ -48,7 +48,7 @@ SERVER = Principal(Rights(management=True), is_server=True)
 
 
 class Principals:
-    """Remembers each secret until a policy, role, token or key changes."""
+    """Caches the principal for each secret until a policy, role, token or key changes."""
 
     def __init__(self) -> None:
         self._known: dict[str, Principal] = {}
@@ -56,7 +56,10 @@ class Principals:
         self._index = 0
 
     def of(self, secret: str, state: State, now: float) -> Principal:
-        """Return who has *secret*; raises PermissionDenied, or NotFound for a client that must register again."""
+        """Return the principal for *secret*.
+
+        Raises PermissionDenied, or NotFound for a client that must register again.
+        """
         if secret.startswith(NODE_MARK):
             return _of_node(secret, state)
         if state.records is not self._records:

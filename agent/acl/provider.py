@@ -19,7 +19,7 @@ from telemetry.shared.clock import Clock
 ASK_SECONDS = 3.0
 ANSWER_BYTES_MAX = 1 << 20
 KEYS_SECONDS, RENEW_SECONDS = 300.0, 1.0
-"""How long keys are kept, and how soon an unknown signature fetches them again. Anyone can send one."""
+"""How long keys are cached, and the minimum time between refetches for an unknown signature, which anyone can send."""
 
 
 class Provider:
@@ -43,7 +43,7 @@ class Provider:
             return claims.verify(text, self._keys, self.config, self._clock.wall())
 
     async def login_page(self, redirect_uri: str, state: str, nonce: str, verifier: str) -> str:
-        """Return where a person logs in."""
+        """Return the URL of the provider's login page."""
         await self._fetch(KEYS_SECONDS)
         query = {
             "response_type": "code", "client_id": self.config.oidc_client_id, "redirect_uri": redirect_uri,

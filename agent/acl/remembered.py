@@ -20,7 +20,7 @@ class _Known(NamedTuple):
 
 
 class RememberedRights:
-    """Keeps an answer for *ttl_seconds*, and beyond that while no server answers, as Nomad's clients do."""
+    """Caches rights for *ttl_seconds*, and for longer while no server answers, as Nomad's clients do."""
 
     def __init__(self, ttl_seconds: float, clock: Clock) -> None:
         self._ttl_seconds = ttl_seconds
@@ -28,7 +28,7 @@ class RememberedRights:
         self._known: dict[tuple[str, str], _Known] = {}
 
     async def of(self, caller: Caller, token: str, region: str) -> Rights:
-        """Return what *token* may do in *region*; raises as a call."""
+        """Return what *token* may do in *region*; raises the errors of an RPC."""
         known, now = self._known.get((region, token)), self._clock.monotonic()
         if known is None or now - known.asked_at >= self._ttl_seconds:
             try:
@@ -51,7 +51,7 @@ class RememberedRights:
 
 
 async def _resolve(caller: Caller, token: str, region: str) -> WhoResponse:
-    """Any server can answer, also without a leader. But only the leader surely knows a new token."""
+    """Any server can answer, even without a leader, but only the leader is sure to know a new token."""
     try:
         return await caller.call(WHO_AM_I, Request(region, allow_stale=True, auth_token=token), CALL_SECONDS)
     except PermissionDenied as denied:

@@ -24,7 +24,7 @@ CHANGES_MAX = 1000
 
 
 def is_shared(record: AclRecord) -> bool:
-    """Return whether all regions have *record*."""
+    """Return whether *record* is replicated to all regions."""
     return record.is_global if isinstance(record, Token) else isinstance(record, _KINDS)
 
 
@@ -34,7 +34,7 @@ def hashes_of(state: State) -> dict[str, dict[str, str | None]]:
 
 
 def differences(state: State, theirs: Mapping[str, Mapping[str, str | None]]) -> ReplicateResponse:
-    """Return as many differences as one command takes.
+    """Return as many differences as fit in one Raft command.
 
     Revoked tokens come first, and other removals last. A policy comes before its tokens, because it may deny something.
     """
@@ -47,7 +47,7 @@ def differences(state: State, theirs: Mapping[str, Mapping[str, str | None]]) ->
 
 
 class Replication:
-    """A duty of the leader of every other region."""
+    """Replicates ACL records. Runs on the leader of each non-authoritative region."""
 
     def __init__(self, around: Surroundings, caller: Caller, config: AgentConfig) -> None:
         self._around = around
@@ -57,7 +57,7 @@ class Replication:
 
     @property
     def age_seconds(self) -> float:
-        """Time since this leader last compared its records, or began to lead; 0 on a follower. From any thread."""
+        """Time since this leader last compared its records, or began to lead; 0 on a follower. Thread-safe."""
         copied_at = self._copied_at
         return 0.0 if copied_at is None else self._around.clock.monotonic() - copied_at
 

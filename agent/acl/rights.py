@@ -10,11 +10,11 @@ from agent.acl.policy import DENY, read_policy
 from agent.shared.patterns import wildcard_matches
 
 ANYTHING = ""
-"""In place of a capability: whether there is any."""
+"""Pass this as the capability to test for any capability."""
 
 
 class Rights:
-    """The sum of the policies with these *rules*, or with *management* everything."""
+    """The combined rights of the policies with these *rules*; all rights if *management* is set."""
 
     def __init__(self, rules: Iterable[str] = (), *, management: bool = False) -> None:
         self.management = management

@@ -1,4 +1,6 @@
-"""Who may call each remote procedure, and what of its answer they see. A server does not start if one has no rule.
+"""The access rule of each RPC: who may call it, and how its response is filtered.
+
+A server does not start if an RPC has no rule.
 
 Source: the answers of Nomad 1.11.3 to `tests/agent/acl/matrix.py`. Management tokens pass every rule but those for agents.
 """
@@ -54,7 +56,7 @@ def _here(capability: str) -> Allows:
 
 
 def _on(capability: str, find: Callable[[Any, State], Any]) -> Allows:
-    """Check the namespace of the thing itself, whatever the request names; the request's only if there is no such thing."""
+    """Check the object's own namespace. Use the request's namespace only if the object does not exist."""
     return lambda who, asked, state: who.rights.may_in((find(asked, state) or asked).namespace, capability)
 
 
@@ -214,7 +216,7 @@ def _sees_change(who: Principal, change: events.Change) -> bool:
 
 
 def _searches(who: Principal, asked: m.SearchRequest, _: State) -> bool:
-    """The endpoint leaves out what the sender may not see, before it cuts the lists short."""
+    """The endpoint filters the results by the sender's rights before it truncates them."""
     if asked.context in {"jobs", "allocs", "evals", "deployment"}:
         return who.rights.may_list(asked.namespace, "read-job")
     if asked.context == "vars":
