@@ -1,4 +1,4 @@
-"""The command line against a running agent, in Nomad's words: one module for each group of commands.
+"""Nomad-compatible commands for a running agent, one module for each command group.
 
 Nothing is imported here, so that the root command can list these without loading them.
 """
@@ -24,7 +24,7 @@ COMMANDS: dict[str, str] = {
     "var": "agent.cli.var_commands:var",
     "version": "agent.cli.version:version",
 }
-"""The place of each command: "module:attribute"."""
+"""The import path of each command: "module:attribute"."""
 
 SUMMARIES: dict[str, str] = {
     "acl": "Manage tokens, policies, roles and logins.",

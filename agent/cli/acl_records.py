@@ -28,11 +28,11 @@ class Kind:
     """A field of several lines."""
 
     def path(self, key: str) -> str:
-        """Return where a record is, or with "" where one is created."""
+        """Return the API path of a record, or for "" the path that creates one."""
         return f"/v1/acl/{self.name}/{quote(key, safe='')}".rstrip("/")
 
     def text(self, record: Mapping[str, Any]) -> str:
-        """Return a record for people."""
+        """Format a record for display."""
         text = key_values(
             (title, _cell(record, title)) for title in f"{self.shown},Create Index,Modify Index".split(",")
         )
@@ -42,7 +42,7 @@ class Kind:
         return f"{text}\n\n{self.long}\n\n{value.rstrip() if isinstance(value, str) else json.dumps(value, indent=4)}"
 
     def write(self, api: NomadApi, key: str, fields: Mapping[str, Any], *, as_json: bool) -> None:
-        """Create a record, or with *key* change those of its *fields* that are given; then show it."""
+        """Create a record, or update the given *fields* of the record *key*; then print it."""
         with exit_on_error(f"Error {'updating' if key else 'creating'} ACL {self.name}"):
             known = api.get(self.path(key)).value if key else {}
             given = {name: value for name, value in fields.items() if value not in (None, [])}

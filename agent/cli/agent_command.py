@@ -59,7 +59,7 @@ def agent(configs: tuple[str, ...], meta: tuple[str, ...], **given: object) -> N
     Configuration comes from files, then from OUTRIDER_AGENT_<FLAG> in the environment, then from flags. If something is
     wrong, the agent lists every problem with its file and line, and does not start.
     """
-    # gRPC's core would write to stderr what this agent reports in its own words.
+    # gRPC's core would write errors to stderr that the agent already reports.
     os.environ.setdefault("GRPC_VERBOSITY", "NONE")
     # Modules stay until the process ends, so a garbage collection would only slow their import.
     gc.disable()
@@ -85,7 +85,7 @@ def agent(configs: tuple[str, ...], meta: tuple[str, ...], **given: object) -> N
         def read() -> LoadedConfig:
             return load([Path(path) for path in configs], flags, os.environ)
 
-        # asyncio's own loop: with uvloop, a leader accepts no more jobs a second.
+        # Use asyncio's default loop: uvloop does not raise a leader's job throughput.
         sys.exit(asyncio.run(run(read(), read)))
     except ConfigError as error:
         say_lines(f"==> Error: {error}", err=True)
@@ -93,7 +93,7 @@ def agent(configs: tuple[str, ...], meta: tuple[str, ...], **given: object) -> N
 
 
 def _require_packages() -> None:
-    """Raise ModuleNotFoundError also for a package that is loaded on first use; the command line names the remedy."""
+    """Raise ModuleNotFoundError now if a lazily loaded package is missing; the command line prints the remedy."""
     import_module("re2")  # Its compiled part can be present and still fail to load.
     for name in ("aiohttp", "cryptography", "dns", "grpc", "immutables", "jwt", "psutil", "pysyncobj"):
         if find_spec(name) is None:

@@ -104,7 +104,7 @@ def _basics(found: Mapping[str, Any], now: float, *, verbose: bool) -> list[tupl
 
 
 def _usage(api: NomadApi, found: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Return what the tasks of a running allocation use, by name; nothing where the client cannot say it."""
+    """Return the resource usage of a running allocation by task; empty if the client cannot report it."""
     if found["ClientStatus"] != "running":
         return {}
     try:

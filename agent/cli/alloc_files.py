@@ -19,7 +19,7 @@ from telemetry.shared.terminal import fail, printable, say_lines
 
 TAIL_LINES = 10
 LINE_BYTES = 120
-"""What a line is taken to need when the last ones are wanted; as many as come are cut to the number asked for."""
+"""Assumed line length when tailing a log. Surplus lines are dropped."""
 
 
 @click.command(cls=DashedCommand)
@@ -60,7 +60,7 @@ def logs(
 
 
 def _follow(api: NomadApi, path: str, params: Mapping[str, Any], streams: list[str]) -> None:
-    """Write the streams as they come, until all have ended or the operator has seen enough."""
+    """Print the streams until all have ended or the operator interrupts."""
     failures: list[str] = []
 
     def show(name: str) -> None:
@@ -105,14 +105,14 @@ def fs(api: NomadApi, world: World, *, wanted: str, path: str, stat_only: bool) 
 
 
 def find_alloc(api: NomadApi, world: World, wanted: str) -> Mapping[str, Any]:
-    """Return the one allocation whose id is *wanted* or begins with it; ends when it is none or several."""
+    """Return the one allocation whose id is *wanted* or begins with it; exits unless exactly one matches."""
     with exit_on_error("Error querying allocation"):
         stubs = api.get("/v1/allocations", {"prefix": even_prefix(wanted)}).value
     return one_of(stubs, wanted, "allocation", lambda: allocs_table(stubs, world.now()))
 
 
 def alloc_of_job(api: NomadApi, wanted: str) -> Mapping[str, Any]:
-    """Return the newest allocation of a job, one that runs if any does."""
+    """Return the newest allocation of a job, preferring a running one."""
     job = find_job(api, wanted)
     with exit_on_error("Error querying allocations"):
         allocs = api.get(f"{job_path(job['ID'])}/allocations", {"namespace": job["Namespace"]}).value
@@ -136,7 +136,7 @@ def task_of(alloc: Mapping[str, Any], wanted: str | None) -> str:
 
 
 def _data(parts: Iterator[bytes]) -> Iterator[bytes]:
-    """Yield what the frames in *parts* carry; frames follow each other without anything between."""
+    """Yield the payloads of the frames in *parts*. Frames have no separator."""
     decoder, text = json.JSONDecoder(), ""
     for part in parts:
         text += part.decode("ascii", "replace")
@@ -151,7 +151,7 @@ def _data(parts: Iterator[bytes]) -> Iterator[bytes]:
 
 
 def _write(stream: str, data: bytes) -> None:
-    """Write what a task wrote, byte for byte, to where it wrote it."""
+    """Copy a task's output unchanged to the matching stream, stdout or stderr."""
     out: BinaryIO = sys.stderr.buffer if stream == "stderr" else sys.stdout.buffer
     out.write(data)
     out.flush()

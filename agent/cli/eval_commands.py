@@ -1,4 +1,4 @@
-"""`outrider eval`: why jobs were looked at, and what came of it."""
+"""`outrider eval`: evaluations, their triggers and their results."""
 
 from collections.abc import Mapping
 from typing import Any

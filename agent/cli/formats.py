@@ -38,7 +38,7 @@ def stamp(text: str | None) -> str:
 
 
 def unix_seconds(text: str | None) -> float | None:
-    """Return an RFC 3339 time as Unix seconds; None for none, for Go's zero time and for what is no time."""
+    """Return an RFC 3339 time as Unix seconds; None if it is missing, invalid or Go's zero time."""
     if not text or text.startswith("0001-"):
         return None
     # Python reads at most six decimals, Go writes nine.
@@ -78,18 +78,18 @@ def mebibytes(count: float) -> str:
         if size < 1024:
             break
         size, unit = size / 1024, larger
-    # Rounded half up to one decimal, and shown with it below 10.
+    # Round half up to one decimal. The decimal is shown only below 10.
     size = int(size * 10 + 0.5) / 10
     return f"{size:.1f} {unit}" if size < 10 and unit != "B" else f"{size:.0f} {unit}"
 
 
 def job_type(job: Mapping[str, Any]) -> str:
-    """Return the type of a job in a list, with what makes it special."""
+    """Return a job's type for a list, marked if the job is periodic or parameterized."""
     if job.get("Periodic"):
         return f"{job['Type']}/periodic"
     return f"{job['Type']}/parameterized" if job.get("ParameterizedJob") else str(job["Type"])
 
 
 def job_status(job: Mapping[str, Any]) -> str:
-    """Return the status of a job; one that was stopped says so."""
+    """Return a job's status, marked if the job was stopped."""
     return f"{job['Status']} (stopped)" if job.get("Stop") else str(job["Status"])

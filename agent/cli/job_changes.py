@@ -1,4 +1,4 @@
-"""`outrider job history`, `revert`, `scale` and `eval`: the versions of a job, and what is asked of the one that is there."""
+"""`outrider job history`, `revert`, `scale` and `eval`."""
 
 from typing import Any
 
@@ -96,7 +96,7 @@ def evaluate(api: NomadApi, world: World, *, job_id: str, detach: bool) -> None:
 def _ask(
     api: NomadApi, world: World, found: Any, operation: str, body: dict[str, Any], doing: str, *, detach: bool
 ) -> None:
-    """Put *body* to the job *found*, and follow the evaluation that comes of it."""
+    """PUT *body* to the job *found*, and follow the resulting evaluation."""
     with exit_on_error(doing):
         answer = api.put(f"{job_path(found['ID'])}/{operation}", body, {"namespace": found["Namespace"]}).value
     Monitor(api, world, found["Namespace"]).finish(answer["EvalID"], detach=detach)

@@ -135,7 +135,7 @@ def _show_source(api: NomadApi, path: str, params: Mapping[str, Any], *, with_va
 
 
 def _next_launch(api: NomadApi, world: World, spec: Mapping[str, Any], namespace: str) -> None:
-    """Say when a periodic job starts next, where the agent says so; nothing depends on it."""
+    """Print a periodic job's next launch time, if the agent reports it. Best effort."""
     try:
         found = api.get(job_path(spec["ID"]), {"namespace": namespace}).value
     except ApiFailure:

@@ -1,4 +1,4 @@
-"""Job files on the command line: read with their variables, checked by an agent, and a first one to begin with."""
+"""Commands and helpers that read job files with their variables, validate them, and write an example."""
 
 import os
 from collections.abc import Callable
@@ -15,14 +15,14 @@ from telemetry.shared.terminal import fail, say, say_lines
 from telemetry.shared.whole_files import File, NotWritten, Way, write_files
 
 JOB_BYTES_MAX = 4 * 1024 * 1024
-"""As much as an agent accepts."""
+"""The largest job file that an agent accepts."""
 
 EXAMPLE = "example.nomad.hcl"
 _VARIABLE = "NOMAD_VAR_"
 
 
 def names_job_file(command: Callable[..., None]) -> Callable[..., None]:
-    """Give *command* the argument FILE and the options that say how it is read: what `read_job` takes."""
+    """Add the FILE argument and the options of `read_job` to *command*."""
     for option in (
         click.option("--json", "as_json", is_flag=True, help="The file is JSON."),
         click.option("--var-file", "var_files", multiple=True, metavar="FILE", help="File of variables; repeatable."),
@@ -57,7 +57,7 @@ def validate(api: NomadApi, _world: World, *, file: str, **reading: Any) -> None
 @click.option("--short", "brief", is_flag=True, help="Leave the comments out.")
 def init(*, file: str, brief: bool) -> None:
     """Write an example job file."""
-    # Late, because the other commands do without it.
+    # Imported lazily: the other commands do not need it.
     from agent.cli.job_example import JOB  # noqa: PLC0415
 
     lines = [line for line in JOB.splitlines(keepends=True) if not (brief and line.lstrip().startswith("#"))]
@@ -71,7 +71,7 @@ def init(*, file: str, brief: bool) -> None:
 def read_job(
     file: str, *, variables: tuple[str, ...], var_files: tuple[str, ...], as_json: bool, code: int = 1
 ) -> dict[str, Any]:
-    """Return the job in *file*; ends with the place of what is wrong in it, and the exit code *code*."""
+    """Return the job in *file*. On an error, print its position and exit with *code*."""
     return read_submission(file, variables=variables, var_files=var_files, as_json=as_json, code=code)[0]
 
 
@@ -79,7 +79,7 @@ def read_submission(
     file: str, *, variables: tuple[str, ...], var_files: tuple[str, ...], as_json: bool, code: int = 1
 ) -> tuple[dict[str, Any], dict[str, Any]]:
     """As `read_job`, and also return the texts that the servers keep for `job inspect -hcl`."""
-    # Late, because every other command does without the parser.
+    # Imported lazily: the other commands do not need the parser.
     from agent.hcl.files import FILE_FUNCTIONS  # noqa: PLC0415
     from agent.jobspec.parser import parse_job  # noqa: PLC0415
     from agent.jobspec.variables import Machine, values_in  # noqa: PLC0415
@@ -118,7 +118,7 @@ def _text(file: str) -> str:
 
 
 def _assignments(variables: tuple[str, ...]) -> dict[str, str]:
-    """Return the variables by name; raises ConfigError at one that is no assignment."""
+    """Return the variables by name; raises ConfigError for a malformed assignment."""
     pairs = [text.partition("=") for text in variables]
     for text, (name, equals, _) in zip(variables, pairs, strict=True):
         if not equals or not name:

@@ -1,4 +1,4 @@
-"""`outrider job plan`: what registering a job would change and do, as a Nomad draws it.
+"""`outrider job plan`: shows the effect of registering a job, in Nomad's format.
 
 Source: Nomad, command/job_plan.go; recorded output of Nomad 2.0.5.
 """
@@ -19,7 +19,7 @@ from telemetry.shared.terminal import fail, say, say_lines
 Json = Mapping[str, Any]
 
 CHANGES, FAILURE = 1, 255
-"""Exit codes: allocations would come or go; there is no plan."""
+"""Exit codes: allocations would be created or destroyed; planning failed."""
 
 _MARKS = {"Added": "+ ", "Deleted": "- ", "Edited": "+/- "}
 _QUIET = frozenset({"Ignore", "InPlaceUpdate"})
@@ -62,7 +62,7 @@ def plan(api: NomadApi, _world: World, *, file: str, diff: bool, verbose: bool, 
 
 
 def diff_lines(diff: Json, *, verbose: bool = False) -> Iterator[str]:
-    """Yield the lines that show the diff of a job; of what is new or gone the parts only with *verbose*."""
+    """Yield the lines of a job diff. Added and deleted objects are expanded only with *verbose*."""
     groups = diff.get("TaskGroups") or ()
     width = _width([diff, *groups])
     yield f'{_mark(diff, width)}Job: "{diff["ID"]}"'

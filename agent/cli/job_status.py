@@ -1,4 +1,4 @@
-"""`outrider status` and `outrider job status`: all jobs, or one with what became of it."""
+"""`outrider status` and `outrider job status`: the job list, or one job in detail."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
@@ -45,7 +45,7 @@ def status(api: NomadApi, world: World, *, job_id: str | None, as_json: bool, br
 
 
 def find_job(api: NomadApi, wanted: str) -> Json:
-    """Return the one job whose id is *wanted* or begins with it; ends with exit code 1 when it is none or several."""
+    """Return the one job whose id is *wanted* or begins with it; exits with code 1 unless exactly one matches."""
     with exit_on_error("Error querying job prefix"):
         jobs = api.get("/v1/jobs", {"prefix": wanted}).value
     exact = [job for job in jobs if job["ID"] == wanted]
@@ -109,7 +109,7 @@ def _basics(job: Json) -> list[tuple[str, object]]:
 
 
 def _summary(job: Json, summary: Json) -> str:
-    """Return the counts: of children for a job that only has those, else of allocations by group."""
+    """Return the child counts of a parent job, or else the allocation counts by group."""
     if job.get("Periodic") or (job.get("ParameterizedJob") and not job.get("Dispatched")):
         children = summary.get("Children") or {}
         counts = [children.get(name, 0) for name in ("Pending", "Running", "Dead")]
@@ -122,7 +122,7 @@ def _summary(job: Json, summary: Json) -> str:
 
 
 def _latest_deployment(api: NomadApi, path: str, params: Mapping[str, str]) -> Json | None:
-    """Return the newest deployment, or None also from an agent that knows of none."""
+    """Return the newest deployment; None if there is none or the agent does not support deployments."""
     try:
         found: Json | None = api.get(f"{path}/deployment", params).value
     except ApiError as error:
@@ -133,7 +133,7 @@ def _latest_deployment(api: NomadApi, path: str, params: Mapping[str, str]) -> J
 
 
 def _placement_failures(evals: Sequence[Json]) -> str:
-    """Return why the newest failed evaluation failed, while one still waits for a place."""
+    """Return the placement failures of the newest failed evaluation, while an evaluation is still blocked."""
     failed = [found for found in evals if found.get("FailedTGAllocs")]
     if not failed or not any(found["Status"] == "blocked" for found in evals):
         return ""
@@ -145,7 +145,7 @@ def _placement_failures(evals: Sequence[Json]) -> str:
 
 
 def _rescheduling(allocs: Sequence[Json], evals: Sequence[Json], now: float) -> str:
-    """Return when failed allocations will be replaced, for the groups where that is still to come."""
+    """Return the upcoming reschedule times of failed allocations, by group."""
     newest: dict[str, Json] = {}
     for alloc in allocs:
         other = newest.get(alloc["TaskGroup"])
@@ -205,6 +205,6 @@ def allocs_table(allocs: Iterable[Json], now: float) -> str:
 
 
 def _version(alloc: Json) -> int:
-    """Return the version of an allocation's job: in lists it stands alone, else in the job."""
+    """Return an allocation's job version: a top-level field in lists, otherwise part of the embedded job."""
     version: int = alloc["JobVersion"] if "JobVersion" in alloc else (alloc.get("Job") or {}).get("Version", 0)
     return version

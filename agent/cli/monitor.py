@@ -13,7 +13,7 @@ from telemetry.apis.nomad_api import NomadApi
 from telemetry.shared.terminal import say
 
 POLL_SECONDS = 0.25
-"""Between two looks; a placement on an idle cluster takes less."""
+"""The polling interval; a placement on an idle cluster takes less."""
 
 PLACEMENT_FAILED = 2
 """The exit code when something could not be placed, as Nomad's."""
@@ -22,7 +22,7 @@ _TERMINAL = frozenset({"complete", "failed", "canceled"})
 
 
 class Monitor:
-    """One evaluation being followed; and the one it leads to, when that is soon."""
+    """Follows one evaluation, and then its deployment if it has one."""
 
     def __init__(self, api: NomadApi, world: World, namespace: str) -> None:
         self._api = api
@@ -31,7 +31,7 @@ class Monitor:
         self._seen: dict[str, str] = {}
 
     def follow(self, eval_id: str) -> int:
-        """Say what happens until the evaluation ends; returns the exit code."""
+        """Print progress until the evaluation ends; returns the exit code."""
         self._head(f'Monitoring evaluation "{short(eval_id)}"')
         status = ""
         while True:
@@ -50,7 +50,7 @@ class Monitor:
         say(f"Evaluation ID: {eval_id}")
 
     def follow_deployment(self, deployment_id: str) -> int:
-        """Say how a deployment progresses until it ends or needs an operator; returns the exit code."""
+        """Print a deployment's progress until it ends or needs an operator; returns the exit code."""
         self._head(f'Monitoring deployment "{short(deployment_id)}"')
         progress = ""
         while True:
@@ -72,7 +72,7 @@ class Monitor:
             self._world.pause(POLL_SECONDS)
 
     def _report(self, found: Mapping[str, Any], before: str) -> str:
-        """Say what is new since the status *before*, and return the status now."""
+        """Print the changes since the status *before*, and return the current status."""
         if not before:
             self._line(_trigger(found))
             if found.get("DeploymentID"):
@@ -84,7 +84,7 @@ class Monitor:
         return status
 
     def _allocations(self, found: Mapping[str, Any]) -> None:
-        """Say which allocations of the evaluation are new or have changed."""
+        """Print the evaluation's new and changed allocations."""
         with exit_on_error("Error reading allocations"):
             allocs = self._api.get(f"{job_path(found['JobID'])}/allocations", self._params).value
         for alloc in allocs:
@@ -100,7 +100,7 @@ class Monitor:
             self._seen[alloc["ID"]] = now
 
     def _end(self, found: Mapping[str, Any]) -> int:
-        """Say how it ended; returns the exit code."""
+        """Print the outcome and return the exit code."""
         finished = f'Evaluation "{short(found["ID"])}" finished with status "{found["Status"]}"'
         failed = found.get("FailedTGAllocs") or {}
         if not failed:

@@ -1,4 +1,4 @@
-"""Which client a command is about, and the list that shows clients."""
+"""Selects the client for a command, and formats the client list."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -11,7 +11,7 @@ from telemetry.shared.terminal import fail
 
 
 def chosen(api: NomadApi, node_id: str | None, *, itself: bool, help_line: str) -> str:
-    """Return what was asked for: an id or the beginning of one, or the id of the client that is asked; else end."""
+    """Return the given id or prefix, or with -self the agent's own node id; exits unless exactly one is given."""
     if itself == (node_id is not None):
         fail(f"Node ID must be specified if -self isn't being used\n{help_line}")
     wanted = own_id(api) if node_id is None else node_id
@@ -21,7 +21,7 @@ def chosen(api: NomadApi, node_id: str | None, *, itself: bool, help_line: str) 
 
 
 def found(api: NomadApi, wanted: str) -> Mapping[str, Any]:
-    """Return the client in the list whose id is or begins with *wanted*; ends when there is none, or several."""
+    """Return the client in the list whose id is or begins with *wanted*; exits unless exactly one matches."""
     nodes = api.get("/v1/nodes", {"prefix": even_prefix(wanted)}).value
     return one_of(nodes, wanted, "node", lambda: table(nodes, verbose=True))
 
@@ -41,7 +41,7 @@ def table(nodes: Sequence[Mapping[str, Any]], *, verbose: bool) -> str:
 
 
 def own_id(api: NomadApi) -> str:
-    """Return the id of the client that is asked; ends when it is none."""
+    """Return the node id of the queried agent; exits if it is not a client."""
     with exit_on_error("Error querying agent info"):
         stats = api.get("/v1/agent/self").value["stats"]
     if "client" not in stats:

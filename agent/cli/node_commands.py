@@ -1,4 +1,4 @@
-"""`outrider node`: the clients, what runs on one, whether it may be given new work, and draining it."""
+"""`outrider node`: client status, scheduling eligibility and drains."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -150,7 +150,7 @@ def _stats(host: Mapping[str, Any]) -> str:
 
 
 def _drivers(drivers: Mapping[str, Mapping[str, Any]]) -> list[str]:
-    """Return the drivers that were found, by name, those in trouble marked."""
+    """Return the detected drivers sorted by name, with unhealthy ones marked."""
     return [
         name if driver["Healthy"] else f"{name} (unhealthy)"
         for name, driver in sorted(drivers.items())
@@ -164,7 +164,7 @@ def _events(events: Sequence[Mapping[str, Any]]) -> str:
 
 
 def _allocated(details: Mapping[str, Any], allocs: Sequence[Mapping[str, Any]]) -> str:
-    """Return what the allocations that still count hold of the client."""
+    """Return the client's resources that non-terminal allocations reserve."""
     live = [alloc for alloc in allocs if alloc["DesiredStatus"] == "run" and alloc["ClientStatus"] not in _TERMINAL]
     tasks = [task for alloc in live for task in alloc["AllocatedResources"]["Tasks"].values()]
     cpu = sum(task["Cpu"]["CpuShares"] for task in tasks)

@@ -17,13 +17,13 @@ from telemetry.cli.dashes import DashedCommand
 from telemetry.shared.terminal import fail, say
 
 DEADLINE_NS = 3_600 * NANOSECONDS
-"""Where none is given: an hour, as Nomad's."""
+"""The default deadline: one hour, as in Nomad."""
 
 FORCE_NS = -1 * NANOSECONDS
 """A deadline that has always passed."""
 
 POLL_SECONDS = 0.5
-"""Between two looks while a drain is followed; clients tell what ended every 0.2 s."""
+"""The polling interval while following a drain. Clients report stopped allocations every 0.2 s."""
 
 _HELP = "For additional help try 'outrider node drain -h'"
 _GOING = frozenset({"pending", "running"})
@@ -93,7 +93,7 @@ def drain_text(node: Mapping[str, Any]) -> str:
 
 
 def _deadline_ns(deadline: str | None, *, force: bool, no_deadline: bool) -> int:
-    """Return the deadline that the flags mean, in ns; ends when they contradict each other."""
+    """Return the deadline that the flags mean, in ns; exits if they contradict each other."""
     if deadline is not None and (force or no_deadline):
         fail(f"-deadline can't be combined with -force or -no-deadline\n{_HELP}")
     if force and no_deadline:
@@ -114,7 +114,7 @@ def _deadline_ns(deadline: str | None, *, force: bool, no_deadline: bool) -> int
 
 
 def _confirm(verb: str, node_id: str) -> None:
-    """Ask whether the client that was found is the one that was meant; ends unless the answer is y."""
+    """Ask the operator to confirm the matched client; exits unless the answer is y."""
     question = f'Are you sure you want to {verb} drain mode for node "{node_id}"? [y/N]'
     answer = click.prompt(question, default="", show_default=False, prompt_suffix=" ")
     if answer == "y":
@@ -127,7 +127,7 @@ def _confirm(verb: str, node_id: str) -> None:
 
 
 class _Follow:
-    """A drain being followed until it is over and what it stopped has ended."""
+    """Follows a drain until it is complete and the drained allocations have stopped."""
 
     def __init__(self, api: NomadApi, world: World, node_id: str, *, ignore_system: bool) -> None:
         self._api = api
@@ -139,7 +139,7 @@ class _Follow:
         self._was_down = False
 
     def run(self) -> None:
-        """Say what happens until there is nothing more to say."""
+        """Print progress until the drain is complete and its allocations have stopped."""
         self._print("Ctrl-C to stop monitoring: will not cancel the node drain")
         self._print(f'Node "{self._node_id}" drain strategy set')
         is_over = is_empty = False
@@ -152,7 +152,7 @@ class _Follow:
                 self._world.pause(POLL_SECONDS)
 
     def _report_node(self) -> bool:
-        """Say what is new about the client; returns whether its drain is over."""
+        """Print changes to the client; return whether its drain is over."""
         with exit_on_error("Error monitoring node"):
             node = self._api.get(f"/v1/node/{self._node_id}").value
         strategy = node["DrainStrategy"]
@@ -168,7 +168,7 @@ class _Follow:
         return False
 
     def _report_allocs(self) -> bool:
-        """Say what is new about the client's allocations; returns whether none goes on that has to stop."""
+        """Print changes to the client's allocations; return whether all that must stop have stopped."""
         with exit_on_error("Error monitoring allocations"):
             allocs: Sequence[Mapping[str, Any]] = self._api.get(f"/v1/node/{self._node_id}/allocations").value
         going = 0
@@ -189,7 +189,7 @@ class _Follow:
 
 
 def _describe_change(before: Mapping[str, Any], now: Mapping[str, Any]) -> str:
-    """Return what is new about an allocation, "" for nothing."""
+    """Describe the change to an allocation; "" if there is none."""
     if before["ClientStatus"] != now["ClientStatus"]:
         return f"status {before['ClientStatus']} -> {now['ClientStatus']}"
     if not _migrates(now):

@@ -1,4 +1,4 @@
-"""`outrider server`: the servers that gossip knows, and who leads."""
+"""`outrider server`: the servers that gossip knows, and the leader."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -45,7 +45,7 @@ def members(api: NomadApi, _world: World, *, detailed: bool, as_json: bool) -> N
 @uses_api
 def join(api: NomadApi, _world: World, *, addresses: tuple[str, ...]) -> None:
     """Join other servers. ADDR is the host or host:port of their gossip (port 4648)."""
-    # A list of equal names in a query is more than the parameters of a request can say.
+    # Build the query by hand: the request's parameter mapping cannot repeat a key.
     query = "&".join(f"address={quote(address, safe='')}" for address in addresses)
     with exit_on_error("Error joining"):
         found = api.put(f"/v1/agent/join?{query}", None).value
@@ -69,7 +69,7 @@ _DETAILED = (*_STANDARD[:5], "Protocol", *_STANDARD[5:], "Tags")
 
 
 def _leaders(api: NomadApi, regions: set[str]) -> tuple[set[str], list[str]]:
-    """Return the leaders' host:port of all regions, and what went wrong with the others."""
+    """Return each region's leader as host:port, and the errors for regions whose leader could not be found."""
     leaders: set[str] = set()
     errors: list[str] = []
     for region in sorted(regions):

@@ -19,7 +19,7 @@ from telemetry.shared.terminal import fail, say_lines
 
 @dataclass(frozen=True, slots=True)
 class World:
-    """What commands need besides the API: a clock, and a way to wait. Passed as click's `obj`, else the real one."""
+    """The clock and sleep function of commands. Taken from click's `obj`; the default uses real time."""
 
     clock: Clock = field(default_factory=SystemClock)
     pause: Callable[[float], object] = field(default_factory=lambda: threading.Event().wait)
@@ -47,7 +47,7 @@ DETACH = click.option("--detach", is_flag=True, help="Print the evaluation's id,
 
 
 def uses_api(command: Callable[..., None]) -> Callable[..., None]:
-    """Give *command* the connection options, and as first arguments the API and the world."""
+    """Add the connection options to *command*, and pass the API and the `World` as its first arguments."""
 
     @functools.wraps(command)
     def wrapped(*args: Any, **options: Any) -> None:
@@ -67,7 +67,7 @@ def uses_api(command: Callable[..., None]) -> Callable[..., None]:
 
 @contextmanager
 def exit_on_error(doing: str) -> Iterator[None]:
-    """Turn a failure of the API inside into "*doing*: reason" and exit code 1."""
+    """Turn an API error in the block into "*doing*: reason" and exit code 1."""
     try:
         yield
     except ApiFailure as error:
@@ -85,7 +85,7 @@ def show(value: Any, text: Callable[[Any], str], *, as_json: bool) -> None:
 
 
 def text_of(file: str) -> str:
-    """Return the text of *file*, or with "-" of standard input; ends if it cannot be read."""
+    """Return the text of *file*, or of standard input for "-"; exits if it cannot be read."""
     try:
         with click.open_file(file, "rb") as opened:
             data: bytes = opened.read()
@@ -97,7 +97,7 @@ def text_of(file: str) -> str:
 
 
 def pairs(words: Sequence[str]) -> dict[str, str]:
-    """Return words such as KEY=VALUE by key; ends if one has no key."""
+    """Parse KEY=VALUE arguments into a dict; exits if one has no key."""
     for number, word in enumerate(words, start=1):
         if "=" not in word[1:]:
             fail(f"Item {number} is not written as KEY=VALUE")
@@ -105,7 +105,7 @@ def pairs(words: Sequence[str]) -> dict[str, str]:
 
 
 def one_of(found: Sequence[Mapping[str, Any]], wanted: str, kind: str, table: Callable[[], str]) -> Mapping[str, Any]:
-    """Return the one in *found* whose ID is *wanted* or begins with it; ends with the list when several do."""
+    """Return the item in *found* whose ID is or begins with *wanted*. If several match, list them and exit."""
     matching = [item for item in found if item["ID"].startswith(wanted)]
     exact = [item for item in matching if item["ID"] == wanted]
     if not matching:
@@ -121,7 +121,7 @@ def job_path(job_id: str) -> str:
 
 
 def even_prefix(identifier: str) -> str:
-    """Return what of an id's beginning the API can search for: whole bytes of it."""
+    """Trim an id prefix to whole bytes, which the API's prefix search requires."""
     return identifier if len(identifier) % 2 == 0 or "-" in identifier else identifier[:-1]
 
 

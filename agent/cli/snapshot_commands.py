@@ -1,4 +1,4 @@
-"""`outrider operator snapshot`: the state of the servers as a file, and a file as the state of the servers."""
+"""`outrider operator snapshot`: saves, inspects and restores the servers' state."""
 
 import functools
 import os

@@ -1,4 +1,4 @@
-"""`outrider system`: what is asked of the servers as a whole."""
+"""`outrider system`: cluster-wide maintenance."""
 
 import click
 

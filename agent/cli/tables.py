@@ -1,6 +1,6 @@
-"""Columns and lists of values as Nomad's command line sets them. Pure.
+"""Columns and lists of values as Nomad's command line formats them. Pure.
 
-Source: github.com/ryanuber/columnize as Nomad configures it: columns two spaces apart, the last one not filled up.
+Source: github.com/ryanuber/columnize as Nomad configures it: columns two spaces apart, the last one not padded.
 """
 
 from collections.abc import Iterable, Sequence
@@ -11,7 +11,7 @@ NONE = "<none>"
 
 
 def columns(rows: Iterable[Sequence[object]], glue: str = "  ", empty: str = NONE) -> str:
-    """Return *rows* under each other, each as one line, an empty cell as *empty*; rows may differ in length."""
+    """Format *rows* as aligned columns, with *empty* for an empty cell. Rows may differ in length."""
     cells = [[printable(str(cell).strip()) or empty for cell in row] for row in rows]
     width: dict[int, int] = {}
     for row in cells:
@@ -23,5 +23,5 @@ def columns(rows: Iterable[Sequence[object]], glue: str = "  ", empty: str = NON
 
 
 def key_values(pairs: Iterable[tuple[str, object]]) -> str:
-    """Return names and values, the equal signs under each other."""
+    """Format names and values with the equals signs aligned."""
     return columns(pairs, glue=" = ")

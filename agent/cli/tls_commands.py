@@ -1,6 +1,6 @@
 """`outrider tls`: make a certificate authority, and certificates for servers, clients and the command line.
 
-File names, options and output are those of `nomad tls`. A file that is there is never overwritten.
+File names, options and output are those of `nomad tls`. An existing file is never overwritten.
 """
 
 import os
