@@ -24,7 +24,7 @@ _COVERED = ".tmpfs"
 
 
 class Hook(Enum):
-    """A part of the start whose duration is measured, under Nomad's name."""
+    """A timed step of task start-up, named as in Nomad."""
 
     ALLOC_DIR = "alloc_dir"
     TASK_DIR = "task_dir"
@@ -116,7 +116,10 @@ class AllocDir:
         return False
 
     def lost_tmpfs(self, task: str, *, forget: bool = False) -> bool:
-        """Return whether *task* had a tmpfs that is gone, as after a reboot; with *forget*, only this once."""
+        """Return whether *task* had a tmpfs that is gone, as after a reboot.
+
+        With *forget*, later calls return False.
+        """
         with contextlib.suppress(OSError), _opened(self.secrets(task)) as directory:
             is_lost = _first_names(directory) == [_COVERED]
             if is_lost and forget:

@@ -1,4 +1,4 @@
-"""What an operator may read of an allocation: directories, files, and the logs of its tasks. Blocks.
+"""Read access to an allocation's directories, files and task logs. All calls block.
 
 A task can put any links into its directory. So a file counts as inside only if the file that was really opened is
 inside. Source: Nomad, client/fs_endpoint.go and client/allocdir.
@@ -32,7 +32,7 @@ _MISSING_NUMBERS_MAX = 3
 class AllocFiles:
     """The files of one allocation. Paths start at its directory, with or without a slash.
 
-    Everything raises RequestRefused: 404 if it does not exist, 403 for secrets, 400 if it cannot be read this way.
+    Every method raises RequestRefused: 404 if it does not exist, 403 for secrets, 400 if it cannot be read this way.
     """
 
     def __init__(self, directory: AllocDir, recorder: Recorder, clock: Clock) -> None:
@@ -61,7 +61,7 @@ class AllocFiles:
             return _info(Path(path).name or "/", os.fstat(descriptor))
 
     def size(self, path: str) -> int:
-        """Return the bytes in a file."""
+        """Return a file's size in bytes."""
         with self._opened(path) as descriptor:
             status = os.fstat(descriptor)
         if not stat.S_ISREG(status.st_mode):
@@ -133,7 +133,7 @@ class HeldFile:
 
     @property
     def size(self) -> int:
-        """The bytes in the file now."""
+        """The file's current size in bytes."""
         return os.fstat(self.descriptor).st_size
 
 
@@ -193,7 +193,7 @@ class TaskOutput:
             self.number, self._held = 1, copy
 
     def _newer(self) -> tuple[int, HeldFile] | None:
-        """Return the file after the held one; the oldest if that is not kept."""
+        """Return the file after the held one; the oldest file if the held one was deleted."""
         newer = None
         for number, file in self._kept():
             if self._held is not None and os.path.sameopenfile(file.descriptor, self._held.descriptor):

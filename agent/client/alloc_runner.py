@@ -29,7 +29,7 @@ def client_status(states: Mapping[str, TaskStateInfo]) -> tuple[ClientStatus, st
 
 
 def consequences(group: TaskGroup, name: str, states: Mapping[str, TaskStateInfo]) -> dict[str, Kill]:
-    """Return the tasks that must end because the task *name* is dead, by name; empty while it is not."""
+    """Return the tasks that must end because the task *name* is dead, by name; empty while that task is alive."""
     info = states[name]
     if info.state != TaskState.DEAD:
         return {}
@@ -74,7 +74,7 @@ def next_events(group: TaskGroup, lives: Mapping[str, TaskLife], *, stopping: bo
 
 
 def to_rerun(group: TaskGroup, lives: Mapping[str, TaskLife]) -> list[str]:
-    """Return the tasks that a restart of all tasks applies to, each before those that wait for it; none if they are ending."""
+    """Return the tasks that a full restart applies to, in dependency order; empty if they are stopping."""
     order = ("prestart", "", "poststart")
     hooks = {task.name: (task.lifecycle or Lifecycle()).hook for task in group.tasks}
     names = sorted((name for name in hooks if hooks[name] in order), key=lambda name: order.index(hooks[name]))
@@ -83,7 +83,7 @@ def to_rerun(group: TaskGroup, lives: Mapping[str, TaskLife]) -> list[str]:
 
 
 def rules_of(alloc: Allocation, task: Task, kill_timeout_max_seconds: float) -> TaskRules:
-    """Return the rules for the life of *task*; its own restart policy comes before its group's."""
+    """Return the lifecycle rules of *task*. Its own restart policy overrides its group's."""
     group = alloc.job.group(alloc.task_group) if alloc.job else None
     policy = task.restart_policy or (group.restart_policy if group else None) or RestartPolicy()
     cycle = task.lifecycle or Lifecycle()

@@ -20,8 +20,7 @@ from agent.rpc import methods as m
 from agent.rpc.caller import Caller
 
 WAIT_SECONDS = 60.0
-"""How long the servers may hold a request for news. With Nomad's 5 minutes, a dead connection would go unnoticed
-longer."""
+"""The wait time of the blocking query. With Nomad's 5 minutes, a dead connection would go unnoticed longer."""
 
 CALL_SECONDS = 5.0
 
@@ -51,7 +50,6 @@ class AllocSync:
 
     @property
     def runners(self) -> Mapping[AllocID, AllocRunner]:
-        """The runners by allocation."""
         return self._runners
 
     @property
@@ -67,7 +65,7 @@ class AllocSync:
             runner.resume()
 
     def begin_anew(self) -> None:
-        """Fetch everything again, from the leader: the node has registered, maybe with another cluster state."""
+        """Fetch everything again, from the leader: the node has registered, and the cluster state may differ."""
         self._index = 0
 
     def queue(self, alloc: Allocation) -> None:
@@ -78,7 +76,7 @@ class AllocSync:
         self._updated.set()
 
     async def watch(self) -> None:
-        """Fetch and apply what the servers want, until cancelled."""
+        """Fetch and apply the desired allocations, until cancelled."""
         failures = 0
         while True:
             try:
@@ -197,7 +195,7 @@ class AllocSync:
             self._runners[alloc.id] = runner = AllocRunner(self._context, alloc)
             runner.start(before)
         elif alloc.desired_status != DesiredStatus.RUN and not alloc.client_terminal:
-            # It was stopped before it started here. The servers still wait for its end.
+            # It was stopped before it started here. The servers still wait for a terminal status.
             description = "Stopped before this client had begun it"
             self.queue(
                 msgspec.structs.replace(

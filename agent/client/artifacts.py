@@ -36,7 +36,7 @@ _SHOWN_MAX = 500
 
 
 class ArtifactError(Exception):
-    """An artifact is not there; another attempt may succeed."""
+    """An artifact could not be fetched; another attempt may succeed."""
 
 
 class Downloads:

@@ -69,7 +69,7 @@ class Bridge:
                 f"link add {outer} type veth peer name eth0 netns {alloc_id}",
             )
             await _ip(f"link set {outer} master {NAME} up", f"link set {outer} type bridge_slave hairpin on")
-            # The hardware address follows from the address, so that neighbours need not learn a new one.
+            # The MAC address is derived from the IP address, so that neighbours need not learn a new one.
             mac = f"02:00:{ipaddress.ip_address(address).packed.hex(':')}"
             inside = (
                 f"addr replace {address}/{SUBNET.prefixlen} dev eth0",

@@ -1,4 +1,4 @@
-"""The services of an allocation in Consul's words, and the results of their checks."""
+"""Converts an allocation's services to Consul registrations, and reads their check results."""
 
 import asyncio
 import contextlib
@@ -22,7 +22,7 @@ InTask = Callable[[str, Sequence[str]], Awaitable[Command]]
 
 
 def registration(offer: Offer, *, canary: bool) -> Registration:
-    """Return what Consul is told of *offer*."""
+    """Return the Consul registration for *offer*."""
     place, service = offer.registration, offer.service
     return {
         "ID": place.id, "Name": place.service_name, "Tags": place.tags, "Address": place.address, "Port": place.port,
@@ -68,7 +68,7 @@ def _check(key: str, check: Check, address: str) -> Registration:
 
 
 async def result(registrar: Registrar | None, in_task: InTask, key: str, check: Check) -> CheckState | None:
-    """Return what Consul knows of a check, or None. A script runs here first, inside its task."""
+    """Return a check's result from Consul, or None. A script check first runs here, inside its task."""
     if registrar is None:
         return None
     if check.type == "script" and key in registrar.checks:

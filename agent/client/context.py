@@ -27,7 +27,11 @@ from telemetry.shared.clock import Clock
 
 @dataclass(frozen=True, slots=True)
 class RunnerContext:
-    """`on_change`, `on_tally` and `on_hook` are called on the event loop; the last gets a hook's seconds, None if it failed."""
+    """The dependencies that all runners share.
+
+    `on_change`, `on_tally` and `on_hook` are called on the event loop. `on_hook` gets a hook's duration in seconds, or
+    None if the hook failed.
+    """
 
     settings: ClientSettings
     drivers: Mapping[str, Driver]

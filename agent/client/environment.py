@@ -16,7 +16,7 @@ from agent.model.node import Node
 from telemetry.shared.address import join_host_port
 
 REFERENCES_MAX, FILLED_MAX = 10_000, 8 * 1024 * 1024
-"""References that are filled in at once, on the event loop, and the characters that they may add."""
+"""Limits for one interpolation, which runs on the event loop: the number of references, and the characters they add."""
 
 _REFERENCE = re.compile(r"\$\{\s*+([^}\s]*+)(\s*+\})?")
 """Also matches a reference that is not closed: to try again at each `${` inside it would take quadratic time."""
@@ -51,7 +51,7 @@ def task_env(
     bridge_address: str = "",
     fills_meta: bool = True,
 ) -> dict[str, str]:
-    """Return the whole environment of *task*; its `env` block wins over Nomad's variables, and its templates over that."""
+    """Return the full environment of *task*. Templates override its `env` block, which overrides Nomad's variables."""
     job = alloc.job
     resources = alloc.task_resources.get(task.name) or task.resources
     env = {name: inherited[name] for name in INHERITED if name in inherited}

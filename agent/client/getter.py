@@ -93,7 +93,7 @@ def _get(order: Order) -> None:
     if is_git(artifact.getter_source):
         _clone(source, folder, options, order, Placing(artifact, files, limits, disk), disk)
         return
-    # In the path of any other file, two slashes have no meaning.
+    # For any other source, a double slash has no special meaning.
     address, folder = (source, folder) if has_folders(source, options) else (address, "")
     if address.startswith(("http://", "https://")):
         # The rest of the query stays as it is written: it may be signed.
@@ -150,7 +150,7 @@ def _open_local(address: str, order: Order) -> Path:
     status = opened.stat()
     if opened.readlink() != path or not os.path.samestat(status, path.lstat()):
         raise ValueError("the file was replaced while it was opened")
-    # Files of /proc have no size, and some show root more than their mode says.
+    # Files in /proc have no size, and some reveal more to root than their mode suggests.
     if not stat.S_ISREG(status.st_mode) or not status.st_size:
         raise ValueError("it must be a file that is not empty")
     within(status.st_size, order.limits.http_max_size, "http_max_size")

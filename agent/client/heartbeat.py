@@ -22,9 +22,9 @@ def after_success(ttl_seconds: float, rng: random.Random) -> float:
 def after_failure(failures: int, left_seconds: float, rng: random.Random) -> float:
     """Return the seconds until the next attempt.
 
-    The pause grows with *failures* in a row, at least 1. It shrinks with *left_seconds* until the servers call the node
-    down, so that several attempts fit. Half of it is random, so that clients do not all return at once after a
-    fail-over.
+    The pause grows with the number of consecutive *failures* (at least 1). It shrinks with *left_seconds*, the time
+    until the servers mark the node down, so that several attempts fit. Half of it is random, so that clients do not all
+    return at once after a fail-over.
     """
     grown = RETRY_MIN_SECONDS * (1 << min(failures - 1, 8))
     ceiling = max(RETRY_MIN_SECONDS, left_seconds / 4) if left_seconds > 0 else RETRY_MAX_SECONDS
@@ -32,5 +32,5 @@ def after_failure(failures: int, left_seconds: float, rng: random.Random) -> flo
 
 
 def before_register(failures: int, rng: random.Random) -> float:
-    """Return the seconds until the next attempt to register, after *failures* in a row."""
+    """Return the seconds until the next attempt to register, after *failures* consecutive failures."""
     return min(RETRY_MIN_SECONDS * (1 << min(failures - 1, 8)), REGISTER_RETRY_MAX_SECONDS) * rng.uniform(0.5, 1.0)

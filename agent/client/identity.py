@@ -20,8 +20,8 @@ class Identity:
 def load_or_make(state_dir: Path) -> Identity:
     """Return the identity in *state_dir*; create it if there is none.
 
-    Raises ConfigError if the directory or its files cannot be used. With a new id instead, the old node and its work
-    would be lost.
+    Raises ConfigError if the directory or its files cannot be used. Falling back to a new id would lose the old node
+    and its work.
     """
     try:
         state_dir.mkdir(parents=True, exist_ok=True, mode=0o700)

@@ -14,11 +14,11 @@ _TAKEN = frozenset({*ALLOC_LABELS, "host", "quantile"})
 
 
 def metadata_labels(job: Job, group: str, task: str, allowed: Collection[str]) -> tuple[str, ...]:
-    """Return names and values in turn, sorted, of the metadata of *task* with *allowed* keys; empty allows all.
+    """Return the metadata of *task* as alternating names and values, sorted.
 
-    Characters that a label cannot have become underscores, as in Nomad. Left out are names that the series already has,
-    names with two leading underscores, which Prometheus reserves, and the second of two names that become equal. Nomad
-    would let a job's metadata overwrite the real labels.
+    Only *allowed* keys are included; empty allows all. Characters that are invalid in a label become underscores, as in
+    Nomad. A name is skipped if the series already has it, if it starts with two underscores (reserved by Prometheus),
+    or if it collides with an earlier name. Nomad would let a job's metadata overwrite the real labels.
     """
     found: dict[str, str] = {}
     for key, value in sorted(combined_metadata(job, group, _task(job, group, task)).items()):
@@ -31,7 +31,7 @@ def metadata_labels(job: Job, group: str, task: str, allowed: Collection[str]) -
 
 
 def combined_metadata(job: Job | None, group: str, task: Task | None) -> dict[str, str]:
-    """Return the metadata of a task; its own overrides its group's, and that its job's."""
+    """Return a task's metadata. Task values override group values, which override job values."""
     of_group = job.group(group) if job else None
     merged: dict[str, str] = {}
     for meta in (job.meta if job else None, of_group.meta if of_group else None, task.meta if task else None):

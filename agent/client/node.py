@@ -54,7 +54,7 @@ LEAVE_SECONDS = 3.0
 """How long a leaving client waits for the servers to accept its last reports."""
 
 FLUSH_SECONDS = 0.5
-"""The same for a client that will return and can report then."""
+"""How long a client waits for its last reports if it will restart and can resend them."""
 
 
 class ClientAgent:
@@ -76,7 +76,7 @@ class ClientAgent:
         self.own_caller = WithToken(
             caller, lambda: node_token(self._node.id, self._node.secret_id) if self._node else ""
         )
-        """For what this client asks for itself."""
+        """The caller for the client's own RPCs."""
         self._consul = consul
         self._vault: VaultApi | None = None
         self._recorder = recorder
@@ -102,7 +102,7 @@ class ClientAgent:
 
     @property
     def caller(self) -> Caller:
-        """What reaches the servers; a client agent's HTTP API uses it too."""
+        """The caller for RPCs to the servers; a client agent's HTTP API uses it too."""
         return self._caller
 
     def servers(self) -> list[str]:
@@ -175,7 +175,7 @@ class ClientAgent:
             await self._telemetry.collect(self.node(), self._allocs.runners)
 
     def sample(self) -> tuple[Sampled, ...]:
-        """Return the current `outrider_*` series of a client; from any thread, also before start()."""
+        """Return the current `outrider_*` series of a client; thread-safe, and valid before start()."""
         age, ttl, me = None, 0.0, (self._settings.node_name,)
         if self._sync is not None:
             status = self._sync.status()
@@ -228,7 +228,7 @@ class ClientAgent:
             return await host_stats(self._node, str(self._settings.alloc_dir), self._clock)
 
     def stats(self) -> dict[str, str]:
-        """Return what `GET /v1/agent/self` shows under stats.client, under Nomad's words."""
+        """Return what `GET /v1/agent/self` shows under stats.client, with Nomad's keys."""
         if self._sync is None or self._allocs is None or self._node is None:
             return {}
         status = self._sync.status()
@@ -264,7 +264,7 @@ class ClientAgent:
         return who
 
     def _fingerprint(self, who: identity.Identity) -> Node:
-        """Return the node that this host is; blocks."""
+        """Fingerprint this host and return its node; blocks."""
         now = rfc3339(self._clock.wall())
         drivers: dict[str, DriverInfo] = {name: driver.fingerprint(now) for name, driver in self._drivers.items()}
         found = build.findings(self._settings, HostFiles())

@@ -37,7 +37,10 @@ SECRETS_MB = 16
 
 
 class Preparation:
-    """Prepares one allocation. Its methods raise OSError, ValueError and KeyError for what another attempt cannot mend."""
+    """Prepares one allocation.
+
+    Its methods raise OSError, ValueError and KeyError for errors that a retry cannot fix.
+    """
 
     def __init__(self, context: RunnerContext, alloc: Allocation, group: TaskGroup) -> None:
         self.directory = AllocDir.of(context.settings.alloc_dir, alloc.id)
@@ -63,7 +66,7 @@ class Preparation:
         return driver
 
     async def make_directories(self, task: Task) -> None:
-        """Make the task's directories, and once what the tasks share; also raises DriverError."""
+        """Make the task's directories, and the shared resources on first use; also raises DriverError."""
         user, is_container = self._user(task), task.driver == Docker.name
         async with self._making_shared:
             if not self._shared_made:
@@ -115,11 +118,11 @@ class Preparation:
             self._lost_secrets.discard(task.name)
 
     def templates(self, task: Task) -> TemplateFiles:
-        """Return what writes the templates of *task*."""
+        """Return the template manager of *task*."""
         context, alloc = self._context, self._alloc
         node, consul, limits = context.node(), context.consul.api if context.consul else None, context.settings.template
         as_task = WithToken(context.caller, partial(node_token, node.id, node.secret_id, alloc.id, task.name))
-        # The jobs that one job dispatches or launches take their turns as one.
+        # All children of a job share one place in the render queue.
         job = f"{alloc.namespace}/{(alloc.job and alloc.job.started_by) or alloc.job_id}"
         vault = self._vault_sessions.get(task.name)
         sources = Sources(
@@ -131,12 +134,12 @@ class Preparation:
         return TemplateFiles(task.templates, self._files(task), self.words(task), sources, context.renderers, takeover)
 
     def identities(self, task: Task) -> TaskIdentities:
-        """Return what gives *task* its workload identities."""
+        """Return the workload identity manager of *task*."""
         env = self._identity_env.setdefault(task.name, {})
         return TaskIdentities(identities_of(task), partial(self._sign, task), self._files(task), env)
 
     def vault(self, task: Task) -> TaskVault:
-        """Return what gives *task* its token for Vault."""
+        """Return the Vault token manager of *task*."""
         context, block = self._context, task.vault or blocks.Vault()
         if context.vault is None:
             raise ValueError("the task has a vault block, but Vault is not enabled on this client")
@@ -245,7 +248,7 @@ class Preparation:
         return covers
 
     def _user(self, task: Task) -> str:
-        """Return the host's user who owns the task's files; a container's user is not one of the host."""
+        """Return the host's user who owns the task's files; a container's user is not a host user."""
         return "" if task.driver == Docker.name else task.user or self.driver(task).default_user
 
     def _files(self, task: Task) -> TaskFiles:

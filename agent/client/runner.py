@@ -128,12 +128,11 @@ class AllocRunner:
 
     @property
     def states(self) -> dict[str, TaskStateInfo]:
-        """The states of the tasks, by name."""
         return {name: life.info for name, life in self._lives.items()}
 
     @property
     def lives(self) -> Mapping[str, TaskLife]:
-        """The lives of the tasks, by name."""
+        """The lifecycle state of each task, by name."""
         return self._lives
 
     @property
@@ -143,7 +142,6 @@ class AllocRunner:
 
     @property
     def stopping(self) -> bool:
-        """Whether the allocation is being stopped."""
         return self._killed
 
     @property
@@ -214,7 +212,7 @@ class AllocRunner:
         self._advance()
 
     async def command(self, task: str, words: Sequence[str], *, terminal: bool = False) -> Command:
-        """Return how to run *words* inside *task*; raises RequestRefused and DriverError."""
+        """Return the command that runs *words* inside *task*; raises RequestRefused and DriverError."""
         name = self._running(task)[0]
         life, running = self._lives[name], self._tasks[name]
         assert life.handle is not None
@@ -222,7 +220,7 @@ class AllocRunner:
         return self._preparation.driver(running).command(life.handle, spec, words, terminal=terminal)
 
     def is_isolated(self, task: str) -> bool:
-        """Return whether the driver of *task*, or without a name of every task, isolates it from the node."""
+        """Return whether *task* is isolated from the node by its driver; with no name, whether every task is."""
         drivers = (self._context.drivers.get(each.driver) for each in self._tasks.values() if task in {"", each.name})
         return all(driver is not None and driver.isolated for driver in drivers)
 
@@ -489,7 +487,7 @@ class AllocRunner:
         driver = self._context.drivers.get(handle.driver) or self._preparation.driver(self._tasks[name])
         result = await driver.wait(handle)
         self.post(name, Exited(result))
-        # Only after the end is recorded: until then, the next agent needs this file to learn of it.
+        # Delete the file only after the exit is recorded: until then, a restarted agent needs it to detect the exit.
         self._context.store.forget_run(handle.status_file)
 
     def _signal(self, name: str, handle: TaskHandle, signal_name: str) -> None:

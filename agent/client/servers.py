@@ -16,7 +16,7 @@ Q = TypeVar("Q", bound=Request)
 R = TypeVar("R", bound=Response)
 
 ATTEMPT_MIN_SECONDS = 1.0
-"""The least time that one server gets while there are others to ask."""
+"""The minimum timeout for one server while there are others to try."""
 
 SERVERS_MAX = 64
 

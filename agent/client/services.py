@@ -30,12 +30,12 @@ REDIRECTS_MAX = 10
 
 @dataclass(frozen=True, slots=True)
 class Offer:
-    """A service of a task, or with "" of the group, with all references filled in."""
+    """A service with all references interpolated. The task name is "" for a group service."""
 
     task: str
     registration: ServiceRegistration
     checks: tuple[tuple[blocks.Check, str, int], ...]
-    """Each with the address and port that it asks."""
+    """Each check, with its target address and port."""
     service: blocks.Service
 
     @property
@@ -72,7 +72,10 @@ def _place(ports: list[PortMapping], label: str) -> tuple[str, int]:
 
 
 class Checks:
-    """Runs the checks of one allocation. *on_failure* gets a check, and when each of its last failures in a row was."""
+    """Runs the checks of one allocation.
+
+    *on_failure* gets a check, and the times of its latest consecutive failures.
+    """
 
     def __init__(
         self,
@@ -92,7 +95,10 @@ class Checks:
 
     @property
     def passing_since(self) -> int | None:
-        """Since when all checks that count for health have passed, in Unix nanoseconds; None while one does not."""
+        """The time since which all health-relevant checks have passed, in Unix nanoseconds.
+
+        None if one is not passing.
+        """
         counted = [self._passing.get(key, 0) for key, result in self.results.items() if result["Mode"] == "healthiness"]
         return max(counted, default=0) if all(counted) else None
 
@@ -147,7 +153,7 @@ def check_id(offer: Offer, check: tuple[blocks.Check, str, int]) -> str:
 
 
 async def probe(check: blocks.Check, host: str, port: int) -> tuple[bool, int, str]:
-    """Ask once; return whether the check passes, the HTTP status, and the output."""
+    """Run the check once; return whether it passes, the HTTP status, and the output."""
     try:
         async with asyncio.timeout(check.timeout / SECOND_NS):
             if check.type == "http":
@@ -162,7 +168,7 @@ async def probe(check: blocks.Check, host: str, port: int) -> tuple[bool, int, s
 
 
 def url_of(check: blocks.Check, address: str) -> str:
-    """Return what an http check asks."""
+    """Return the URL of an HTTP check."""
     return f"{check.protocol or 'http'}://{address}/{check.path.removeprefix('/')}"
 
 

@@ -52,7 +52,7 @@ class ClientSettings:
     metadata_keys: tuple[str, ...] = ()
     dev: bool = False
     drivers: tuple[str, ...] = ()
-    """Those of exec and docker that the operator has not forbidden."""
+    """The drivers among exec and docker that the operator has not disabled."""
     docker: DockerSettings = field(default_factory=DockerSettings)
     chroot_env: Mapping[str, str] = field(default_factory=dict)
     artifact: ArtifactLimits = field(default_factory=ArtifactLimits)

@@ -82,7 +82,7 @@ class StateStore:
         return self._status / f"{alloc_id}.{task}.vault"
 
     def rendered_file(self, alloc_id: AllocID, task: str) -> Path:
-        """Return the file that says by which rules the templates of *task* were written."""
+        """Return the file that records the version of the rendering rules used for *task*."""
         return self._status / f"{alloc_id}.{task}.rendered"
 
     def forget_run(self, status_file: str) -> None:

@@ -22,12 +22,15 @@ CALL_SECONDS = 5.0
 """Deadline of a heartbeat: less than half of the shortest time to live, 10 s, so that a lost call can be repeated."""
 
 TTL_FALLBACK_SECONDS = 10.0
-"""If an answer has no time to live; Nomad's shortest."""
+"""Used if a response has no TTL. It is Nomad's shortest TTL."""
 
 
 @dataclass(frozen=True, slots=True)
 class HeartbeatStatus:
-    """The node's connection to the servers. Times are in seconds, the first since the last heartbeat, or None."""
+    """The node's connection to the servers.
+
+    Times are in seconds; the age of the last heartbeat is None before the first.
+    """
 
     registered: bool
     last_heartbeat_age_seconds: float | None
@@ -74,7 +77,7 @@ class NodeSync:
 
     @property
     def eligibility(self) -> str:
-        """The node as the servers last described it, in their answer to a heartbeat."""
+        """The node's scheduling eligibility, from the last heartbeat response."""
         return self._eligibility
 
     def status(self) -> HeartbeatStatus:
@@ -83,7 +86,7 @@ class NodeSync:
         return HeartbeatStatus(self._status is NodeStatus.READY, age, self._ttl, self._failures_total)
 
     def on_registered(self, hook: Callable[[], None]) -> None:
-        """Call *hook* after each registration: the servers' state may be another one."""
+        """Call *hook* after each registration: the servers' state may have changed."""
         self._on_registered = hook
 
     def register_again(self) -> None:
@@ -105,7 +108,7 @@ class NodeSync:
     async def _begin(self) -> float:
         """Register as ready; return the seconds until the next step.
 
-        Nomad's client needs a second write to become ready. Here the drivers are known before the first.
+        Nomad's client needs a second write to become ready. Here the drivers are known before the first write.
         """
         try:
             node = msgspec.structs.replace(self._node(), status=NodeStatus.READY)

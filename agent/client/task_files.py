@@ -54,7 +54,7 @@ class TaskFiles:
     def write(
         self, path: str, source: IO[bytes], mode: int = 0o644, owner: tuple[int | None, int | None] = (None, None)
     ) -> None:
-        """Replace a file in one step."""
+        """Replace a file atomically."""
         uid, gid = (
             usual if given is None or given < 0 else given for given, usual in zip(owner, self.owner, strict=True)
         )
@@ -87,7 +87,7 @@ class TaskFiles:
             os.symlink(target, name, dir_fd=parent)
 
     def make_directory(self, path: str) -> None:
-        """Make a directory and those above it."""
+        """Make a directory and its parents."""
         with self._parent(f"{path}/any", make=True):
             pass
 

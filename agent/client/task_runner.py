@@ -1,13 +1,13 @@
-"""The life of a task as a table: phase and event → next phase and effects. No clock, no I/O.
+"""A task's state machine as a table: phase and event → next phase and effects. No clock, no I/O.
 
     NEW ──Begin──▶ STARTING ──Started──▶ RUNNING ──Exited──▶ WAITING ──DelayOver──▶ STARTING
                       │  StartFailed ─────────────────────────▲│                      │
                       │                      └─ policy spent ──┼▶ DEAD ◀─ Exited ─ STOPPING ◀─ Kill (any)
                       └─ SetupFailed ──────────────────────────┴▶ DEAD
 
-The shell (`runner`) saves the life after each step and before it carries out the effects, so that an agent that is
-killed between the two finds out, when it is back, how far it got.
-Source: Nomad, client/allocrunner/taskrunner/task_runner.go; the words of the events are Nomad's.
+The shell (`runner`) saves the state after each step, before it runs the effects. An agent that is killed in between can
+then tell after its restart how far it got. Source: Nomad, client/allocrunner/taskrunner/task_runner.go; the event
+messages are Nomad's.
 """
 
 import random
@@ -68,7 +68,7 @@ class TaskLife(msgspec.Struct, frozen=True):
     failing: bool = False
     """Whether the stop that is under way counts as a failure."""
     reruns: bool = False
-    """Whether it has to start again in the order of its group."""
+    """Whether the task must start again in its group's lifecycle order."""
 
 
 # --- Events -----------------------------------------------------------------------------------------------------
@@ -133,12 +133,12 @@ class Restart:
 
 @dataclass(frozen=True, slots=True)
 class Rerun:
-    """Stop the task if it runs, and make it NEW again, so that it begins when the order of its group allows."""
+    """Stop the task if it runs, and reset it to NEW, so that it restarts in its group's lifecycle order."""
 
 
 @dataclass(frozen=True, slots=True)
 class Note:
-    """Something to list among the task's events."""
+    """An entry for the task's event list."""
 
     kind: str
     message: str
@@ -203,7 +203,7 @@ class Tally(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Count:
-    """Count one of these events."""
+    """Increment the counter for a `Tally`."""
 
     tally: Tally
 
@@ -222,7 +222,7 @@ class _At:
 
 
 def step(rules: TaskRules, life: TaskLife, event: Event, now: float, rng: random.Random) -> Step:
-    """Return the life after *event* at *now*, in wall-clock seconds, and the effects to carry out.
+    """Return the task's state after *event* at *now*, in wall-clock seconds, and the effects to carry out.
 
     An event without a meaning in this phase, such as the timer of a dead task, changes nothing.
     """
@@ -233,7 +233,7 @@ def step(rules: TaskRules, life: TaskLife, event: Event, now: float, rng: random
 def resume(rules: TaskRules, life: TaskLife, found: TaskHandle | None, now: float, rng: random.Random) -> Step:
     """Return how a task continues after a restart of the agent; *found* is its handle, if it still runs.
 
-    A task that was running and is not found ended unseen. That counts as a failure, never as a success.
+    If a running task is not found, its exit was not observed. That counts as a failure, never as a success.
     """
     match life.phase:
         case Phase.NEW | Phase.DEAD:

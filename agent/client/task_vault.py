@@ -27,7 +27,7 @@ Post = Callable[[Event], None]
 
 @dataclass(frozen=True, slots=True)
 class TokenFile:
-    """Where a token outlives a restart of the agent: the task's own file, or `private` if it must not have one."""
+    """Persists a token across agent restarts: in the task's token file, or in `private` if that is disabled."""
 
     files: TaskFiles
     private: Path | None
@@ -110,13 +110,13 @@ class TaskVault:
             except VaultError as error:
                 if error.status == 403:
                     return
-                # With another refusal, the token is valid and cannot be renewed.
+                # Any other refusal means that the token is valid but not renewable.
                 pause = None if error.is_refusal else next(pauses())
         self._use(token)
         await self._renew(seconds, pause)
 
     async def _log_in(self, post: Post, *, may_fail: bool) -> Auth:
-        """Return a new token, however long Vault or the servers are away. With *may_fail*, raise Vault's refusal."""
+        """Return a new token, retrying while Vault or the servers are down. With *may_fail*, raise Vault's refusal."""
         settings, last_error = self._api.settings, ""
         path, nobody = (
             f"auth/{settings.jwt_auth_backend_path.strip('/')}/login",

@@ -121,7 +121,7 @@ class ClientTelemetry:
         self._recorder.add(_TALLIES[tally], labels=self._task_labels(alloc, task))
 
     def hook(self, node: Node, alloc: Allocation, hook: Hook, seconds: float | None) -> None:
-        """Record the duration of a part of a start; None if that part failed."""
+        """Record the duration of a start-up hook; None means that the hook failed."""
         if self._settings.disable_hook_metrics:
             return
         elapsed, succeeded = _HOOKS[hook]
@@ -262,7 +262,7 @@ class ClientTelemetry:
 
 
 def promised_to(alloc: Allocation) -> tuple[int, int, int, int]:
-    """Return the resources reserved for *alloc*: MHz, MB, the most MB it may grow to, MB of disk."""
+    """Return the resources reserved for *alloc*: CPU in MHz, and memory, maximum memory and disk in MB."""
     tasks = alloc.task_resources.values()
     disk = alloc.shared_resources.disk_mb if alloc.shared_resources else 0
     return (
@@ -332,7 +332,7 @@ def _disks() -> list[Disk]:
 
 
 def _mounts() -> list[tuple[str, str]]:
-    """Return device and path of each mount. As with Nomad, `HOST_PROC_MOUNTINFO` names another list than our own."""
+    """Return device and path of each mount. As in Nomad, `HOST_PROC_MOUNTINFO` overrides the mount table."""
     listed = os.environ.get("HOST_PROC_MOUNTINFO")
     if not listed:
         return [(partition.device, partition.mountpoint) for partition in psutil.disk_partitions(all=False)]

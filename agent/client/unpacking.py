@@ -76,7 +76,7 @@ class Placing:
     def __init__(
         self, artifact: Artifact, files: TaskFiles, limits: ArtifactLimits, disk: Disk, folder: str = ""
     ) -> None:
-        """Of an archive, place only what is in *folder*, which may have wildcards."""
+        """Extract only the contents of *folder* from an archive. *folder* may contain wildcards."""
         self._wanted = _parts(folder)
         self._found: list[str] = []
         self._artifact = artifact

@@ -37,9 +37,9 @@ class Volumes:
         return self._folder / self._dynamic[name].id, False
 
     async def follow(self, volumes: list[HostVolume]) -> None:
-        """Make and remove what the servers ask for, and tell them; raises OutriderError.
+        """Create and delete volumes as the servers request, and report back; raises OutriderError.
 
-        A volume that they merely do not list stays: they may have been restored from an older snapshot.
+        A volume that is merely unlisted is kept: the servers may have been restored from an older snapshot.
         """
         self._dynamic = {each.name: each for each in volumes if each.state != VolumeState.DELETING}
         self._known.set()

@@ -16,10 +16,10 @@ from agent.model.node import DriverInfo
 C = TypeVar("C", bound=msgspec.Struct)
 
 Command = tuple[list[str], dict[str, Any]]
-"""The words of a command, and the options of `subprocess.Popen` that it needs."""
+"""A command's arguments, and the options of `subprocess.Popen` that it needs."""
 
 OWN_STOP_SIGNAL = 0
-"""Stands for the signal with which a container's image asks to be stopped."""
+"""A placeholder for the stop signal that the container's image declares."""
 
 
 class DriverError(OutriderError):
@@ -34,7 +34,7 @@ class DriverError(OutriderError):
 
 
 class TaskHandle(msgspec.Struct, frozen=True):
-    """Identifies a running task, also for another process. `started_ticks` detects a reused pid."""
+    """Identifies a running task, even across agent restarts. `started_ticks` detects a reused pid."""
 
     driver: str
     task_id: str
@@ -75,7 +75,7 @@ class TaskSpec:
     stderr: Path
     cpu_mhz: int = 0
     cpu_share: float = 0.0
-    """Of the whole host."""
+    """The task's fraction of the host's CPU."""
     memory_mb: int = 0
     ports: Sequence[PortMapping] = ()
     mounts: Sequence[tuple[Path, str, bool]] = ()
@@ -106,11 +106,11 @@ class TaskUsage:
     throttled_periods: int = 0
     throttled_ns: int = 0
     memory_details: tuple[tuple[str, int], ...] = ()
-    """Further bytes that a cgroup counts, by their words in `ALLOCS_MEMORY_DETAILS`."""
+    """Additional memory statistics of the cgroup in bytes, keyed by the names in `ALLOCS_MEMORY_DETAILS`."""
 
 
 class Driver(Protocol):
-    """Runs tasks. Every method belongs to the event loop, except `fingerprint` and `usages`."""
+    """Runs tasks. Every method must run on the event loop, except `fingerprint` and `usages`."""
 
     name: str
     isolated: bool = False
@@ -119,11 +119,11 @@ class Driver(Protocol):
     default_user: str = ""
 
     async def fetch(self, spec: TaskSpec) -> None:
-        """Download what the task needs, which can be cancelled; raises DriverError."""
+        """Download what the task needs. Cancellable; raises DriverError."""
         del spec
 
     def command(self, handle: TaskHandle, spec: TaskSpec, words: Sequence[str], *, terminal: bool) -> Command:
-        """Return how to run *words* inside a running task; raises DriverError."""
+        """Return the command that runs *words* inside a running task; raises DriverError."""
         del handle, spec, words, terminal
         raise DriverError(f"the {self.name} driver runs no commands")
 

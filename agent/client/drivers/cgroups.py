@@ -12,7 +12,7 @@ _SLICE = "outrider.slice"
 
 
 class Cgroup(NamedTuple):
-    """The directories of three controllers; with version 2 they are one."""
+    """The directories of three controllers; with version 2 all three are the same."""
 
     memory: Path
     cpu: Path
@@ -48,7 +48,7 @@ class Cgroup(NamedTuple):
         return made
 
     def usage(self) -> TaskUsage:
-        """Return what its processes use."""
+        """Return the resource usage of the cgroup's processes."""
         memory, cpu, ticks = (
             _numbers(self.memory / "memory.stat"),
             _numbers(self.cpu / "cpu.stat"),
@@ -93,7 +93,7 @@ class Cgroup(NamedTuple):
         return any(_numbers(self.memory / file).get("oom_kill") for file in ("memory.events", "memory.oom_control"))
 
     def remove(self) -> None:
-        """Remove it, once it is empty."""
+        """Remove the cgroup once it is empty."""
         for folder in self:
             with contextlib.suppress(OSError):
                 folder.rmdir()

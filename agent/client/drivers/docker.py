@@ -57,7 +57,7 @@ class Docker(RawExec):
         self._signals: set[asyncio.Task[None]] = set()
 
     def fingerprint(self, now_text: str) -> DriverInfo:
-        """Return whether an engine listens, and the program docker is there."""
+        """Report whether an engine is listening and the `docker` program is installed."""
         with socket.socket(socket.AF_UNIX) as probe:
             probe.settimeout(1.0)
             if probe.connect_ex(self._socket):
@@ -118,7 +118,7 @@ class Docker(RawExec):
         return {each.task_id: cgroup.usage() for each in handles if (cgroup := self._cgroups.get(each.task_id))}
 
     def command(self, handle: TaskHandle, spec: TaskSpec, words: Sequence[str], *, terminal: bool) -> Command:
-        """Return how to run *words* in the container."""
+        """Return the command that runs *words* in the container."""
         return [*self._program, "exec", "-it" if terminal else "-i", name_of(handle.task_id), *words], {
             "env": plain_env(spec)
         }
@@ -142,7 +142,7 @@ class Docker(RawExec):
         return int(pid)
 
     async def stop_sandbox(self, alloc_id: str) -> None:
-        """Remove that container."""
+        """Remove the sandbox container."""
         await self._remove(sandbox_of(alloc_id))
 
     async def _pull(self, config: DockerConfig) -> None:

@@ -1,4 +1,4 @@
-"""From a task's `config` to the container that Docker's Engine API creates. Source: Nomad's reference of the docker driver."""
+"""Converts a task's `config` to a container for Docker's Engine API. Source: Nomad's reference of the docker driver."""
 
 import ipaddress
 import os
@@ -23,7 +23,7 @@ def flat(block: Block) -> dict[str, str]:
 
 
 def name_of(task_id: str) -> str:
-    """Return the name of a task's container; each run has the same."""
+    """Return the name of a task's container, which is the same for every run."""
     alloc_id, task, _ = task_id.split("/")
     return re.sub(r"^[^a-zA-Z0-9]|[^a-zA-Z0-9_.-]", lambda sign: sign[0].encode().hex(), f"{task}-{alloc_id}")
 

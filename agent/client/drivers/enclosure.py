@@ -1,7 +1,8 @@
 """A cgroup without limits around a raw_exec task, so that all its processes can be found and stopped.
 
 A process can leave its session and its parent, but not its cgroup. The cgroup is below the agent's own, so the limits
-of the agent's service still apply. A link beside the run's status file leads to it, also for a later agent.
+of the agent's service still apply. A link beside the run's status file points to the cgroup, so that a restarted agent
+can find it.
 """
 
 import asyncio

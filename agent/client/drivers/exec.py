@@ -1,4 +1,4 @@
-"""Runs a command isolated: its own processes, mounts and IPC, the task's directory as root, limits, and not as root.
+"""Runs a command unprivileged, with resource limits, a chroot, and its own PID, mount and IPC namespaces.
 
 The host's programs and libraries are mounted read-only instead of copied. Source: Nomad, drivers/exec.
 """
@@ -35,7 +35,7 @@ _JAIL = (sys.executable, "-IS", str(Path(__file__).with_name("jail.py")))
 
 
 class Exec(RawExec):
-    """A `Driver` for isolated processes. `chroot` maps what a task sees of the host to where it sees it."""
+    """A `Driver` for isolated processes. `chroot` maps host paths to their paths inside the task."""
 
     name = "exec"
     isolated = True
@@ -107,7 +107,7 @@ class Exec(RawExec):
         return {handle.task_id: cgroup.usage() for handle in handles if (cgroup := _cgroup(handle))}
 
     def command(self, handle: TaskHandle, spec: TaskSpec, words: Sequence[str], *, terminal: bool) -> Command:
-        """Return how to run *words* beside the task, as isolated as it is."""
+        """Return the command that runs *words* with the same isolation as the task."""
         del terminal
         if not (pid := self.first_child(handle)):
             raise DriverError("Task not running")

@@ -1,4 +1,4 @@
-"""Isolates this process, gives up root, and becomes a task's command: `python -IS jail.py PLAN PID COMMAND...`.
+"""Isolates this process, drops root, and execs a task's command: `python -IS jail.py PLAN PID COMMAND...`.
 
 PLAN is a JSON file from the exec driver. With PID 0 the namespaces are new; otherwise they are those of that process.
 The process namespace is set by the caller. Only the standard library is imported, and nothing after the root changes.
@@ -80,7 +80,7 @@ def _execute(command: list[str], env: dict[str, str]) -> None:
 
 
 def main(plan_file: str, pid: str, *command: str) -> None:
-    """Become *command*; raises OSError."""
+    """Exec *command*; raises OSError."""
     plan = json.loads(Path(plan_file).read_bytes())
     for folder in plan["cgroup"]:
         Path(folder, "cgroup.procs").write_text("0")

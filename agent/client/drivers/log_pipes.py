@@ -1,7 +1,7 @@
 """Starts and ends the process that writes a task's logs (`log_writer`).
 
 The writer has its own session and outlives the agent, as the task does. Its standard input is a named pipe beside the
-status file. Through it any later agent asks the writer to finish, and sees that it has.
+status file. A restarted agent uses this pipe to ask the writer to finish, and to detect its exit.
 """
 
 import asyncio
@@ -38,7 +38,7 @@ class _Starter:
         weakref.finalize(self, _end, self._socket, process)
 
     def starts(self, message: bytes, pipes: list[int]) -> bool:
-        """Return whether it has started a writer; False if it has ended."""
+        """Ask the starter for a writer; return False if the starter has exited."""
         with contextlib.suppress(ConnectionError):
             socket.send_fds(self._socket, [message], pipes)
             return bool(self._socket.recv(1))

@@ -57,11 +57,11 @@ def _has_written(*words: str) -> bool:
 
 def main() -> None:
     """Start a writer for each message, and confirm it."""
-    import_module("log_writer")  # Without its package, which would load much more.
+    import_module("log_writer")  # Import it without its package, which would load much more.
     # Writers ignore the signals of a shutdown, so that a task's last lines are written.
     for number in (signal.SIGHUP, signal.SIGINT, signal.SIGTERM, signal.SIGCHLD):
         signal.signal(number, signal.SIG_IGN)
-    gc.freeze()  # A collection in a child would copy the pages that all share.
+    gc.freeze()  # Garbage collection in a child would copy the shared memory pages.
     agent = socket.socket(fileno=0)
     while (order := socket.recv_fds(agent, _MESSAGE_BYTES_MAX, 3))[0]:
         if os.fork() == 0:

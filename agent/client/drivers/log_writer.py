@@ -1,8 +1,8 @@
 """Copies a task's output from pipes to rotated files: `python -IS log_writer.py BYTES FILES [DESCRIPTOR PATH]...`.
 
 `<task>.stdout.0` is the current file and `.1` the newest older one. The writer ends when the pipes are closed, or when
-its standard input becomes readable. `log_starter` forks one for each task, so it imports few modules. The shell
-beside a task of an earlier release runs it as a program.
+its standard input becomes readable. `log_starter` forks one for each task, so it imports few modules. The wrapper shell
+of a task that an earlier release started runs this file as a program.
 """
 
 # pathlib and contextlib would make each fork slower.
@@ -36,7 +36,10 @@ class RotatedLog:
         self._lost_bytes = 0
 
     def write(self, data: bytes) -> None:
-        """Append *data*. What the disk refuses is dropped, so that the task keeps running, and reported in the log."""
+        """Append *data*.
+
+        If the write fails, drop the data so that the task keeps running, and report the loss in the log.
+        """
         try:
             if self._lost_bytes:
                 note = b"\noutrider: %d bytes of output were lost: the log could not be written\n" % self._lost_bytes
@@ -91,7 +94,7 @@ def numbered(path: str, number: int) -> str:
 
 
 def move_up(path: str, first: int, files_max: int, bytes_max: int) -> None:
-    """Give the files from number *first* on the next number, and remove the oldest beyond the limits; raises OSError.
+    """Increment the file numbers from *first* on, and remove the oldest files beyond the limits; raises OSError.
 
     The oldest file moves first. Readers rely on that: the files are in order at every moment.
     """

@@ -58,7 +58,7 @@ class MockDriver(Driver):
         return TaskHandle(driver=NAME, task_id=spec.task_id, pid=pid)
 
     async def wait(self, handle: TaskHandle) -> ExitResult:
-        """Return how the task ended; for one of an earlier agent, that nobody saw it end."""
+        """Return how the task ended; the result is unknown if an earlier agent started it."""
         running = self._running.get(handle.pid)
         if running is None:
             return ExitResult(known=False)

@@ -148,7 +148,7 @@ class RawExec(Driver):
             return []
 
     def command(self, handle: TaskHandle, spec: TaskSpec, words: Sequence[str], *, terminal: bool) -> Command:
-        """Return how to run *words* as the task's user, in its directory and environment."""
+        """Return the command that runs *words* as the task's user, in its directory and environment."""
         del handle, terminal
         identity = {} if spec.network else _identity(spec.user)
         return [*_into_network(spec), *words], {"env": _allowed_env(spec), "cwd": spec.task_dir, **identity}
@@ -172,7 +172,7 @@ class RawExec(Driver):
         *,
         oom_score_adj: int | None = None,
     ) -> TaskHandle:
-        """Start *command* under the shell, and the shell under the command *before*; raises DriverError.
+        """Start *command* in the wrapper shell, prefixed by the command *before*; raises DriverError.
 
         Without *oom_score_adj* the command inherits the agent's.
         """
@@ -278,7 +278,7 @@ class RawExec(Driver):
         return stat is not None and stat.started_ticks == handle.started_ticks and stat.state not in {"Z", "X"}
 
     def _sweep(self, handle: TaskHandle) -> None:
-        """Kill what the ended task left in its group.
+        """Kill the processes that remain in an exited task's process group.
 
         While the group has a member, the kernel reuses its number for nothing else. So if another process has that
         number, the group is gone.
@@ -337,7 +337,7 @@ def _allowed_env(spec: TaskSpec) -> dict[str, str]:
 
 
 def _packed(env: dict[str, str], *, hidden: bool) -> tuple[dict[str, str], list[str]]:
-    """Return the environment for the task's shell, and a command that makes *env* of it.
+    """Return the environment for the task's shell, and a command that restores *env* from it.
 
     A shell drops names such as `a.b`, so these variables travel under other names. With *hidden* all variables do,
     because programs that still run as root must not obey a job's LD_PRELOAD.
@@ -350,14 +350,14 @@ def _packed(env: dict[str, str], *, hidden: bool) -> tuple[dict[str, str], list[
     packed = {f"OUTRIDER_ENV_{number}": f"{name}={env[name]}" for number, name in enumerate(names)}
     odd = list(packed)[len(exported) :]
     program, nice = (shutil.which(name, path=os.defpath) or name for name in ("env", "nice"))
-    # env takes a command with = in its path for one more variable, so nice starts the command.
+    # `env` would parse a command with = in its path as a variable, so `nice` starts the command.
     words = [program, *(f"-u {name}" for name in odd), "--", *(f'"${name}"' for name in odd), nice, "-n 0"]
     script = _UNPACK.format(count=len(exported), through=" ".join(words) if odd else "")
     return kept | packed, [SHELL, "-c", script, "task"]
 
 
 def _as_user(user: str) -> list[str]:
-    """Return the command that becomes *user*; raises KeyError, and OSError without the program for it."""
+    """Return the command that switches to *user*; raises KeyError, or OSError if the required program is missing."""
     if not (who := _identity(user)):
         return []
     if (program := shutil.which("setpriv")) is None:

@@ -1,1 +1,1 @@
-"""Finds out what the host is and has: one module for each subject, parsing apart from reading."""
+"""Fingerprints the host: one module for each subject, with parsing separate from I/O."""

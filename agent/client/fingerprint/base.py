@@ -40,6 +40,6 @@ class Finding:
 
 
 def whole(text: str, default: int = 0) -> int:
-    """Return *text* as a whole number, or *default* if it is none."""
+    """Return *text* as an integer, or *default* if it does not parse."""
     text = text.strip()
     return int(text) if text.removeprefix("-").isdigit() else default

@@ -7,7 +7,7 @@ ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64", "i686": "386", "armv7l":
 """Go's name for each architecture of the kernel."""
 
 FREQUENCY_FALLBACK_MHZ = 1000
-"""Used if the host shows no clock rate, as many virtual ARM machines; Nomad's default too."""
+"""Used if the host shows no clock rate, as on many ARM virtual machines; Nomad's default too."""
 
 _CPUFREQ = "/sys/devices/system/cpu/cpu0/cpufreq"
 

@@ -3,10 +3,10 @@
 from agent.client.fingerprint.base import Finding
 
 NOMAD_VERSION = "1.11.3"
-"""The Nomad with which the agent's jobs are compared; constraints on `attr.nomad.version` see it."""
+"""The Nomad version that the agent is compared with. Constraints on `attr.nomad.version` see this value."""
 
 
 def fingerprint(version: str, http_addr: str) -> Finding:
-    """Return the agent's *version*, that of the Nomad whose behaviour it has, and its address."""
+    """Return the agent's *version*, the Nomad version it is compatible with, and its address."""
     versions = {"nomad.version": NOMAD_VERSION, "outrider.version": version}
     return Finding(attributes=versions | {"nomad.service_discovery": "true", "unique.advertise.address": http_addr})

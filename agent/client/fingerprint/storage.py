@@ -10,7 +10,7 @@ MB = 1 << 20
 
 
 def device_of(mounts: str, path: str) -> str:
-    """Return the device on which *path* is, from the lines of /proc/mounts; "" if none fits."""
+    """Return the device that holds *path*, from the lines of /proc/mounts; "" if none fits."""
     best, device = -1, ""
     for line in mounts.splitlines():
         fields = line.split()

@@ -1,4 +1,4 @@
-"""The functions with which templates read variables, keys, services and secrets, from the answers that have arrived. Pure."""
+"""Template functions that read variables, keys, services and secrets from the responses received so far. Pure."""
 
 import hashlib
 import json
@@ -28,7 +28,7 @@ _RECORDS: dict[str, Any] = {
 
 
 class Query(msgspec.Struct, frozen=True, tag=True):
-    """One question to the servers."""
+    """One query to the servers."""
 
     method: str
     namespace: str
@@ -40,7 +40,7 @@ Question = Query | ConsulQuery | VaultQuery
 
 
 class Known(msgspec.Struct, frozen=True):
-    """What one task has received: `answers` as JSON, and the `errors` of questions that have no answer yet."""
+    """What one task has received: `answers` as JSON, and the `errors` of queries that have no answer yet."""
 
     region: str
     namespace: str
@@ -51,7 +51,7 @@ class Known(msgspec.Struct, frozen=True):
 
 
 class Answers:
-    """Serves one rendering. `used` lists the questions that it has asked."""
+    """Serves one rendering. `used` lists the queries that the rendering made."""
 
     def __init__(self, known: Known) -> None:
         self.used: list[Question] = []
@@ -62,7 +62,7 @@ class Answers:
 
     @property
     def functions(self) -> dict[str, Callable[..., Any]]:
-        """What templates can call; each may raise MissingError."""
+        """The template functions; each may raise MissingError."""
         return {
             **ConsulFunctions(self._answer).functions,
             **VaultFunctions(self._answer).functions,
@@ -75,7 +75,7 @@ class Answers:
         }
 
     def are_older_than(self, moment_ns: int) -> bool:
-        """Return whether every answer that was used is known to be older. Only a variable says when it has changed."""
+        """Return whether all data used is known to be older. Only variables have a modification time."""
         return all(
             isinstance(question, Query)
             and question.method == r.VARIABLE_READ.name
@@ -140,7 +140,7 @@ class Answers:
         return found
 
     def _service(self, *arguments: Any) -> list[dict[str, Any]]:
-        """Take "NAME" or "TAG.NAME"; before it, optionally how many instances, and a key that chooses them."""
+        """Accept "NAME" or "TAG.NAME", optionally after an instance count and a key that selects the instances."""
         tag, _, name = arguments[-1].partition("@")[0].rpartition(".")
         found: list[ServiceRegistration] = self._answer(Query(r.SERVICE_GET.name, self._namespace, name))
         found = [each for each in found if not tag or tag in each.tags]

@@ -12,7 +12,7 @@ _WORST_FIRST = ("maintenance", "critical", "warning", "passing")
 
 
 class ConsulQuery(msgspec.Struct, frozen=True, tag=True):
-    """One question to Consul."""
+    """One query to Consul."""
 
     path: str
     query: tuple[tuple[str, str], ...]
@@ -26,7 +26,6 @@ class ConsulFunctions:
 
     @property
     def functions(self) -> dict[str, Callable[..., Any]]:
-        """What templates can call."""
         return {
             "key": self._key,
             "keyExists": lambda path: self._value(path) is not None,

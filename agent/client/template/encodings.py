@@ -16,7 +16,7 @@ _TAG = "tag:yaml.org,2002:"
 
 
 def to_js(text: str) -> str:
-    """Return *text* for a string of JavaScript."""
+    """Escape *text* for a JavaScript string."""
     return "".join(
         f"\\{char}" if char in "\\'\"" else char if char.isprintable() and char not in "<>&=" else f"\\u{ord(char):04X}"
         for char in text
@@ -24,7 +24,7 @@ def to_js(text: str) -> str:
 
 
 def from_json(text: str) -> Any:
-    """Return what *text* says. Every number is a float."""
+    """Parse *text* as JSON. Every number is a float."""
     return json.loads(text or "{}", parse_int=float)
 
 
@@ -51,7 +51,7 @@ def _json(value: Any, margin: str) -> str:
 
 
 def from_yaml(text: str) -> Any:
-    """Return what *text* says; raises ValueError."""
+    """Parse *text* as YAML; raises ValueError."""
     import yaml
 
     try:
@@ -61,7 +61,6 @@ def from_yaml(text: str) -> Any:
 
 
 def to_yaml(value: Any) -> str:
-    """Return *value* as YAML."""
     import yaml
 
     resolver: Any = yaml.resolver.Resolver()

@@ -8,7 +8,7 @@ _PIECE = re.compile(r"""("(?:[^"\\]++|\\.)*+")|'([^']*)'|([^"'#]+)|#.*|(["'])"""
 
 
 def read_env(text: str, name: str) -> dict[str, str]:
-    """Return the variables in the file *name* of a template with `env = true`; raises ValueError without their values."""
+    """Parse the file *name* of a template with `env = true`; raises ValueError, which never quotes a value."""
     found = {}
     for number, line in enumerate(map(str.strip, text.removeprefix("\ufeff").split("\n")), start=1):
         if line and not line.startswith("#"):

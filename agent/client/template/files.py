@@ -69,7 +69,7 @@ class TemplateFiles:
         return result.env
 
     async def wait_for_news(self) -> None:
-        """Return once data has changed that a template has read."""
+        """Wait until any data that a template has read changes."""
         await self._sources.changed.wait()
 
     def close(self) -> None:
@@ -94,7 +94,7 @@ class TemplateFiles:
         return changed
 
     def _before(self, number: int) -> bytes | None:
-        """Return the digest of the last text; after a restart of the agent, the file has the text."""
+        """Return the digest of the last rendered text. After an agent restart, read the text from the file."""
         if number in self._digests:
             return self._digests[number]
         try:

@@ -32,7 +32,7 @@ from agent.client.template.values import (
 from agent.shared.patterns import Matcher
 
 _MATCHER = Matcher(math.inf)
-"""The process that renders has limits of its own."""
+"""No limit here: the renderer process has its own resource limits."""
 _WORD = re.compile(r"[^\W\d_](?:['.:\u2019]?\w)*")
 """From the first letter of a word to its end."""
 
@@ -84,7 +84,7 @@ def _escaping(escape: Callable[[str], str]) -> Callable[..., str]:
 
 
 def _upper(text: str) -> str:
-    """A letter stays one letter, so ß stays."""
+    """Map each letter to exactly one letter, so ß is unchanged."""
     upper = text.upper()
     return (
         upper if len(upper) == len(text) else "".join(char if len(char.upper()) > 1 else char.upper() for char in text)

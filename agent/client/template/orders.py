@@ -1,4 +1,4 @@
-"""The work that the templates of one task order, and its result. Only the process of `renderer` carries it out."""
+"""The render request for one task's templates, and its result. Only the `renderer` process executes it."""
 
 import os
 from collections.abc import Callable
@@ -22,9 +22,9 @@ from agent.model.node import Node
 from telemetry.shared.clock import SystemClock
 
 VARIABLES_MAX = 10_000
-"""From the templates of one task; the client's event loop handles each of them."""
+"""The maximum number of variables from one task's templates. The client's event loop handles each of them."""
 MESSAGE_MAX = 1000
-"""Characters of a message. It becomes a task event, and may quote the template."""
+"""The maximum length of an error message. The message becomes a task event, and may quote the template."""
 
 
 class Place(msgspec.Struct, frozen=True):
@@ -49,7 +49,7 @@ class Place(msgspec.Struct, frozen=True):
 
 
 class Order(msgspec.Struct, frozen=True):
-    """Renders `templates` with what is `known`. Without that, it reads the variables in their files."""
+    """A request to render `templates` from the `known` data or, without data, to read the variables in their files."""
 
     limits: TemplateLimits
     place: Place
@@ -60,7 +60,7 @@ class Order(msgspec.Struct, frozen=True):
 
 
 class Result(msgspec.Struct, frozen=True):
-    """`texts` are complete if there is no `error` and `missing` is None. `used` has the questions to watch."""
+    """`texts` are complete if there is no `error` and `missing` is None. `used` has the queries to watch."""
 
     texts: list[bytes] = []
     env: dict[str, str] = {}
@@ -72,7 +72,7 @@ class Result(msgspec.Struct, frozen=True):
 
 
 def carry_out(order: Order, on_begin: Callable[[int], None]) -> Result:
-    """Return the result of *order*; *on_begin* gets the number of each template before the work on it."""
+    """Return the result of *order*; *on_begin* gets each template's index before that template is processed."""
     place = order.place
     words = place.words()
     files = TaskFiles(AllocDir(Path(os.fsdecode(place.root))), place.task, words.fill, isolated=place.isolated)

@@ -23,7 +23,7 @@ Tokens = deque[tuple[str, str]]
 
 
 class MissingError(Exception):
-    """A template needs an answer that has not come. A message says what does not exist, or why there is no answer."""
+    """A template needs data that has not arrived. The message, if any, names the missing object or the error."""
 
 
 class TemplateError(ValueError):
@@ -41,7 +41,7 @@ class Operand:
 
 @dataclass(frozen=True, slots=True)
 class Pipeline:
-    """Commands, of which each passes its result to the next; and the variables that get the last result."""
+    """A chain of commands, each passing its result to the next, and the variables that receive the last result."""
 
     commands: list[list[Operand]]
     variables: tuple[str, ...] = ()
@@ -50,7 +50,7 @@ class Pipeline:
 
 @dataclass(slots=True)
 class Action:
-    """What stands between delimiters. Without a `keyword` it prints its pipeline."""
+    """The code between two delimiters. Without a `keyword` it prints its pipeline."""
 
     line: int
     keyword: str
@@ -99,7 +99,7 @@ class Parser:
         yield text[at:]
 
     def _block(self, depth: int) -> tuple[list[Action | str], Tokens]:
-        """Return everything up to an `else` or `end`, and the tokens of that."""
+        """Return everything up to an `else` or `end`, and the tokens of that closing action."""
         body: list[Action | str] = []
         for part in self._parts:
             if not isinstance(part, str) and part and part[0][1] in {"else", "end"}:

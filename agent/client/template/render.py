@@ -1,4 +1,4 @@
-"""Runs a parsed template. It reaches maps and lists alone, never an attribute of a Python object."""
+"""Runs a parsed template. A template can access only maps and lists, never the attributes of a Python object."""
 
 from collections import ChainMap
 from collections.abc import Callable, Mapping
@@ -69,7 +69,7 @@ class _Run:
         try:
             value = self._pipeline(action.pipeline, scope)
         except MissingError as error:
-            # Go on, so that one rendering finds the questions of many actions.
+            # Continue, so that one rendering discovers the queries of many actions.
             self.missing = self.missing or error
             return ""
         match action.keyword:

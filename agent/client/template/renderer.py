@@ -1,4 +1,4 @@
-"""The program that renders templates: it reads orders from stdin and writes results to stdout, each after its length.
+"""The renderer process: reads length-prefixed orders from stdin and writes length-prefixed results to stdout.
 
 Each order runs in a new child process, whose CPU time and memory the kernel limits. So the limits hold inside every
 function, and nothing that a template does can hold the agent's interpreter lock.

@@ -1,4 +1,4 @@
-"""Runs the orders of templates in a few processes of `renderer`. A process starts on demand and exits when idle."""
+"""Renders templates in a small pool of `renderer` processes. A process starts on demand and exits when idle."""
 
 import asyncio
 import contextlib
@@ -18,7 +18,7 @@ from telemetry.shared.compiled import compiled
 PROCESSES_MAX = 2
 IDLE_SECONDS = 10.0
 ATTEMPTS, RETRY_SECONDS = 3, 1.0
-"""For a process that cannot start or was killed: that is no fault of the template."""
+"""Retry when a process cannot start or was killed, because the template is not at fault."""
 
 _Answer = asyncio.Future[Result | OSError]
 _Request = tuple[Order, _Answer]
@@ -30,7 +30,7 @@ class Renderers:
     def __init__(self) -> None:
         self._turns = Turns(PROCESSES_MAX)
         self._idle: list[asyncio.Future[_Request]] = []
-        """For each idle process, where it expects its next request."""
+        """One future for each idle process, which delivers its next request."""
         self._serving: set[asyncio.Task[None]] = set()
 
     async def run(self, job: str, order: Order) -> Result:
@@ -53,7 +53,7 @@ class Renderers:
         return await answer
 
     async def _serve(self, request: _Request | None) -> None:
-        """Run one process until it is idle for long, fails, or works for a caller that has left."""
+        """Run one process until it reaches the idle timeout, fails, or its caller is cancelled."""
         env = os.environ | {"PYTHONPATH": os.pathsep.join(filter(None, sys.path))}
         try:
             async with commands.started(

@@ -40,7 +40,7 @@ class ClientWatches:
 
 
 class Sources:
-    """The answers for one task of `job`. `changed` is set when one is new. Belongs to one event loop."""
+    """The template data of one task of `job`. `changed` is set when new data arrives. Belongs to one event loop."""
 
     def __init__(
         self,
@@ -74,14 +74,14 @@ class Sources:
 
     @property
     def functions(self) -> dict[str, Callable[..., Any]]:
-        """What templates can call with the present answers; each may raise MissingError."""
+        """The template functions, bound to the current data; each may raise MissingError."""
         return Answers(self.known()).functions
 
     def known(self) -> Known:
         """Return the present answers. If they are too large, stop watching and raise TemplateError."""
         for task in (self._polling, *self._secrets.values()):
             if task is not None and task.done():
-                task.result()  # A bug has ended it; the templates must not wait for ever.
+                task.result()  # Only a bug ends this task. Re-raise, so that the templates do not wait forever.
         if self._size > self.limits.data_bytes_max:
             self.close()
             raise TemplateError(
@@ -146,7 +146,7 @@ class Sources:
         self._has_new.set()
 
     async def _poll(self) -> None:
-        """Make rounds over all questions; new ones come first."""
+        """Poll all queries in rounds, new ones first."""
         while True:
             self._has_new.clear()
             rest = deque(self._watches.keys() - self._new)
@@ -175,7 +175,7 @@ class Sources:
             self._has_news = True
             self._announce()
         elif question not in self._answers and (question not in self._errors or isinstance(question, VaultQuery)):
-            # A running task keeps its files. One that waits for its first answer learns why.
+            # A running task keeps its files. A task that still waits for its first answer reports the reason.
             name = f"Missing: {question.key or question.prefix}: " if isinstance(question, Query) else ""
             name = f"Missing: {question}: " if isinstance(question, VaultQuery) else name
             if self._errors.get(question) != (text := f"{name}{answer}"):
@@ -183,7 +183,7 @@ class Sources:
                 self.changed.set()
 
     def _announce(self) -> None:
-        """Set `changed` once all new questions are asked, so that a thousand answers cause one rendering."""
+        """Set `changed` once all new queries have run, so that a thousand answers cause one rendering."""
         if self._has_news and (not self._new or self._size > self.limits.data_bytes_max):
             self._has_news = False
             self.changed.set()
@@ -191,5 +191,5 @@ class Sources:
     async def _ask_servers(self, query: Query, index: int) -> tuple[bytes | None, int]:
         asked = r.Asked(self._region, query.namespace, index, WAIT_SECONDS, index > 0, query.prefix, key=query.key)
         answer = await self._caller.call(_METHODS[query.method], asked, CALL_SECONDS)
-        # A server that lags behind must not take a change back.
+        # Ignore a lagging server's response: it would revert a change.
         return (msgspec.json.encode(answer.records), answer.index) if answer.index >= index else (None, index)

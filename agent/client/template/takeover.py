@@ -11,12 +11,12 @@ from pathlib import Path
 from agent.client.environment import Words
 
 RULES = b"1"
-"""Raise it with each change that gives another text for the same template and data."""
+"""Increment this whenever a change makes the same template and data render differently."""
 
 
 @dataclass(frozen=True, slots=True)
 class Takeover:
-    """`mark` has the rules by which a task's files were written. `former_words` has references in `meta` as text."""
+    """`mark` records the rules version of a task's files. `former_words` leaves references in `meta` unexpanded."""
 
     mark: Path
     former_words: Callable[[], Words]

@@ -1,4 +1,4 @@
-"""Writes a time in a layout of Go, which shows how 15:04:05 on 2 January 2006 would look."""
+"""Formats a time with a Go layout, whose reference time is 15:04:05 on 2 January 2006."""
 
 import re
 from datetime import UTC, datetime

@@ -1,4 +1,4 @@
-"""Shares a few places among jobs, so that one job cannot make the others wait for all of its tasks."""
+"""Shares a few slots among jobs, so that one job cannot make the others wait for all of its tasks."""
 
 import asyncio
 import contextlib
@@ -7,7 +7,7 @@ from weakref import WeakValueDictionary
 
 
 class Turns:
-    """At most *places* turns at once, and one for each job; jobs are served in order. Belongs to one event loop."""
+    """Allows *places* concurrent turns, at most one per job, in arrival order. Belongs to one event loop."""
 
     def __init__(self, places: int) -> None:
         self._places = asyncio.Semaphore(places)

@@ -7,7 +7,7 @@ from decimal import Decimal
 from typing import Any
 
 SIZE_MAX = 4 * 1024 * 1024
-"""Characters of a rendered template, and of any value in it."""
+"""The maximum length of a rendered template, and of any value in it."""
 
 _VERB = re.compile(r"%([-+ 0#]*\d{0,4}(?:\.\d{1,2})?)(?:\[([1-9]\d?)\])?([a-zA-Z%])")
 _ESCAPES = {char: f"\\{letter}" for char, letter in zip('\a\b\f\n\r\t\v\\"', 'abfnrtv\\"', strict=True)}
@@ -32,7 +32,7 @@ class Struct(dict[str, Any]):
 
 
 class Number(str):
-    """A number from Vault, which is a text in Nomad's templates. Beside a number, it counts as one here."""
+    """A number from Vault. Nomad's templates treat it as a string; here it is numeric when used with a number."""
 
     __slots__ = ()
 
@@ -60,7 +60,7 @@ def numeric(value: Any) -> Any:
 
 
 def wrapped(number: int) -> int:
-    """Return *number* after an overflow of 64 bits."""
+    """Wrap *number* around as a 64-bit integer."""
     return (number + (1 << 63)) % (1 << 64) - (1 << 63)
 
 
@@ -72,7 +72,7 @@ def bounded(size: int) -> int:
 
 
 def shortest(number: float, plain: range = range(-4, 6)) -> str:
-    """Return the fewest digits that identify *number*, with an exponent unless that is in *plain*."""
+    """Format *number* with the fewest digits that identify it. Omit the exponent if it is in *plain*."""
     if not math.isfinite(number):
         return "NaN" if math.isnan(number) else f"{number:+}".title()
     exact = Decimal(repr(number)).normalize()
@@ -80,7 +80,7 @@ def shortest(number: float, plain: range = range(-4, 6)) -> str:
 
 
 def quoted(text: str) -> str:
-    """Return *text* as a string of Go."""
+    """Return *text* as a quoted Go string."""
 
     def escaped(char: str) -> str:
         code = ord(char)
@@ -158,6 +158,6 @@ def printf(form: str, *values: Any) -> str:
 
 
 def printed(*values: Any) -> str:
-    """Return *values* with a space between neighbours of which neither is a text."""
+    """Join *values*, with a space between two neighbours if neither is a string."""
     is_text = [True, *(isinstance(each, str) and not isinstance(each, Text) for each in values)]
     return "".join(" " * (not is_text[at] and not is_text[at + 1]) + formatted(each) for at, each in enumerate(values))

@@ -17,7 +17,6 @@ class VaultFunctions:
 
     @property
     def functions(self) -> dict[str, Callable[..., Any]]:
-        """What templates can call."""
         return {"secret": self._secret, "secrets": self._secrets}
 
     def _secret(self, text: str, *pairs: str) -> dict[str, Any]:

@@ -15,7 +15,7 @@ from agent.model.job import SECOND_NS
 
 
 class TemplateWatcher:
-    """Tells its task of changes through *post*. `ready` is set once all files are written."""
+    """Notifies its task of changes through *post*. `ready` is set once all files are written."""
 
     def __init__(
         self,

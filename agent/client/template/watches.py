@@ -1,6 +1,6 @@
 """Keeps answers current over a limited number of connections. Readers with the same key share one watch.
 
-A watch gets a blocking query while a place is free. The other watches are polled by their readers.
+A watch gets a blocking query while a slot is free. The other watches are polled by their readers.
 """
 
 import asyncio
@@ -12,18 +12,19 @@ from agent.client.template.turns import Turns
 from agent.errors import OutriderError
 
 PAUSE_SECONDS = 1.0
-"""Between two queries of one watch."""
+"""The pause between two queries of one watch."""
 POLL_GAP_SECONDS = 0.005
-"""Between two polls of one job: at most 200 a second."""
+"""The pause between two polls of one job: at most 200 a second."""
 
 Ask = Callable[[int], Awaitable[tuple[bytes | None, int]]]
-"""Waits for a change after an index, or not at all with 0. Returns the answer, None for no news, and the next index."""
+"""Blocks until a change after the given index; 0 does not block. Returns the answer (None if unchanged) and the next
+index."""
 Reader = Callable[[bytes | OutriderError], None]
 
 
 @dataclass(slots=True)
 class Watch:
-    """One question. `due` is the loop's time of the next poll; infinite while a query is under way."""
+    """One watched query. `due` is the loop's time of the next poll; infinite while a query is under way."""
 
     key: Hashable
     ask: Ask
@@ -41,7 +42,10 @@ class Watches:
         self._blocking: dict[Hashable, asyncio.Task[None]] = {}
 
     def join(self, key: Hashable, ask: Ask, reader: Reader) -> Watch:
-        """Give *reader* the answers of a watch. *key* must contain who asks, because tokens see different answers."""
+        """Subscribe *reader* to a watch.
+
+        *key* must identify the caller, because different tokens see different data.
+        """
         watch = self._watches.setdefault(key, Watch(key, ask, _now() + PAUSE_SECONDS))
         watch.readers.add(reader)
         return watch
@@ -53,7 +57,7 @@ class Watches:
             del self._watches[watch.key]
 
     async def fetch(self, watch: Watch, job: str) -> bytes | OutriderError | None:
-        """Return a new answer. A task must not start with the last one, which may be from before the user's change."""
+        """Return a fresh answer. A task must not start with a cached one, which may predate the user's change."""
         async with self._turns.take(job):
             try:
                 return (await watch.ask(0))[0]
@@ -61,7 +65,7 @@ class Watches:
                 return error
 
     async def poll(self, watch: Watch, job: str) -> None:
-        """Renew the answer if that is due, and begin a blocking query if a place is free."""
+        """Refresh the answer if it is due, and start a blocking query if a slot is free."""
         if watch.due > _now():
             return
         watch.due = math.inf
@@ -88,7 +92,7 @@ class Watches:
 
 
 async def _renew(watch: Watch, index: int) -> int:
-    """Ask once and tell the readers; return the next index, 0 after an error."""
+    """Query once and notify the readers; return the next index, 0 after an error."""
     answer: bytes | OutriderError | None
     try:
         answer, index = await watch.ask(index)
