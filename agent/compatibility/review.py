@@ -1,4 +1,4 @@
-"""Compares a request with the statuses, so that nothing in it is dropped without a word. Pure."""
+"""Checks a request against the compatibility tables, so that no part of it is silently ignored. Pure."""
 
 import json
 from collections.abc import Mapping
@@ -24,14 +24,14 @@ class Review:
         """Whether `body` has changed the spelling of a field."""
 
     def query(self, route: Names, parameters: Mapping[str, str]) -> None:
-        """Look at the query parameters of a request for *route*."""
+        """Check the query parameters of a request for *route*."""
         for name, value in parameters.items():
             status, _ = route.by_name.get(name) or EVERYWHERE.by_name.get(name) or (None, "")
             if status is None or value not in {"", "false"}:
                 self._note(status, "query parameter", "", name)
 
     def body(self, kind: str, value: Any, path: str = "") -> None:
-        """Look at *value*, which should be of the type *kind* or a list of it. A wrong type is left to the decoder.
+        """Check *value*, which should be of the type *kind* or a list of it. A wrong type is left to the decoder.
 
         Go ignores the case of a field's name, so such a name is corrected in *value*.
         """

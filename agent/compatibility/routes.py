@@ -5,7 +5,7 @@ from agent.compatibility.statuses import Names, refused
 EVERYWHERE = Names(
     "region namespace index wait stale pretty prefix filter per_page next_token reverse idempotency_token"
 )
-"""Every route takes these. Each has an effect where it has one in Nomad; elsewhere `filter` is refused."""
+"""Parameters that every route accepts. Each works on the same routes as in Nomad; on others `filter` is refused."""
 
 _WITHOUT_MORE = {
     "GET": """

@@ -11,7 +11,7 @@ class Status(Enum):
 
     WORKS = "works"
     INERT = "inert"
-    """Nothing, as in Nomad: the path repeats it, it is obsolete, or it belongs to the commercial edition."""
+    """No effect, as in Nomad: the path repeats it, it is obsolete, or it belongs to the commercial edition."""
     SERVERS = "set by the servers"
     """The caller's value is never used. It gets no warning, because callers send back what they have read."""
     WARNED = "warning"
@@ -26,8 +26,9 @@ SILENT = frozenset({Status.WORKS, Status.INERT, Status.SERVERS})
 class Names:
     """The parameters of a route or the fields of an object, by status and separated by spaces.
 
-    `Field:Type` has an object of that type or a list of them, and `Field:Type{}` has them by name. The HTTP server acts on
-    `warned` and `refused`. For `checked`, other code does; each has the status and the values to which it applies.
+    `Field:Type` holds an object of that type or a list of them, and `Field:Type{}` a map of them. The HTTP server
+    enforces `warned` and `refused`. Other code enforces `checked`, whose entries give a status and the values that it
+    applies to.
     """
 
     works: str = ""
@@ -36,7 +37,7 @@ class Names:
     refused: str = ""
     checked: Mapping[str, tuple[Status, str]] = field(default_factory=dict)
     body: str = ""
-    """Of a route: the type of its body."""
+    """The type of the request body; only for routes."""
     servers: str = ""
 
     @cached_property
@@ -54,20 +55,20 @@ class Names:
 
     @cached_property
     def spellings(self) -> dict[str, str]:
-        """Each name by its lower case."""
+        """Maps each lowercased name to its canonical spelling."""
         return {name.lower(): name for name in self.by_name}
 
     @cached_property
     def plain(self) -> frozenset[str]:
-        """The names that need no look at their values."""
+        """The names whose values need no check."""
         return frozenset(name for name, (status, kind) in self.by_name.items() if not kind and status in SILENT)
 
 
 def warned(values: str = "") -> tuple[Status, str]:
-    """Return the entry of `checked` for a warning about *values*, or about all."""
+    """Return a `checked` entry that warns about *values*, by default about any value."""
     return Status.WARNED, values
 
 
 def refused(values: str = "") -> tuple[Status, str]:
-    """Return the entry of `checked` for a refusal of *values*, or of all."""
+    """Return a `checked` entry that refuses *values*, by default any value."""
     return Status.REFUSED, values
