@@ -25,7 +25,7 @@ class Host:
     cpu_count: int
     interface_addresses: Callable[[], tuple[tuple[str, str], ...]]
     describe: Callable[[str, str], Interface] = Interface
-    """Returns the details of one of those pairs."""
+    """Returns the details of an (interface, IP) pair."""
 
     def private_ip(self) -> str:
         """Return the first address for private use (RFC 6890) that other machines can use, or an empty string."""
@@ -132,11 +132,11 @@ _DEFAULT_PORTS = Ports()
 
 
 def server_addresses(config: AgentConfig) -> tuple[ServerAddress, ...]:
-    """Return all configured servers of the cluster, sorted by serf address; with this one, if it is a server.
+    """Return all configured servers of the cluster, sorted by serf address, including this agent if it is a server.
 
     An entry is a host, with default ports, or host:serf_port. RPC is the port before and Raft the port after, as with
     the defaults 4647, 4648 and 4649; later, gossip tells the real ones. Entries for this server, by its advertised or
-    bound address or by its name, are merged into one. Raises ValueError for an entry that is no address.
+    bound address or by its name, are merged into one. Raises ValueError for an entry that is not an address.
     """
     found: dict[str, ServerAddress] = {}
     own: set[str] = set()
@@ -174,7 +174,7 @@ def _without_localhost(host: str) -> str:
 
 
 def _own_serf_addresses(config: AgentConfig) -> set[str]:
-    """Return every host:port by which a list of servers may mean this one."""
+    """Return every host:port that may refer to this server in a server list."""
     host, _, port = config.advertise.serf.rpartition(":")
     host = host.strip("[]")
     names = {host, config.addresses.serf, config.hostname, config.name}
@@ -184,7 +184,7 @@ def _own_serf_addresses(config: AgentConfig) -> set[str]:
 def client_servers(config: AgentConfig) -> tuple[str, ...]:
     """Return the RPC addresses with which a client starts, as host:port; the server in the same agent comes first.
 
-    Raises ValueError for an entry that is no address.
+    Raises ValueError for an entry that is not an address.
     """
     own = (config.advertise.rpc,) if config.server.enabled else ()
     join = config.client.server_join

@@ -81,7 +81,7 @@ class Problems:
         self.found: list[Problem] = []
 
     def add(self, path: str, message: str) -> None:
-        """Add a problem with the value at *path*; if it was not set, with the configuration as a whole."""
+        """Record a problem at *path*, or for the whole configuration if that value was not set."""
         setting = self.settings.get(path)
         self.found.append(Problem(setting.position if setting else self.source, f"{message}."))
 
@@ -96,7 +96,7 @@ def build(
 ) -> tuple[AgentConfig, list[Problem], list[str]]:
     """Return the configuration, its problems and warnings. With problems, it must not be used.
 
-    *source* names problems that belong to no line.
+    *source* is the location reported for problems that have no line.
     """
     problems = Problems(settings, source)
     settings = {path: _expand_templates(path, setting, host, problems) for path, setting in settings.items()}
@@ -151,7 +151,7 @@ def build(
 
 
 def _expand_templates(path: str, setting: Setting, host: Host, problems: Problems) -> Setting:
-    """Return *setting* with its address templates filled in, if it is one of those that name no listener."""
+    """Return *setting* with its address templates filled in, if it is an address setting other than a listener's."""
     value = setting.value
     try:
         if path.endswith(("network_interface", ".interface", "consul.address")) and isinstance(value, str):
@@ -164,7 +164,7 @@ def _expand_templates(path: str, setting: Setting, host: Host, problems: Problem
 
 
 def _has_only_consul(config: AgentConfig) -> bool:
-    """Return whether the agent is a client that has no other way to find a server."""
+    """Return whether the agent is a client that can find servers only through Consul."""
     client = config.client
     return client.enabled and not (config.server.enabled or client.servers or _lists_any(client.server_join))
 
@@ -213,7 +213,7 @@ def _as_field(value: Value, key: Key) -> Value | Path | None:
 
 
 def _server(settings: Settings, host: Host, problems: Problems) -> ServerConfig:
-    """Build the server block, with the join settings of either place."""
+    """Build the server block, with the join settings from `server_join` or the legacy keys."""
     join = _fields(settings, _JOIN_PREFIX, SERVER_JOIN)
     legacy = {name for name in _JOIN_FIELDS if f"server.{name}" in settings}
     if legacy and any(setting.position.line for path, setting in settings.items() if path.startswith(_JOIN_PREFIX)):
@@ -248,7 +248,7 @@ def _join(fields: dict[str, Any]) -> ServerJoin:
 
 def _consul(settings: Settings) -> ConsulSettings:
     consul = ConsulSettings(**_fields(settings, "consul.", _block(AGENT, "consul")))
-    # Three switches off and no address is how people keep a Nomad away from Consul.
+    # Operators disable Consul in Nomad by turning off these three options and setting no address.
     is_wanted = (
         consul.auto_advertise or consul.server_auto_join or consul.client_auto_join or "consul.address" in settings
     )
@@ -262,7 +262,7 @@ def _vault(settings: Settings) -> VaultSettings:
 
 
 def _no_auto_join(path: str, entry: str) -> str:
-    """The rest of *entry* may have a cloud's credentials."""
+    """Do not quote all of *entry*: it may contain cloud credentials."""
     provider = re.search(r"provider=[\w-]*", entry)
     return (
         f"{path} has {provider[0] if provider else entry.partition('=')[0] + '='}: cloud auto-join is not supported; "
@@ -385,7 +385,7 @@ def _check_gossip(config: AgentConfig, problems: Problems) -> None:
 
 
 def _check_servers(config: AgentConfig, problems: Problems) -> None:
-    """There cannot be more voters than are listed, or expected and found by gossip."""
+    """Validate the join addresses, and check them against `bootstrap_expect`."""
     path = "server.server_join.retry_join"
     if path not in problems.settings and "server.retry_join" in problems.settings:
         path = "server.retry_join"

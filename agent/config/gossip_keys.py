@@ -1,4 +1,4 @@
-"""Keys of gossip as an operator writes them: 16, 24 or 32 bytes in base64. Pure."""
+"""Gossip keys as an operator writes them: 16, 24 or 32 bytes in base64. Pure."""
 
 import base64
 import binascii
@@ -10,7 +10,7 @@ LABEL_BYTES_MAX = 64
 
 
 class BadKey(ValueError):
-    """A key that is none, or an operation that the keyring cannot do; the message is for the operator."""
+    """An invalid key or keyring operation; the message is for the operator."""
 
 
 def parse_key(text: str) -> bytes:

@@ -87,7 +87,7 @@ _FLAG_PATHS = {
     "acl_replication_token": "acl.replication_token",
 }
 
-# Source: Nomad's DevConfig. The temporary data directory is made by whoever starts the agent.
+# Source: Nomad's DevConfig. The temporary data directory is made by the code that starts the agent.
 _DEV: Mapping[str, Value] = {
     "bind_addr": "127.0.0.1",
     "log_level": "DEBUG",
@@ -156,7 +156,7 @@ def load(
 
 
 def _read_consul_variables(environ: Mapping[str, str], reading: Reading) -> list[Problem]:
-    """Give the keys that the consul block leaves out the values of Consul's own variables; return their problems."""
+    """Fill unset keys of the consul block from Consul's environment variables; return any problems."""
     values = {variable: environ[variable] for variable in ENVIRONMENT if environ.get(variable)}
     problems = []
     if (
@@ -181,7 +181,7 @@ def _read_consul_variables(environ: Mapping[str, str], reading: Reading) -> list
 def _read_tls(
     config: AgentConfig, settings: Mapping[str, Setting], whole: Position
 ) -> "tuple[Tls | None, list[Problem], list[str]]":
-    """Read the files of the tls block; return them, their problems at the keys' places, and warnings."""
+    """Read the files of the tls block; return them, their problems with the keys' positions, and warnings."""
     from agent.tls.contexts import Tls  # noqa: PLC0415 - an agent without TLS loads no library for it
     from agent.tls.material import read_material  # noqa: PLC0415
     from agent.tls.reasons import reason_of  # noqa: PLC0415
@@ -290,7 +290,7 @@ def _directory(path: Path) -> list[Path]:
 
 
 def _read_file(path: Path) -> Reading:
-    """Read one file; its problems are added to the reading's."""
+    """Read one file, and add its problems to the `Reading`."""
     place = Position(str(path))
     try:
         data = path.read_bytes()
@@ -374,7 +374,7 @@ def _pair(text: str) -> tuple[str, str]:
 
 
 def _set_flag(name: str, value: object, place: Position, reading: Reading) -> None:
-    """Keep one flag as the setting it stands for."""
+    """Store one flag as its equivalent setting."""
     if name == "log_level" and str(value).upper() not in LOG_LEVELS:
         reading.problems.append(Problem(place, f'log_level = "{value}": it is not one of {", ".join(LOG_LEVELS)}.'))
         return

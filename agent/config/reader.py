@@ -117,14 +117,14 @@ def _read_block(body: ast.Body, spec: BlockSpec, path: str, reading: Reading) ->
 
 
 def _fill_whole(body: ast.Body, spec: BlockSpec, path: str, reading: Reading) -> None:
-    """Turn off what a block leaves out that replaces earlier ones completely."""
+    """Turn off the omitted keys of a block that replaces earlier blocks completely."""
     for key in spec.keys:
         if key.field:
             reading.settings.setdefault(f"{path}{key.name}", Setting(False, body.position, key.merge))
 
 
 def _unknown(position: Position, path: str, name: str, spec: BlockSpec, reading: Reading) -> None:
-    """Report an unknown key, with the most similar one."""
+    """Report an unknown key, and suggest the most similar known key."""
     if spec.open:
         reading.later.setdefault(f"{path}{name}", position)
         return
@@ -242,7 +242,7 @@ def _value_of(item: ast.Attribute | ast.Block, key: Key) -> Value:
 
 
 def _check_choice(text: str, key: Key) -> str:
-    """Return the choice that *text* is, in the case it is written with here."""
+    """Return the choice that matches *text*, in the schema's letter case."""
     for choice in key.choices:
         if choice.lower() == text.lower():
             return choice

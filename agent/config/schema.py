@@ -117,7 +117,7 @@ class AclSettings:
 
 @dataclass(frozen=True, slots=True)
 class ConsulSettings:
-    """The consul block; `enabled` says that a file has one, and does not merely switch Consul off with it."""
+    """The consul block. `enabled` is true if a file has such a block, unless the block only disables Consul."""
 
     enabled: bool = False
     address: str = "127.0.0.1:8500"
@@ -170,7 +170,7 @@ class VaultSettings:
 
 @dataclass(frozen=True, slots=True)
 class AutopilotSettings:
-    """The autopilot block: what a new cluster begins with. `min_quorum` 0 is no floor."""
+    """The autopilot block: a new cluster's initial settings. A `min_quorum` of 0 means no minimum."""
 
     cleanup_dead_servers: bool = True
     last_contact_threshold_seconds: float = 0.2
@@ -229,7 +229,7 @@ class TemplateLimits:
 
     @property
     def data_bytes_max(self) -> int:
-        """What a task's templates may read, and what they may write. Decoded JSON takes several times its size."""
+        """The size limit for a task's template input, and for its output. Decoded JSON takes several times its size."""
         return self.max_render_memory // 8
 
 
@@ -249,7 +249,7 @@ class DockerSettings:
 
 @dataclass(frozen=True, slots=True)
 class ClientConfig:
-    """The client block. 0 in the two totals means "what the fingerprint finds"; None dirs lie below data_dir."""
+    """The client block. A total of 0 means the fingerprinted value. A directory of None defaults to one in data_dir."""
 
     enabled: bool = False
     servers: tuple[str, ...] = ()
@@ -279,9 +279,9 @@ class ClientConfig:
 
 @dataclass(frozen=True, slots=True)
 class AgentConfig:
-    """Everything an agent was told, with defaults filled in.
+    """An agent's complete configuration, with defaults filled in.
 
-    `data_dir` is None only under -dev, where whoever starts the agent makes a temporary one. `addresses` and
+    `data_dir` is None only under -dev, where the code that starts the agent makes a temporary one. `addresses` and
     `advertise` are resolved: no templates, no empty values for what is enabled.
     """
 

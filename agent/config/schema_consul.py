@@ -48,5 +48,5 @@ ENVIRONMENT = {
     "CONSUL_CLIENT_CERT": "cert_file",
     "CONSUL_CLIENT_KEY": "key_file",
 }
-"""Consul's own variables give the keys that the block leaves out."""
+"""Consul's environment variables, which supply the keys that the block omits."""
 TOKEN_FILE = "CONSUL_HTTP_TOKEN_FILE"  # noqa: S105 - a variable's name

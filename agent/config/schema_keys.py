@@ -5,7 +5,7 @@ from enum import Enum
 
 
 class Kind(Enum):
-    """The type of a value; the value of the member is what an error message calls it."""
+    """The type of a value; each member's value is the type's name in error messages."""
 
     STRING = "a string"
     BOOL = "true or false"
@@ -63,9 +63,9 @@ class Key:
 class BlockSpec:
     """A block with its keys and inner blocks.
 
-    A `labelled` block has a name: plugin "raw_exec" { … }; with keys of its own, any name. An `open` block accepts
-    unknown keys as without effect. A `whole` block replaces earlier ones completely: what it
-    leaves out is off, so all its keys with a field are BOOL.
+    A `labelled` block has a name: plugin "raw_exec" { … }. If it defines keys, any name is allowed. An `open` block
+    accepts and ignores unknown keys. A `whole` block replaces earlier ones completely: what it leaves out is off, so
+    all its keys with a field are BOOL.
     """
 
     name: str
@@ -117,7 +117,7 @@ def accepted(name: str, why: str = "") -> Key:
 
 
 def moot(name: str, why: str, kind: Kind = Kind.ANYTHING) -> Key:
-    """Describe a key that turns off something that Outrider does not do; with a *kind*, its value is read and kept."""
+    """Describe a key that disables a feature that Outrider does not have. With a *kind*, its value is stored."""
     return Key(name, kind, why, KeySupport.MOOT, "" if kind is Kind.ANYTHING else name)
 
 

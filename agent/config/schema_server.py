@@ -39,7 +39,8 @@ AUTOPILOT = BlockSpec(
     ),
 )
 
-# Before server_join these stood in the server block itself; they append over files, server_join's replace.
+# Legacy keys of the server block that predate server_join. They append across files, whereas server_join's keys
+# replace.
 _LEGACY_JOIN = (
     working("retry_join", Kind.STRINGS, "see server_join", merge=Merge.APPEND, field=""),
     working("start_join", Kind.STRINGS, "see server_join", merge=Merge.APPEND, field=""),
@@ -58,7 +59,7 @@ _BLOCKS_WITHOUT_EFFECT = (
     "client_introduction", "default_scheduler_config", "plan_rejection_tracker", "raft_boltdb", "raft_logstore",
     "search",
 )  # fmt: skip
-"""What Nomad has and Outrider not yet; its reference describes each."""
+"""Nomad settings that have no effect here yet. Nomad's reference describes each."""
 
 SERVER = BlockSpec(
     "server",

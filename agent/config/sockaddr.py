@@ -160,7 +160,7 @@ _STEPS: Mapping[str, tuple[int, Callable[..., Interfaces | str]]] = {
     "sort": (1, _sort),
     "unique": (1, _unique),
 }
-"""Each with the number of its arguments. The last parameter gets the interfaces."""
+"""The pipeline functions and their argument counts. The last parameter receives the interfaces."""
 
 
 def fill(text: str, interfaces: Interfaces, fixed: Mapping[str, Callable[[], str]]) -> Iterator[tuple[str, str]]:

@@ -1,7 +1,7 @@
 """Writes `docs/agent/telemetry.md`, every key of the telemetry block: `python -m agent.config.telemetry_page`.
 
-Types and effects are the schema's, defaults those of the value the block becomes. The document is stable byte for byte;
-a test says when it is stale. It stands beside the metrics that the keys are about.
+Types and effects come from the schema, and defaults from the block's settings class. The output is deterministic, and a
+test fails when the document is stale. It is kept beside the documentation of the metrics that the keys control.
 """
 
 import dataclasses

@@ -1,4 +1,4 @@
-"""Durations and sizes as Go and Nomad write them, to float seconds and int bytes and back.
+"""Parses and formats Go and Nomad durations (float seconds) and sizes (int bytes).
 
 Source: Go's `time.ParseDuration` and `Duration.String` for durations; github.com/dustin/go-humanize for sizes.
 """
