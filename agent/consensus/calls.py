@@ -1,4 +1,4 @@
-"""Which Raft call a message is, in the words of hashicorp/raft, and how long decoding it takes.
+"""Names each Raft message's RPC type as hashicorp/raft does, and times its decoding.
 
 Source: hashicorp/raft net_transport.go, handleCommand. Its heartbeats are calls without entries, as here.
 """
@@ -20,14 +20,14 @@ _CALLS = {
 
 
 def call_of(message: Message) -> str:
-    """Return the call that *message* is; "" for an answer."""
+    """Return the RPC type of *message*; "" for a reply."""
     if isinstance(message, AppendEntries):
         return "AppendEntries" if message.entries else "Heartbeat"
     return _CALLS.get(type(message), "")
 
 
 def timed_decoder(clock: Clock, recorder: Recorder) -> Callable[[bytes], Message]:
-    """Return `decode_message` that tells *recorder* how many milliseconds each call took."""
+    """Wrap `decode_message` to report each RPC's decoding time to *recorder*, in milliseconds."""
 
     def decode(body: bytes) -> Message:
         began = clock.monotonic()

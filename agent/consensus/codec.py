@@ -1,4 +1,4 @@
-"""The messages of the replicated group and their encoding: msgpack arrays, typed, nothing that can carry code.
+"""Raft messages and their encoding: typed msgpack arrays, which cannot carry code.
 
 Pure. Every field is checked against its type while it is decoded; whatever does not fit raises `CodecError`. There
 is no compression here, so a frame is never larger in memory than on the wire by more than a constant factor.
@@ -22,10 +22,10 @@ BATCH_BYTES_MAX = 1024 * 1024
 """Entries in one append stop once they reach this size, so the largest append is below BATCH + COMMAND."""
 
 FRAME_BYTES_MAX = 4 * 1024 * 1024
-"""No frame is longer; the length is refused before a byte of the body is read."""
+"""The maximum frame size. A longer frame is refused before its body is read."""
 
 HELLO_BYTES_MAX = 4 * 1024
-"""The cap before the other side has said who it is."""
+"""The maximum frame size until the peer has identified itself."""
 
 FRAME_HEADER = struct.Struct(">I")
 _ENTRIES_MAX = 65_536
@@ -42,7 +42,7 @@ class CommandKind(IntEnum):
     NO_OP = 1
     """Written by each new leader, and by a barrier; the state machine never sees it."""
     CONFIGURATION = 2
-    """The servers of the group from here on; the state machine never sees it."""
+    """A new cluster membership; the state machine never sees it."""
     IDENTITY = 3
     """The id of the cluster; the state machine never sees it."""
 
@@ -54,7 +54,7 @@ _Text = Annotated[str, msgspec.Meta(max_length=255)]
 
 
 class Hello(msgspec.Struct, frozen=True, array_like=True, tag="hello", forbid_unknown_fields=True):
-    """The first frame in both directions of a connection: who is speaking."""
+    """The first frame in each direction of a connection; identifies the sender."""
 
     magic: _Text
     version: int
@@ -68,11 +68,11 @@ class Hello(msgspec.Struct, frozen=True, array_like=True, tag="hello", forbid_un
 
 
 class Accepted(msgspec.Struct, frozen=True, array_like=True, tag="accepted"):
-    """The listening side knows the dialling one and listens to it from here on."""
+    """The listener recognizes the dialling server and accepts its messages from now on."""
 
 
 class Refused(msgspec.Struct, frozen=True, array_like=True, tag="refused"):
-    """The listening side closes; *reason* is a sentence for the log of the dialling one."""
+    """The listener is closing the connection. *reason* is for the dialling server's log."""
 
     reason: _Text
 
@@ -80,8 +80,8 @@ class Refused(msgspec.Struct, frozen=True, array_like=True, tag="refused"):
 class AppendEntries(msgspec.Struct, frozen=True, array_like=True, tag="append"):
     """Entries that follow (*prev_index*, *prev_term*); without entries it is the leader's heartbeat.
 
-    *sent_at* is the leader's monotonic clock in seconds, *read_round* the newest round that it has begun to confirm reads
-    with, 0 before the first; the reply carries both back.
+    *sent_at* is the leader's monotonic time in seconds. *read_round* is its latest read confirmation round, 0 before
+    the first. The reply echoes both.
     """
 
     term: Term
@@ -94,7 +94,7 @@ class AppendEntries(msgspec.Struct, frozen=True, array_like=True, tag="append"):
 
 
 class InstallSnapshot(msgspec.Struct, frozen=True, array_like=True, tag="snapshot"):
-    """One piece of a snapshot file, in order; *last* may be empty. A piece that is neither is a heartbeat."""
+    """One chunk of a snapshot file, sent in order. The *last* may be empty; any other empty chunk is a heartbeat."""
 
     term: Term
     data: bytes
@@ -105,11 +105,11 @@ class InstallSnapshot(msgspec.Struct, frozen=True, array_like=True, tag="snapsho
 
 
 class AppendReply(msgspec.Struct, frozen=True, array_like=True, tag="append_reply"):
-    """The answer to both of the above; *term* is the answering server's, so that a stale one is told apart.
+    """The reply to AppendEntries and InstallSnapshot. *term* is the responder's, so that stale replies are detected.
 
-    *success*: everything before *next_index* is stored durably. *reset*: continue from *next_index*.
-    *entries* is the number of entries the answered append held. *read_round* is 0 where the append was of another term:
-    it then says nothing of who leads in this one.
+    *success*: everything before *next_index* is stored durably. *reset*: continue from *next_index*. *entries* is the
+    number of entries the answered append held. *read_round* is 0 if the append had another term, because such a reply
+    does not confirm this term's leader.
     """
 
     term: Term
@@ -130,7 +130,7 @@ class PreVote(msgspec.Struct, frozen=True, array_like=True, tag="pre_vote"):
 
 
 class PreVoteReply(msgspec.Struct, frozen=True, array_like=True, tag="pre_vote_reply"):
-    """The answer: *term* as asked, *voter_term* as it is at the voter."""
+    """The reply to PreVote. *term* echoes the request; *voter_term* is the voter's current term."""
 
     term: Term
     voter_term: Term
@@ -138,7 +138,7 @@ class PreVoteReply(msgspec.Struct, frozen=True, array_like=True, tag="pre_vote_r
 
 
 class RequestVote(msgspec.Struct, frozen=True, array_like=True, tag="vote"):
-    """Vote for me in *term*; *candidate_id* is the server's stable id, which is what a vote is recorded for."""
+    """Vote for me in *term*; *candidate_id* is the server's stable id, under which the vote is recorded."""
 
     term: Term
     last_index: Index
@@ -154,7 +154,7 @@ class VoteReply(msgspec.Struct, frozen=True, array_like=True, tag="vote_reply"):
 
 
 class TimeoutNow(msgspec.Struct, frozen=True, array_like=True, tag="timeout_now"):
-    """The leader hands over: campaign at once. Source: Raft dissertation, 3.10."""
+    """Leadership transfer: the receiver starts an election at once. Source: Raft dissertation, 3.10."""
 
     term: Term
 
@@ -168,7 +168,7 @@ _handshakes: msgspec.msgpack.Decoder[Handshake] = msgspec.msgpack.Decoder(Handsh
 
 
 def encode_frame(message: Message | Handshake) -> bytes:
-    """Return length and body, ready to be sent; raises CodecError when it is longer than a frame may be."""
+    """Return a length-prefixed frame; raises CodecError if it exceeds the maximum frame size."""
     body = _encoder.encode(message)
     if len(body) > FRAME_BYTES_MAX:
         raise CodecError(f"a {type(message).__name__} of {len(body)} bytes is above the frame limit {FRAME_BYTES_MAX}")
@@ -202,9 +202,9 @@ class FrameReader:
         self._buffer = bytearray()
 
     def feed(self, data: bytes) -> Iterator[bytes]:
-        """Take *data* and yield each body that is now whole; raises CodecError for a length above the limit.
+        """Buffer *data* and yield each complete body; raises CodecError for a length above the limit.
 
-        The limit is read anew for each frame, so a consumer may raise it while it iterates.
+        The limit is read again for each frame, so a consumer may raise it while it iterates.
         """
         self._buffer += data
         start = 0

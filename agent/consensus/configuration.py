@@ -1,8 +1,8 @@
-"""Who belongs to the group, and who of them votes: as the log says it, entry by entry. Pure.
+"""Raft membership: the servers and voters at each index of the log. Pure.
 
-Each change is an entry that holds the whole new configuration. The newest one in the log counts from the moment it is
-appended, committed or not, and is taken back when its entry is (Raft dissertation, 4.1). Two configurations in a row
-differ by one server, so that any majority of the one shares a server with any majority of the other.
+Each change is an entry that holds the whole new configuration. The newest one takes effect when it is appended,
+committed or not, and is reverted if its entry is truncated (Raft dissertation, 4.1). Consecutive configurations differ
+by one server, so their majorities always overlap.
 """
 
 from collections.abc import Iterable, Mapping
@@ -17,7 +17,7 @@ from agent.errors import NotFound, RequestRefused
 from telemetry.shared.compiled import compiled
 
 SERVERS_MAX = 64
-"""More than any group has; a configuration with more is damage."""
+"""Larger than any real cluster. A configuration with more servers is corrupt."""
 
 _Text = Annotated[str, msgspec.Meta(max_length=255)]
 
@@ -33,23 +33,22 @@ class ConfiguredServer(msgspec.Struct, frozen=True, array_like=True, forbid_unkn
 
     @classmethod
     def of(cls, peer: Peer, *, voter: bool) -> "ConfiguredServer":
-        """Return *peer* as a configuration holds it."""
+        """Convert *peer* to a configuration entry."""
         return cls(peer.server_id, peer.name, peer.raft_address, peer.rpc_address, voter)
 
     @property
     def peer(self) -> Peer:
-        """The server as the rest of the agent knows it."""
+        """The server as a `Peer`, the type that the rest of the agent uses."""
         return Peer(self.server_id, self.name, self.raft_address, self.rpc_address)
 
 
 class Configuration(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
-    """The servers of a group; none, for a server that waits to be taken in."""
+    """The servers of a group; empty on a server that is waiting to be added."""
 
     servers: Annotated[tuple[ConfiguredServer, ...], msgspec.Meta(max_length=SERVERS_MAX)]
 
     @property
     def voters(self) -> tuple[ConfiguredServer, ...]:
-        """Those that vote."""
         return tuple(server for server in self.servers if server.voter)
 
     def find(self, text: str) -> ConfiguredServer:
@@ -60,7 +59,7 @@ class Configuration(msgspec.Struct, frozen=True, array_like=True, forbid_unknown
         raise NotFound(f'"{text}" was not found in the Raft configuration')
 
     def of(self, peer: Peer) -> ConfiguredServer | None:
-        """Return what is said of *peer*, by its id, or by its address where no id is known; None for a stranger."""
+        """Return the entry for *peer*, matched by id, or by address if no id is known; None for a non-member."""
         for server in self.servers:
             if server.server_id and peer.server_id:
                 if server.server_id == peer.server_id:
@@ -72,8 +71,8 @@ class Configuration(msgspec.Struct, frozen=True, array_like=True, forbid_unknown
     def with_server(self, peer: Peer, *, voter: bool) -> "Configuration":
         """Return this configuration with *peer* added, or its vote changed.
 
-        Raises RequestRefused when another server has its address: two servers must not answer for one, and while the
-        id of another is not known.
+        Raises RequestRefused if another server has the same address, because two servers must not answer as one. Also
+        raises it while another server's id is unknown.
         """
         taken = next((s for s in self.servers if s.raft_address == peer.raft_address), None)
         if taken is not None and taken.server_id not in {"", peer.server_id}:
@@ -113,7 +112,7 @@ def first_configuration(me: Peer, others: Mapping[str, str] | None) -> Configura
 
 
 def encode_configuration(configuration: Configuration) -> bytes:
-    """Return *configuration* as it stands in an entry, behind the byte of its kind, and in a snapshot."""
+    """Encode *configuration* for a snapshot, or for a log entry after the type byte."""
     return msgspec.msgpack.encode(configuration)
 
 
@@ -126,7 +125,7 @@ def decode_configuration(data: bytes) -> Configuration:
 
 
 def configurations_in(entries: Iterable[LogEntry]) -> list[tuple[int, Configuration]]:
-    """Return those that *entries* hold, with their indexes; raises CodecError."""
+    """Return the configurations in *entries*, with their indexes; raises CodecError."""
     return [
         (index, decode_configuration(command[1:]))
         for command, index, _ in entries
@@ -135,9 +134,9 @@ def configurations_in(entries: Iterable[LogEntry]) -> list[tuple[int, Configurat
 
 
 class Configurations:
-    """The configuration in force at each index of the log, from *first*, with which the group was bootstrapped.
+    """The configuration in effect at each log index, starting with the bootstrap configuration *first*.
 
-    Indexes rise. What `first` says is nowhere in the log: its index is 0.
+    Indexes increase. `first` is not in the log and has index 0.
     """
 
     def __init__(self, first: Configuration) -> None:
@@ -145,34 +144,34 @@ class Configurations:
 
     @property
     def newest(self) -> Configuration:
-        """The one that counts."""
+        """The configuration in effect."""
         return self._history[-1][1]
 
     @property
     def newest_index(self) -> int:
-        """The index of its entry; 0 when the group is as it was bootstrapped."""
+        """The log index of the newest configuration; 0 for the bootstrap configuration."""
         return self._history[-1][0]
 
     def append(self, index: int, configuration: Configuration) -> None:
-        """Take the one of the entry at *index*, which is newer than all others."""
+        """Add the configuration at *index*, which must be the newest."""
         if index <= self.newest_index:
             raise ValueError(f"a configuration of entry {index} after that of {self.newest_index}")
         self._history.append((index, configuration))
 
     def truncate_from(self, index: int) -> bool:
-        """Take back those of entries from *index* on; tells whether there were any."""
+        """Drop the configurations at or after *index*; return whether there were any."""
         before = len(self._history)
         self._history = [self._history[0], *(pair for pair in self._history[1:] if pair[0] < index)]
         return len(self._history) != before
 
     def compact_to(self, index: int) -> None:
-        """Forget what was replaced at or before *index*, which is committed."""
+        """Drop the configurations that were superseded at or before the committed *index*."""
         self._history = [self.at(index), *(pair for pair in self._history if pair[0] > index)]
 
     def at(self, index: int) -> tuple[int, Configuration]:
-        """Return the one in force after the entry at *index*, and the index of its entry."""
+        """Return the configuration in effect after the entry at *index*, and the index of its entry."""
         return [self._history[0], *(pair for pair in self._history[1:] if pair[0] <= index)][-1]
 
     def restart(self, index: int, configuration: Configuration) -> None:
-        """Begin with the one that a snapshot of *index* holds; newer ones stay."""
+        """Start from the configuration of a snapshot at *index*, and keep newer ones."""
         self._history = [(index, configuration), *(pair for pair in self._history[1:] if pair[0] > index)]

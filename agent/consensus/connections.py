@@ -1,4 +1,4 @@
-"""Connections that carry frames and never block, plain or TLS, and the selector that serves them all.
+"""Non-blocking framed connections, plain or TLS, and their shared selector.
 
 With TLS, a connection first goes to `Handshakes`. No frame is sent or decoded before both sides have proved to be
 servers of the region.
@@ -25,8 +25,8 @@ _OUTCOME_SECONDS = 1.0
 """How much longer we wait for the handshake thread, in case it is stuck."""
 
 _UNREAD_TIMEOUT_MS = 4_000
-"""TCP gives up when sent bytes stay unacknowledged for this long. Else a mended network would wait for the
-retransmission timer, which grows to minutes."""
+"""TCP gives up when sent bytes stay unacknowledged for this long. Otherwise recovery from a network outage would
+wait for the retransmission timer, which grows to minutes."""
 
 _READ_BYTES = 256 * 1024
 
@@ -77,7 +77,7 @@ class Connection:
         self._sockets, self._on_open, self._on_frame, self._on_end = sockets, on_open, on_frame, on_end
         self.stream: socket.socket | TlsStream | None = None
         self.reader, self.unsent = FrameReader(), bytearray()
-        self.deadline = sockets.now() + _HANDSHAKE_SECONDS  # by then the other side must have said who it is
+        self.deadline = sockets.now() + _HANDSHAKE_SECONDS  # the peer must identify itself by then
         self._handshake: Handshake | None = None
 
     def dial(self, address: str, port: int) -> None:
@@ -119,7 +119,7 @@ class Connection:
         self._on_open()
 
     def write(self, frame: bytes) -> None:
-        """Send *frame*, and keep what the socket does not take yet."""
+        """Send *frame*, and buffer the bytes that the socket cannot accept yet."""
         assert self.stream is not None
         was_waiting = bool(self.unsent)
         self.unsent += frame

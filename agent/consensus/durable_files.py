@@ -1,4 +1,4 @@
-"""Files that are there after a crash, whole: written, synced, renamed, and the folder synced."""
+"""Crash-safe file writes: write, fsync, rename, and fsync the directory."""
 
 import contextlib
 import errno
@@ -7,9 +7,9 @@ from pathlib import Path
 
 
 def replace_durably(path: Path, content: bytes) -> None:
-    """Put *content* in place of *path*, so that after a crash either the old or the new file is there, whole.
+    """Replace *path* with *content* atomically: a crash leaves either the complete old file or the complete new one.
 
-    After an OSError that `lacks_room` the old one is there.
+    After an OSError for which `lacks_room` is true, the old file is intact.
     """
     temporary = path.with_name(path.name + ".tmp")
     write_durably(temporary, content)
@@ -18,7 +18,7 @@ def replace_durably(path: Path, content: bytes) -> None:
 
 
 def write_durably(path: Path, content: bytes) -> None:
-    """Write a new file at *path*; it is gone after an OSError, for on a full disk it would take the last room."""
+    """Write a new file at *path*. Remove it after an OSError, so that it does not use a full disk's last space."""
     descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)
     try:
         view = memoryview(content)
@@ -36,7 +36,7 @@ def write_durably(path: Path, content: bytes) -> None:
 def sync_folder(folder: Path) -> None:
     """Make renames and new names in *folder* durable.
 
-    Whatever it raises is no mere lack of room: nobody knows which names a crash would leave.
+    An error that this raises never counts as a full disk: it is unknown which names would survive a crash.
     """
     descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:

@@ -21,13 +21,13 @@ Finish = Callable[[bytes | OutriderError], None]
 
 @dataclass(frozen=True, slots=True)
 class Timing:
-    """The times of a group, in seconds; each server of a group has the same."""
+    """Raft timeouts in seconds. All servers of a group use the same values."""
 
     append_seconds: float = 0.1
     election_min_seconds: float = 0.5
     election_max_seconds: float = 1.0
     lease_seconds: float = 0.5
-    """A leader that a majority has not answered for so long steps down: never longer than the election minimum."""
+    """A leader steps down after this long without replies from a majority. Never above the minimum election timeout."""
     hurry_seconds: tuple[float, float] = (0.05, 0.25)
     """The election timeout of a follower whose leader closed its connection."""
 
@@ -44,7 +44,7 @@ class Timing:
 
 @dataclass(frozen=True, slots=True)
 class Compaction:
-    """When the log is cut: a snapshot once *threshold* entries were applied since the last; *trailing* stay."""
+    """Log compaction: take a snapshot every *threshold* applied entries, and keep *trailing* entries."""
 
     threshold: int = 8_192
     trailing: int = 1_024
@@ -80,7 +80,7 @@ class Context:
 
 
 class RecentWorst:
-    """The largest of what was seen in the last one to two periods: a peak shows however seldom somebody looks.
+    """The maximum over the last one to two periods, so that a peak stays visible between reads.
 
     Times are of the caller's monotonic clock. Not thread-safe.
     """
@@ -92,9 +92,9 @@ class RecentWorst:
         self._before = 0.0
 
     def see(self, value: float, now: float) -> None:
-        """Take a value, not negative, that was measured *now*."""
+        """Record a non-negative value measured at *now*."""
         if now >= self._until:
-            # After a pause of more than a period, what was current is too old to be the period before.
+            # After a gap of more than one period, the current maximum is too old to keep as the previous one.
             self._before = self._now if now < self._until + self._period_seconds else 0.0
             self._now = 0.0
             self._until = now + self._period_seconds
@@ -107,7 +107,7 @@ class RecentWorst:
 
 
 POLL_SECONDS_MAX = 0.25
-"""The longest a Raft thread waits, so that its status is never older unless it hangs."""
+"""The Raft thread's maximum wait. Its status is never older than this unless the thread hangs."""
 
 
 class Links(Protocol):
@@ -117,16 +117,16 @@ class Links(Protocol):
         """Send a message if the node is connected; it may still be lost."""
 
     def backlog(self, node: str) -> int:
-        """Return the bytes that the node has not taken yet."""
+        """Return the number of bytes still buffered for the node."""
 
     def identity(self, node: str) -> Hello | None:
-        """Return what the node said of itself."""
+        """Return the identity from the node's hello."""
 
     def keep(self, nodes: Collection[str]) -> None:
         """Dial *nodes* and no others from now on."""
 
     def identify(self, cluster_id: str) -> None:
-        """Tell others this id of the cluster from now on, and have nothing to do with servers that tell another."""
+        """Advertise this cluster id from now on, and reject servers that advertise another."""
 
     def wake(self) -> None:
-        """Make the thread that steps look again; from any thread."""
+        """Wake the Raft thread; thread-safe."""

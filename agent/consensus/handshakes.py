@@ -1,7 +1,7 @@
-"""TLS handshakes of Raft's connections, in their own thread: the arithmetic would make the Raft thread late.
+"""Runs Raft's TLS handshakes in a separate thread, because the cryptography would delay the Raft thread.
 
-One thread serves all of them and waits for none, so a silent peer delays nobody. The outcome is a connection whose far
-side has proved to be a server of this region, or the reason why there is none.
+One non-blocking thread serves all handshakes, so a silent peer delays no other. The outcome is either a connection to
+an authenticated server of this region, or the reason for the failure.
 """
 
 import contextlib
@@ -58,7 +58,7 @@ class Handshakes:
         return handshake
 
     def abandon(self, handshake: Handshake) -> None:
-        """Have its connection closed, and report no outcome."""
+        """Ask the thread to close the handshake's connection without reporting an outcome."""
         handshake.on_outcome = None
         self._waker.wake()
 

@@ -1,7 +1,8 @@
-"""Who belongs together: the cluster's id, and the hello in which a server says who it is. Pure.
+"""The cluster id, and the hello message that identifies a server. Pure.
 
 The id is a UUID in one log entry, from the first leader that finds none. It tells clusters with the same region and
-names apart. Nomad keeps its ClusterID in the state; ours belongs to the log, as a restored state may be another's.
+names apart. Nomad keeps its ClusterID in the state; ours belongs to the log, because a restored state may come from
+another cluster.
 """
 
 import hashlib
@@ -32,7 +33,7 @@ def decode_identity(command: bytes) -> str:
 
 
 def gives_identity(entries: Iterable[LogEntry]) -> bool:
-    """Tell whether one of *entries* gives the cluster an id."""
+    """Return whether any of *entries* sets the cluster id."""
     return any(command[0] == CommandKind.IDENTITY for command, _, _ in entries)
 
 
@@ -52,7 +53,7 @@ def hello_of(server_id: str, name: str, addresses: tuple[str, str], region: str)
 
 
 def trouble_with(own: Hello, other: Hello) -> str:
-    """Say why the server that says *own* does not speak with the one that says *other*; an empty text when it does."""
+    """Return why the hellos *own* and *other* are incompatible, or "" if they are compatible."""
     if (other.magic, other.version) != (PROTOCOL_MAGIC, PROTOCOL_VERSION):
         return f"it speaks {other.magic!r} version {other.version}, not {PROTOCOL_MAGIC!r} {PROTOCOL_VERSION}"
     if other.region != own.region:

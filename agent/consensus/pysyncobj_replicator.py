@@ -36,7 +36,7 @@ from telemetry.metrics.recorder import Recorder
 from telemetry.shared.clock import Clock
 
 QUEUE_MAX = 16_384
-"""Proposals that may wait for the Raft thread; above it callers are told to come back later."""
+"""The maximum number of queued proposals. Beyond it, callers must retry later."""
 
 _STOP_SECONDS = 2.0
 
@@ -112,7 +112,7 @@ class PysyncobjReplicator:
         """Start with the peers that the bootstrap found."""
         self._settings = self._settings.with_peers(peers)
         self.start()
-        if self._stopped:  # meanwhile, by the event loop
+        if self._stopped:  # the event loop stopped it meanwhile
             self.stop()
 
     def start(self) -> None:

@@ -18,7 +18,7 @@ def lacks_room(error: OSError) -> bool:
 
 
 def mark(index: int, term: int) -> LogEntry:
-    """Return the first entry of a log, which stands for everything that a snapshot covers."""
+    """Return a log's initial placeholder entry, which represents everything that a snapshot covers."""
     return (bytes([CommandKind.NO_OP]), index, term)
 
 
@@ -101,7 +101,7 @@ class RaftLog:
         self.truncate_from(index)
 
     def resume(self) -> None:
-        """Write what the full disk did not take; raises OSError while it is still full."""
+        """Retry the writes that failed on a full disk; raises OSError while the disk is still full."""
 
     def set_term_and_vote(self, term: int, voted_for: str | None) -> None:
         """Record the term and the id of the server that got the vote; durable on return."""
@@ -116,7 +116,7 @@ class RaftLog:
         self.damage = None
 
     def oldest_age_seconds(self) -> float:
-        """Return the age of the oldest entry; from any thread."""
+        """Return the age of the oldest entry; thread-safe."""
         return max(0.0, self._clock.wall() - self._appended_ms[0] / 1000)
 
     def close(self) -> None:

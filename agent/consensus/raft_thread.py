@@ -19,7 +19,7 @@ from agent.shared.wakeups import wakeups_of
 from telemetry.catalogue import raft
 
 GATHER_SECONDS, GATHER_SECONDS_MAX = 0.001, 0.004
-"""When several writes come together, a leader waits this long after each for the next one, and at most this long in all."""
+"""Batch concurrent writes: how long a leader waits for the next write, and how long in total."""
 
 _SATURATION_SECONDS = 1.0
 """Source: hashicorp/raft saturation.go."""
@@ -31,7 +31,7 @@ _Results = list[tuple[asyncio.Future[bytes], bytes | OutriderError]]
 
 
 class RaftThread:
-    """What the thread does. `status`, `stopping` and `outcome` are for any thread."""
+    """The Raft thread's loop. Any thread may use `status`, `stopping` and `outcome`."""
 
     def __init__(self, engine: Engine) -> None:
         self.engine, self._context = engine, engine.context
@@ -61,7 +61,7 @@ class RaftThread:
         except OSError as error:
             failure = f"a write failed, probably of the log in {self.engine.log.folder}: {error}"
             logger.error("raft: %s", failure)  # noqa: TRY400 - no bug
-        except Exception as error:  # whatever it is, going on could break a promise
+        except Exception as error:  # after any error, continuing could violate Raft's guarantees
             failure = repr(error)
             logger.exception("raft: the Raft thread stopped")
         self.stopping.set()
@@ -94,7 +94,7 @@ class RaftThread:
         return self._due
 
     def _gather(self) -> None:
-        """Wait for more writes to share the sync and the messages. A caller who writes alone never waits."""
+        """Wait for more writes to share the sync and the messages. A single writer never waits."""
         engine = self.engine
         if engine.writes.queue:
             if self._together > 1 and engine.storage.commit_index == engine.log.last_index:

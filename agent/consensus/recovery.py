@@ -1,7 +1,7 @@
-"""Outage recovery: `peers.json`, by which an operator says who the servers of a group are when no quorum is left.
+"""Outage recovery: the operator lists the remaining servers in `peers.json` after quorum is lost.
 
-Read at the start of each server that is left, with all of them stopped before, and removed once it is carried out.
-Source: Nomad, "Outage recovery", manual recovery using peers.json (Raft protocol 3).
+All remaining servers must be stopped first. Each reads the file at start-up, and removes it once it is applied. Source:
+Nomad, "Outage recovery", manual recovery using peers.json (Raft protocol 3).
 """
 
 from pathlib import Path

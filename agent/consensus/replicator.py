@@ -1,4 +1,4 @@
-"""What the rest of a server may ask of the replicated log, whatever engine is behind it."""
+"""The interface of the replicated log, independent of the engine."""
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
@@ -37,28 +37,28 @@ class PeerStatus(msgspec.Struct, frozen=True, gc=False):
 
 
 class RaftTotals(msgspec.Struct, frozen=True, gc=False):
-    """How often something happened to this server since it started; neither ever falls."""
+    """Event counts since this server started. They never decrease."""
 
     elections_won: int = 0
     lease_losses: int = 0
 
 
 class Standing(Enum):
-    """What a server is in the configuration of its group. Source: hashicorp/raft, `ServerSuffrage`."""
+    """A server's voting status in the Raft configuration. Source: hashicorp/raft, `ServerSuffrage`."""
 
     VOTER = "voter"
     NONVOTER = "nonvoter"
-    """It is replicated to and not counted."""
+    """Receives the log, but does not count towards quorum."""
     NONE = "none"
-    """It is not in the configuration: removed, or not taken in yet."""
+    """It is not in the configuration: removed, or not added yet."""
 
 
 FIRST_INDEX = 1
-"""A new log begins with a mark here that is no entry."""
+"""The index of the placeholder at the start of a new log. It is not a real entry."""
 
 
 class ReplicatorStatus(msgspec.Struct, frozen=True, gc=False):
-    """One consistent look at the log and the group, taken in the Raft thread."""
+    """A consistent view of the log and the group, taken in the Raft thread."""
 
     state: RaftState
     term: int
@@ -83,7 +83,7 @@ class ReplicatorStatus(msgspec.Struct, frozen=True, gc=False):
 
     @property
     def log_entries(self) -> int:
-        """How many entries of the log no snapshot covers, the one that the log begins with included."""
+        """The number of log entries that no snapshot covers, including the log's initial entry."""
         return max(0, self.last_index - self.snapshot_index)
 
 
@@ -101,7 +101,7 @@ class Fsm(Protocol):
 
 
 class Observer(Protocol):
-    """Told what happens, from the Raft thread; must return at once and never raise."""
+    """Receives Raft events on the Raft thread. Its methods must return at once and never raise."""
 
     def state_changed(self, old: RaftState, new: RaftState, term: int, reason: str) -> None:
         """Report a transition; *reason* is a few words for the log."""
@@ -133,10 +133,10 @@ class Replicator(Protocol):
         """Return once every command committed before the call is applied here; raises as `propose`."""
 
     async def confirm_read(self, timeout_seconds: float) -> None:
-        """Return once this server is known to lead, and has applied all that was committed, since after the call.
+        """Wait until leadership is confirmed after this call, and all earlier commits are applied.
 
-        What is read from the state then is linearizable. Raises NotLeader when it does not lead, leads no more, or did
-        not learn in time whether it does, and Overloaded when too many reads wait.
+        A read of the state is then linearizable. Raises NotLeader if this server is not the leader, loses leadership or
+        cannot confirm it in time. Raises Overloaded if too many reads are waiting.
         """
 
     def status(self) -> ReplicatorStatus:
@@ -148,20 +148,20 @@ class Replicator(Protocol):
     async def transfer_leadership(self, server_id: str = "") -> bool:
         """Ask a follower that has the whole log to take over; False when there is none or this server does not lead.
 
-        With *server_id* that one and no other: asking a follower that lags would only cost an election.
+        With *server_id*, only that server is considered. Asking a lagging follower would only waste an election.
         """
 
     async def add_server(self, peer: Peer, *, voter: bool, timeout_seconds: float) -> None:
-        """Take *peer* into the group, or change its vote, and return once that is committed.
+        """Add *peer* to the group, or change its vote, and return once that is committed.
 
         Raises NotLeader, Overloaded while another change is under way, UnknownOutcome, and RequestRefused for a change
         that would leave too few servers that answer.
         """
 
     async def remove_server(self, text: str, timeout_seconds: float) -> None:
-        """Take the server with the id or address *text* out of the group; raises as `add_server`, and NotFound.
+        """Remove the server with the id or address *text*; raises as `add_server`, and NotFound.
 
-        The leader itself is refused: it hands the leadership over first.
+        The leader cannot be removed: it must transfer leadership first.
         """
 
     def collect(self) -> None:

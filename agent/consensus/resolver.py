@@ -1,4 +1,4 @@
-"""Host names to addresses without ever blocking the caller: the system's resolver may take seconds."""
+"""Resolves host names without ever blocking the caller: the system's resolver may take seconds."""
 
 import ipaddress
 import socket
@@ -15,7 +15,7 @@ def split_address(address: str) -> tuple[str, int]:
 
 
 class Resolver:
-    """Looks names up on a thread of its own for each look-up, at most one a name at a time."""
+    """Runs each lookup on a new thread, with at most one lookup per name at a time."""
 
     def __init__(self) -> None:
         self._answers: dict[str, str] = {}

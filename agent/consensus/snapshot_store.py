@@ -1,4 +1,4 @@
-"""Snapshots of the state machine: written beside the Raft thread, checked when read, sent to followers in pieces.
+"""Snapshots of the state machine: written in the background, checked when read, sent to followers in pieces.
 
 A snapshot is one blob, on disk or in memory::
 
@@ -25,10 +25,10 @@ from agent.consensus.wal_format import CLUSTER_BYTES, pack_cluster_id, unpack_cl
 from agent.errors import ConfigError
 
 PIECE_BYTES = 256 * 1024
-"""What one message carries of a snapshot."""
+"""The size of the snapshot chunk in one message."""
 
 STATE_BYTES_MAX = 1024 * 1024 * 1024
-"""A snapshot that says it unpacks to more is refused before a byte is unpacked."""
+"""A snapshot that declares a larger uncompressed size is refused before decompression."""
 
 _MAGIC = b"ORAFTSNP"
 _VERSION = 3
@@ -42,7 +42,7 @@ _GZIP_WINDOW = 31
 
 
 class SnapshotError(ValueError):
-    """A blob that is not an undamaged snapshot."""
+    """The data is not a valid snapshot."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,7 +98,7 @@ def decode_snapshot(blob: bytes) -> Snapshot:
 
 
 class WriteState(Enum):
-    """How far the writing of a snapshot is."""
+    """The progress of a snapshot write."""
 
     IDLE = auto()
     WRITING = auto()
@@ -107,7 +107,7 @@ class WriteState(Enum):
 
 
 class SnapshotStore:
-    """The newest snapshot of a server, and the pieces of it on their way out and in.
+    """A server's newest snapshot, and its incoming and outgoing transfers.
 
     All methods belong to the Raft thread; only the writer started by `begin_write` runs beside it. *path* None keeps
     the blob in memory.
@@ -156,7 +156,7 @@ class SnapshotStore:
     ) -> None:
         """Encode and write a snapshot on a new thread, which calls *finished* at its end.
 
-        Never by fork: a fork of a process with threads may deadlock the child, and copies its memory.
+        Do not fork: a fork of a process with threads may deadlock the child, and copies its memory.
         """
         cluster_id = self.cluster_id
 
@@ -173,7 +173,7 @@ class SnapshotStore:
         self._writer.start()
 
     def poll_write(self) -> tuple[WriteState, int, Exception | None]:
-        """Return the state of the writer, its index and its error; DONE and FAILED are told once."""
+        """Return the state of the writer, its index and its error; DONE and FAILED are reported once."""
         if self._writer is None:
             return WriteState.IDLE, 0, None
         if self._writer.is_alive():
@@ -201,7 +201,7 @@ class SnapshotStore:
         return data, sent == 0, last
 
     def cancel(self, receiver: str) -> None:
-        """Forget the transfer to *receiver*; the next one begins anew."""
+        """Forget the transfer to *receiver*; the next one starts from the beginning."""
         self._outgoing.pop(receiver, None)
 
     def receive(self, data: bytes, *, first: bool, last: bool) -> Snapshot | None:

@@ -1,21 +1,21 @@
-"""A TLS connection that behaves like a non-blocking socket: what it cannot do at once raises BlockingIOError."""
+"""A TLS connection that behaves like a non-blocking socket: a call that would block raises BlockingIOError."""
 
 import ssl
 
 _RECORD_BYTES = 16 * 1024
-"""The most that one record of TLS carries, and so what one read gives."""
+"""The maximum payload of a TLS record, and therefore of one read."""
 
 
 class TlsStream:
     """A socket after its handshake; belongs to one thread.
 
-    Nothing says goodbye in TLS: frames have lengths, so a connection that ends early is seen without it.
+    No TLS close_notify is sent: frames are length-prefixed, so truncation is detected without it.
     """
 
     def __init__(self, secured: ssl.SSLSocket) -> None:
         self._secured = secured
         self.wants_write = False
-        """Reading needs room to write: the far side has changed its key and wants an answer."""
+        """A read must first write, because the peer has updated its key and expects a reply."""
 
     def fileno(self) -> int:
         """Return the descriptor that a selector watches."""
@@ -26,9 +26,9 @@ class TlsStream:
         self._secured.close()
 
     def recv(self, size: int, /) -> bytes:
-        """Return what has come, at most a record more than *size*.
+        """Return the received bytes, up to *size* plus one record.
 
-        No byte that is decrypted stays behind: the selector sees only what the kernel has.
+        No decrypted bytes stay buffered, because the selector sees only the kernel's buffer.
         """
         self.wants_write = False
         parts: list[bytes] = []

@@ -31,17 +31,18 @@ from agent.tls.refusals import Refusals
 from telemetry.shared.clock import Clock
 
 SEND_BUFFER_BYTES_MAX = 32 * 1024 * 1024
-"""What a peer may leave unread here before its connection is dropped: several of the largest appends."""
+"""A peer's connection is dropped when its send buffer exceeds this size, which holds several of the largest appends."""
 
 INCOMING_MAX = 64
-"""Accepted connections at a time, unknown ones included; above it a new one takes the place of an unknown one."""
+"""The maximum number of accepted connections, including unidentified ones. At the limit, a new connection evicts an
+unidentified one."""
 
 
 class Listener(Protocol):
-    """Told by the transport what happens, in the thread that polls. A node is the address it is dialled at."""
+    """Receives transport events on the polling thread. A node is the address it is dialled at."""
 
     def on_message(self, node: str, message: Message) -> None:
-        """Take a message of *node*."""
+        """Handle a message from *node*."""
 
     def on_connected(self, node: str) -> None:
         """Messages to *node* are sent from now on."""
@@ -86,7 +87,7 @@ class _Outgoing:
 class _Incoming:
     host: str
     address: str
-    node: str | None = None  # until it has said who it is
+    node: str | None = None  # None until the peer has identified itself
 
 
 class TcpTransport:
@@ -107,7 +108,8 @@ class TcpTransport:
     def bind(self, listener: Listener, admits: Callable[[Hello], bool] = lambda _hello: False) -> None:
         """Listen, and report to *listener*; raises ConfigError if the address is not free.
 
-        *admits* decides whether a server that is no peer may speak. Such a guest is dialled back while it is connected.
+        *admits* decides whether to accept a server that is not a peer. Such a guest is dialled back while it is
+        connected.
         """
         self._listener, self._admits = listener, admits
         try:
@@ -121,7 +123,7 @@ class TcpTransport:
         self._sockets.selector.register(server, selectors.EVENT_READ, lambda _mask: self._accept(server))
 
     def identity(self, node: str) -> Hello | None:
-        """Return what *node* said of itself; None before its first hello."""
+        """Return the identity of *node*; None before its first hello."""
         return self._identities.get(node)
 
     def connected(self, node: str) -> bool:
@@ -137,7 +139,7 @@ class TcpTransport:
         self._refused.clear()
 
     def identify(self, cluster_id: str) -> None:
-        """Say this cluster id from now on, and close the connections of servers that say another."""
+        """Advertise this cluster id from now on, and disconnect servers that advertise another."""
         self._hello = msgspec.structs.replace(self._hello, cluster_id=cluster_id)
         for node, known in list(self._identities.items()):
             if trouble := trouble_with(self._hello, known):
@@ -168,7 +170,7 @@ class TcpTransport:
         return min([math.inf, *unknown, *[link.deadline for link in self._outgoing.values()]])
 
     def poll(self, timeout_seconds: float) -> None:
-        """Dial or give up what is due. Then wait for the network or a `wake`, at most *timeout_seconds*."""
+        """Handle due dials and timeouts. Then wait for the network or a `wake`, at most *timeout_seconds*."""
         now = self._now()
         for link in [link for link in self._outgoing.values() if link.deadline <= now]:
             if link.connection is None:
@@ -180,7 +182,7 @@ class TcpTransport:
         self._sockets.poll(timeout_seconds)
 
     def wake(self) -> None:
-        """Make the running or the next `poll` return at once; from any thread."""
+        """Make the running or the next `poll` return at once; thread-safe."""
         self._sockets.waker.wake()
 
     def close(self) -> None:
@@ -195,7 +197,8 @@ class TcpTransport:
 
     def _dial(self, link: _Outgoing) -> None:
         def opened() -> None:
-            # In TLS 1.3 the listening side judges last. Its hello is its consent, and ours would hide its reason.
+            # In TLS 1.3 the listener verifies last. Wait for its hello: sending ours first would hide its reason for a
+            # rejection.
             if self._settings.tls is None:
                 connection.write(encode_frame(self._hello))
 
@@ -233,7 +236,7 @@ class TcpTransport:
             if known.server_id == hello.server_id and node != link.node:
                 if link.is_guest or not self._outgoing[node].is_guest:
                     return f"server {hello.server_id} ({hello.name}) is configured under two addresses"
-                self._remove(node)  # it called before we dialled it, and advertises another address than ours
+                self._remove(node)  # it connected first, and advertises a different address from the one we dial
         return ""
 
     def _drop(self, link: _Outgoing, why: str) -> None:
@@ -270,9 +273,9 @@ class TcpTransport:
         self._incoming[peer].begin(accepted, is_server=True)
 
     def _make_room(self) -> bool:
-        """Close the oldest unknown connection of the host that has most of them; return False if none is unknown.
+        """Close the oldest unidentified connection of the host that has the most; return False if there is none.
 
-        So no host can keep the others out. A limit for each host would keep out a cluster behind one address.
+        This way no host can lock out the others. A per-host limit would lock out a cluster behind one address.
         """
         self.counters["connections_refused"] += 1
         unknown = [peer for peer in self._incoming if peer.node is None]
@@ -300,7 +303,7 @@ class TcpTransport:
         self._settings.taken()
 
     def _node_of(self, hello: Hello) -> str | None:
-        """Return the peer that says *hello*, or admit it as a guest; None for a stranger."""
+        """Return the peer that sent *hello*, or admit the sender as a guest; None if it is not admitted."""
         for node, known in self._identities.items():
             if known.server_id == hello.server_id:
                 return node
@@ -329,7 +332,7 @@ class TcpTransport:
         self._incoming[peer].write(encode_frame(answer))
 
     def _close_incoming(self, node: str) -> None:
-        """Close the connection of *node* without telling the listener: it is replaced or sent away, not lost."""
+        """Close the connection of *node* without telling the listener: it is replaced or rejected, not lost."""
         for peer in [peer for peer in self._incoming if peer.node == node]:
             self._incoming.pop(peer).close()
 

@@ -1,4 +1,4 @@
-"""How other threads end the wait of the one that polls: a byte to a socket of its own, and none while it is awake."""
+"""Wakes the polling thread through a socket pair. Nothing is written while that thread is awake."""
 
 import socket
 from contextlib import suppress
@@ -7,7 +7,7 @@ _READ_BYTES = 4096
 
 
 class Waker:
-    """Two ends of a socket: `wake` is for any thread, the rest for the one that polls, which selects on `readable`."""
+    """A socket pair. Any thread may call `wake`; the rest is for the polling thread, which selects on `readable`."""
 
     def __init__(self) -> None:
         self._out, self.readable = socket.socketpair()
@@ -16,25 +16,25 @@ class Waker:
         self._polls = self._woken = False
 
     def wake(self) -> None:
-        """End a poll that runs, or the next one, at once."""
+        """Make the current or the next poll return at once."""
         if self._woken:
             return
         self._woken = True
-        if self._polls:  # else it will look before it waits
-            with suppress(OSError):  # full: it wakes anyway; closed: nobody is left to wake
+        if self._polls:  # otherwise the thread checks for work before it waits
+            with suppress(OSError):  # a full socket wakes the thread anyway; a closed one has no reader
                 self._out.send(b"w")
 
     def before(self, timeout_seconds: float) -> float:
-        """Return for how long a poll that now begins may wait."""
+        """Return the timeout for the poll that is about to start."""
         self._polls = True
         return 0.0 if self._woken else timeout_seconds
 
     def after(self) -> None:
-        """Note that the poll is over. What whoever wakes has left is there before it does, and is looked at now."""
+        """Note that the poll is over. Threads queue their work before `wake`, so the caller sees that work next."""
         self._polls = self._woken = False
 
     def drain(self) -> None:
-        """Take what made `readable` so."""
+        """Discard the wake-up bytes in `readable`."""
         with suppress(BlockingIOError):
             self.readable.recv(_READ_BYTES)
 

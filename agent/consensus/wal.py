@@ -3,8 +3,8 @@
 Nothing is rewritten in place. Entries are appended to segments, a truncation is a record, compaction deletes whole
 segments, and the vote file is replaced by a rename.
 
-When the disk is full, unwritten records stay in memory. Nobody knows what the end of the file holds then, so it is cut
-back to the last sync before more is written.
+When the disk is full, unwritten records stay in memory. The end of the file is then undefined, so it is cut back to the
+last sync before more is written.
 """
 
 import errno
@@ -22,7 +22,7 @@ SEGMENT_BYTES = 16 * 1024 * 1024
 """A larger segment is closed. Compaction frees space in steps of this size."""
 
 _WRITE_BEHIND_BYTES = 1024 * 1024
-"""This much is handed to the system without waiting for the sync."""
+"""Once this much is buffered, it is written without waiting for the sync."""
 
 _LOGGER = logging.getLogger(__name__)
 
@@ -40,7 +40,7 @@ class FileLog(RaftLog):
         self.term, self.voted_for, self.cluster_id = found.vote.term, found.vote.voted_for, found.vote.cluster_id
         self.damage, self._segments = found.damage, found.segments
         self._pending = bytearray()  # the records since the last sync: Linux drops what it could not write
-        self._written_bytes = 0  # how much of them the file has
+        self._written_bytes = 0  # the bytes of those records already written to the file
         self._is_end_unknown = self._unsynced = False
         self._file = -1
         if self._segments:
@@ -62,7 +62,7 @@ class FileLog(RaftLog):
 
     @property
     def disk_bytes(self) -> int:
-        """Bytes of all segments, as far as they were handed to the system."""
+        """The size of all segments, excluding buffered bytes."""
         return sum(segment.size_bytes for segment in self._segments) + self._written_bytes
 
     def append(self, command: bytes, index: int, term: int) -> None:
@@ -75,7 +75,7 @@ class FileLog(RaftLog):
             except OSError as error:
                 if not lacks_room(error):
                     raise
-                # `sync`, which promises something, will meet it again.
+                # `sync`, which guarantees durability, hits the same error and reports it.
 
     def truncate_from(self, index: int) -> None:
         """Drop entries from *index* on; durable after `sync`."""
@@ -86,17 +86,17 @@ class FileLog(RaftLog):
     def compact_to(self, index: int) -> None:
         """Forget entries before *index* and delete the segments that hold nothing else.
 
-        After a crash in between, or at a restart, the log may begin earlier than *index*: those entries are
-        covered by the snapshot twice, which harms nothing.
+        After a crash in between, or at a restart, the log may begin earlier than *index*: those entries are also in the
+        snapshot, which is harmless.
         """
         super().compact_to(index)
         if self.first_index > self._durable_index:
-            return  # a full disk did not take it: without the older segments the log would hold no record
+            return  # the first entry is not durable (full disk); without the older segments the log would be empty
         while len(self._segments) > 1 and self._segments[0].last_index < self.first_index:
             self._segments.pop(0).path.unlink()
 
     def reset(self, index: int, term: int) -> None:
-        """Begin a segment whose first record says so, and only then delete the older ones; all or nothing."""
+        """Start a segment with a RESET record, and only then delete the older segments; atomic."""
         self.sync()
         older, entries, appended_ms = self._segments[:], self.entries[:], self._appended_ms
         self._begin_segment(older[-1].sequence + 1)
@@ -131,26 +131,26 @@ class FileLog(RaftLog):
     def withdraw_from(self, index: int) -> None:
         """Drop entries from *index* on, none of them durable, as if they had never been appended.
 
-        Neither are they on the disk any more: should the process end now, its next start will not find them.
+        They are also removed from the disk, so a restart does not find them.
         """
         super().truncate_from(index)
         pending, offset, at = bytes(self._pending), 0, None
         while (record := read_record(pending, offset)) is not None:
             if record.kind == RecordKind.ENTRY and record.index == index:
-                at = offset  # the last of them: a former one was truncated
+                at = offset  # use the last match: an earlier one was truncated
             offset = record.end
         assert at is not None, f"entry {index} is durable"
         del self._pending[at:]
         self._cut_back()
 
     def resume(self) -> None:
-        """Write what there was no room for; raises OSError while there still is none.
+        """Retry the writes that failed on a full disk; raises OSError while the disk is still full.
 
-        The end of the log is cut back to what was synced, and read again, before anything follows it.
+        First the log is truncated to the last sync, and its end is verified.
         """
         self._cut_back()
         self._check_end()
-        # Demand some spare room, or the server would come and go. Not zeros, which some disks do not store.
+        # Require some spare space, or the server would flap. Do not write zeros, which some disks do not store.
         probe = self._folder / "room.wal.tmp"
         write_durably(probe, os.urandom(_WRITE_BEHIND_BYTES))
         probe.unlink()
@@ -163,7 +163,7 @@ class FileLog(RaftLog):
         super().set_term_and_vote(term, voted_for)
 
     def identify(self, cluster_id: str) -> None:
-        """Put the id into the vote file, and begin a segment: all that follow have it in their headers."""
+        """Store the cluster id in the vote file, and start a new segment. All later segment headers carry the id."""
         self.sync()
         self._replace_vote(Vote(self.term, self.voted_for, cluster_id, self._segments[-1].sequence))
         super().identify(cluster_id)
@@ -225,7 +225,7 @@ class FileLog(RaftLog):
         replace_durably(self._folder / "vote", vote.encode())
 
     def _begin_next_segment(self) -> None:
-        """Begin the next segment; while there is no room for one, this one grows on."""
+        """Start the next segment. If the disk has no space for one, keep appending to the current segment."""
         try:
             self._begin_segment(self._segments[-1].sequence + 1)
         except OSError as error:
@@ -233,12 +233,13 @@ class FileLog(RaftLog):
                 raise
 
     def _begin_segment(self, sequence: int) -> None:
-        """Begin a segment once all that stands in the one before is durable; without room for it, it was never begun.
+        """Start a segment once the previous one is durable. On a full disk, no segment is started.
 
-        Before anything is written to it, the vote file names it: a start without it would not know what is missing.
+        The vote file names the segment before any record is written to it, so that a restart can detect a missing
+        segment.
         """
         path, header = segment_path(self._folder, sequence), segment_header(sequence, self.cluster_id)
-        # The header comes by rename, so that a segment without a whole header is damage, never a crash.
+        # The header is written by atomic rename, so an incomplete header always means corruption, never a crash.
         replace_durably(path, header)
         if self._segments:
             try:

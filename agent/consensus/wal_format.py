@@ -1,4 +1,4 @@
-"""The bytes of the Raft log. Pure.
+"""The on-disk format of the Raft log. Pure.
 
 A segment is a header followed by records, all big-endian::
 
@@ -26,7 +26,7 @@ from agent.consensus.codec import COMMAND_BYTES_MAX
 from telemetry.shared.compiled import compiled
 
 SECTOR_BYTES = 512
-"""What a disk writes whole. Where only the length of a file was written, it reads as zeros."""
+"""The unit that a disk writes atomically. If a file grew but its data was not written, the sector reads as zeros."""
 
 _SEGMENT_MAGIC = b"ORAFTLOG"
 _SEGMENT_VERSION = 2
@@ -42,25 +42,23 @@ _BODY_AT = len(RECORD_MARKER) + _CRC.size
 RECORD_HEADER_BYTES = _BODY_AT + _RECORD_BODY.size
 _RECORD_PAYLOAD_MAX = 64 * 1024 * 1024
 _ENTRY_BYTES_MIN = RECORD_HEADER_BYTES + 1
-"""A command has a byte at least, that of its kind."""
+"""Every command begins with a type byte."""
 
 _ENTRY_BYTES_MAX = RECORD_HEADER_BYTES + COMMAND_BYTES_MAX + 1
 
 _ZEROS_MIN = 8
-"""Fewer zeros than these at the end of a record may be its own, or a byte that was damaged."""
+"""A shorter run of zeros at the end of a record may be real data or a corrupted byte."""
 
 _ENDS_MAX = 16
-"""Markers behind a damaged record that are tried as its end: what it holds may be full of them."""
+"""How many markers after a damaged record are tried as its end. Its payload may contain many more."""
 
 
 class RecordKind(IntEnum):
-    """What a record says."""
-
     ENTRY = 1
     TRUNCATE = 2
     """Entries from this index on are gone."""
     RESET = 3
-    """The log begins anew with this index and term: a snapshot covers everything up to it."""
+    """The log restarts at this index and term: a snapshot covers everything up to it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -133,16 +131,16 @@ class TailKind(Enum):
     """What follows the last whole record."""
 
     TORN = auto()
-    """A write that a crash cut short: nobody was answered for it."""
+    """A write that a crash cut short: it was never acknowledged."""
     DAMAGED = auto()
-    """The last record, which may have been answered for."""
+    """A damaged last record, which may have been acknowledged."""
     SEVERAL = auto()
-    """Certainly more than one record that was whole once."""
+    """More than one record that was once complete."""
 
 
 @dataclass(frozen=True, slots=True)
 class Tail:
-    """Its kind, and the most records that it can have been: 1 where its header or its checksum says so."""
+    """The kind of tail, and the most records that it can have held: 1 if its header or checksum proves that."""
 
     kind: TailKind
     records_max: int
@@ -193,17 +191,17 @@ def read_record(data: bytes, offset: int) -> Record | None:
 
 
 def find_record(data: bytes, offset: int) -> bool:
-    """Tell whether an undamaged record begins anywhere from *offset* on."""
+    """Return whether an undamaged record begins anywhere from *offset* on."""
     return any(read_record(data, found) is not None for found in _markers(data, offset))
 
 
 def holds_nothing(segment: bytes) -> bool:
-    """Tell whether there is nothing behind the header of *segment*, or a tear alone."""
+    """Return whether *segment* has nothing after its header, or only a torn write."""
     head = read_segment_header(segment)
     begin = SEGMENT_HEADER_BYTES if head is None else head.size_bytes
     if len(segment) <= begin:
         return True
-    # Not the other way round: to look for a record in a long segment takes longer than to read the first.
+    # The order matters: searching a long segment for a record is slower than reading its first record.
     return (
         read_record(segment, begin) is None
         and judge_tail(segment, begin).kind is TailKind.TORN
@@ -212,10 +210,10 @@ def holds_nothing(segment: bytes) -> bool:
 
 
 def judge_tail(data: bytes, offset: int) -> Tail:
-    """Tell what the bytes from *offset* on are, in which no undamaged record begins.
+    """Classify the bytes from *offset* on, which contain no valid record.
 
-    Zeros to the end are a tear, and so is a record that is shorter than it states. Whatever else may be one is taken for
-    damage: a server that believes the end of its log lost heals, one that forgets what it answered for does not.
+    Zeros up to the end are a torn write, and so is a record that is shorter than its stated length. Anything ambiguous
+    counts as damage: a server recovers from wrongly assuming a loss, but not from forgetting an acknowledged entry.
     """
     size = len(data) - offset
     if _is_torn(data, offset):
@@ -235,7 +233,7 @@ def _markers(data: bytes, offset: int) -> Iterator[int]:
 
 
 def _zeros_from(data: bytes, offset: int) -> int:
-    """Return where zeros begin that a crash may have left in place of a write: at *offset* or a sector, to the end.
+    """Return the start of trailing zeros that a crash may have left: at *offset* or at a sector boundary.
 
     Returns the length of *data* when there are none.
     """
@@ -248,10 +246,10 @@ def _zeros_from(data: bytes, offset: int) -> int:
 
 
 def _end_of_damaged(data: bytes, offset: int) -> int | None:
-    """Return where the damaged record at *offset* ends by its own word; None when it says nothing that fits.
+    """Return where the damaged record at *offset* ends, according to its header; None if that is implausible.
 
-    The length alone is wrong, and the checksum fits another one; or its length leads to the end, to another record or to
-    zeros.
+    Either only the length is corrupt, and the checksum matches another length; or the stated length leads to the end of
+    the data, to another record or to zeros.
     """
     if len(data) < offset + RECORD_HEADER_BYTES:
         return None
@@ -272,7 +270,7 @@ def _end_of_damaged(data: bytes, offset: int) -> int | None:
 
 
 def _is_torn(data: bytes, offset: int) -> bool:
-    """Tell whether what begins at *offset* may be a write that a crash cut short: early, or by zeros."""
+    """Return whether the bytes at *offset* may be a torn write: a record that ends early or in zeros."""
     zeros, end = _zeros_from(data, offset), _end_of_damaged(data, offset)
     if end is None:
         return zeros < len(data) or _ends_early(data, offset)
@@ -280,7 +278,7 @@ def _is_torn(data: bytes, offset: int) -> bool:
 
 
 def _ends_early(data: bytes, offset: int) -> bool:
-    """Tell whether what begins at *offset* is the beginning of a record, and no more of it is there."""
+    """Return whether the bytes from *offset* on are only the beginning of a record."""
     marker = data[offset : offset + len(RECORD_MARKER)]
     if not RECORD_MARKER.startswith(marker):
         return False

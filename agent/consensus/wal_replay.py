@@ -1,6 +1,6 @@
 """Reads the files of a Raft log at the start, and returns what they hold.
 
-If the last bytes of the newest segment are no whole record, they are cut off, with a warning:
+If the last bytes of the newest segment are not a complete record, they are cut off, with a warning:
 
 - A torn write was never acknowledged, so nothing is lost.
 - A damaged last record may have been acknowledged. The file `recovering` notes that before the cut, and the server does
@@ -142,9 +142,9 @@ def _note_damage(log: Replayed, tail: Tail, cut_bytes: int) -> None:
         kept = log.entries[-1][1]
         _require_term(log, max(1, log.entries[-1][2]))
     elif len(log.segments) > 1 or segment.size_bytes != segment.begin or not single:
-        raise _no_record(segment)  # a log's only record can only be the one that begins it
+        raise _no_record(segment)  # a log's only record must be its initial record
     elif segment.sequence == 1 and log.vote.term == 0:
-        return  # the very first start: nothing was promised
+        return  # the very first start: nothing was acknowledged
     place, lost, term = (str(segment.path), segment.size_bytes), kept + tail.records_max, log.vote.term
     if (before := log.damage) is not None:
         lost, term = max(lost, before.lost_index), max(term, before.term)
@@ -168,7 +168,7 @@ def _identity_of_vote(log: Replayed) -> tuple[str, str]:
 
 
 def _require_same(found: tuple[str, str], known: tuple[str, str]) -> None:
-    """Compare two pairs of place and cluster id."""
+    """Compare two (location, cluster id) pairs."""
     if found[1] != known[1]:
         raise ConfigError(
             f"{found[0]}: the Raft log is of cluster {found[1]} here, and of {known[1] or 'a cluster without an id'} by "

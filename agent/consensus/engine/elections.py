@@ -1,6 +1,6 @@
 """Elections: this server's role, its leader, its timeout, and who gets its vote (`answer_vote`).
 
-Methods return the messages to send. Term and vote are durable in the log before that.
+Methods return the messages to send. Term and vote are durable in the log before a method returns.
 
 Source: Raft dissertation (Ongaro), sections 3.4, 3.6 and 9.6 (pre-vote).
 """
@@ -16,8 +16,8 @@ from agent.shared.quorum import majority
 from telemetry.catalogue import raft
 
 _QUICK_ROUNDS = 2
-"""Rounds at the normal pace, for a split vote. Later ones take twice as long, as on a Nomad without a quorum (0.63
-candidacies a second)."""
+"""The number of election rounds at normal pace, to resolve a split vote. Later ones take twice as long, as on a
+Nomad without a quorum (0.63 candidacies a second)."""
 
 
 class Elections:
@@ -31,7 +31,7 @@ class Elections:
     ) -> None:
         self._context, self._log, self._on_state, self._on_leader = context, log, on_state, on_leader
         self.state = RaftState.FOLLOWER
-        self.leader: str | None = None  # its node; on the leader, its own id
+        self.leader: str | None = None  # the leader's node; on the leader, its own id
         self.deadline = -math.inf
         self._leader_contact_at = -math.inf
         self._votes: set[str] = set()
@@ -63,7 +63,7 @@ class Elections:
         return VoteReply(log.term, granted)
 
     def answer_pre_vote(self, request: PreVote) -> PreVoteReply:
-        """Say whether the vote would be granted; changes nothing."""
+        """Return whether the vote would be granted; changes nothing."""
         would = request.term > self._log.term and self._is_up_to_date(request) and self.may_vote()
         return PreVoteReply(request.term, self._log.term, would and not self.hears_leader())
 
@@ -77,7 +77,10 @@ class Elections:
     # Campaigning.
 
     def stand(self, voters: Collection[str], *, asked_by_leader: bool = False) -> PreVote | RequestVote:
-        """Begin a round, and return the request for all voters. A cut-off server stands too: an alert counts that."""
+        """Start a campaign, and return the request for all voters.
+
+        A partitioned server campaigns too, and an alert counts its attempts.
+        """
         context, began = self._context, self._context.now()
         if self.state is RaftState.FOLLOWER and not asked_by_leader:
             context.recorder.add(raft.TRANSITION_HEARTBEAT_TIMEOUT)
@@ -157,13 +160,14 @@ class Elections:
         self.follow(leader, "found leader")
 
     def hears_leader(self) -> bool:
-        """Return whether this server leads, or has heard a leader lately."""
-        # Less than the shortest timeout: a server that stands after exactly that heard the same last heartbeat.
+        """Return whether this server leads, or had recent contact with a leader."""
+        # Stay below the minimum election timeout: a server that campaigns after exactly that time received the same
+        # last heartbeat.
         recent = 0.8 * self._context.timing.election_min_seconds
         return self.state is RaftState.LEADER or self._context.now() - self._leader_contact_at < recent
 
     def hurry(self, node: str) -> None:
-        """Stand soon if *node* is the leader. If it still lives, the others hear it and refuse their pre-votes."""
+        """Campaign soon if *node* is the leader. If that leader is alive, the other servers refuse the pre-vote."""
         if self.state is RaftState.FOLLOWER and self.leader == node:
             context = self._context
             self.deadline = min(self.deadline, context.now() + context.rng.uniform(*context.timing.hurry_seconds))
@@ -177,7 +181,6 @@ class Elections:
         self.set_leader(leader)
 
     def set_leader(self, node: str | None) -> None:
-        """Note who leads."""
         if node != self.leader:
             self.leader = node
             self._on_leader()

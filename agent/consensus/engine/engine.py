@@ -36,7 +36,7 @@ from agent.errors import NotLeader, OutriderError, Overloaded, UnknownOutcome
 from telemetry.catalogue import raft
 
 _COMMIT_SECONDS = 0.005
-"""How long the news of a commit waits for a write to travel with. hashicorp/raft's `CommitTimeout` is 50 ms."""
+"""How long a new commit index waits to piggyback on a write. hashicorp/raft's `CommitTimeout` is 50 ms."""
 
 _LOST = "leadership lost while committing log"  # hashicorp/raft's words
 
@@ -72,7 +72,7 @@ class Engine:
 
     @property
     def leads(self) -> bool:
-        """Whether this server is the leader; from any thread."""
+        """Whether this server is the leader; thread-safe."""
         return self.elections.state is RaftState.LEADER
 
     @property
@@ -83,7 +83,7 @@ class Engine:
     # Requests.
 
     def submit(self, proposal: Proposal) -> None:
-        """Queue a write; from any thread."""
+        """Queue a write; thread-safe."""
         was_empty = not self.writes.queue
         self.writes.queued_at = self.context.now()
         self.writes.queue.append(proposal)
@@ -91,12 +91,12 @@ class Engine:
             self._links.wake()
 
     def confirm_read(self, finish: Finish) -> None:
-        """Call *finish* when a read that came before may be answered here, or with NotLeader; from any thread."""
+        """Call *finish* once a linearizable read may be served here, or with NotLeader; thread-safe."""
         if self.reads.ask(finish):
             self._links.wake()
 
     def run_soon(self, task: Callable[[], None]) -> None:
-        """Run *task* in the next step; from any thread. It must return at once and not raise."""
+        """Run *task* in the next step; thread-safe. It must return at once and not raise."""
         self._tasks.append(task)
         self._links.wake()
 
@@ -109,7 +109,7 @@ class Engine:
         return False
 
     def reconfigure(self, change: Callable[[Configuration], Configuration], finish: Finish) -> None:
-        """Append what *change* makes of the configuration. *finish* is called at the commit, or with the refusal."""
+        """Append the configuration that *change* returns. *finish* is called on commit, or with the error."""
         try:
             changed = self._changed(change)
         except OutriderError as error:
@@ -126,8 +126,8 @@ class Engine:
     def _changed(self, change: Callable[[Configuration], Configuration]) -> Configuration:
         if not self.leads:
             raise self._not_leader()
-        # Before its first commit, a leader's change could share no majority with an unknown one of its predecessor.
-        # Source: Ongaro, "bug in single-server membership changes", raft-dev.
+        # A leader must commit in its own term first. Otherwise its change might share no majority with a change by the
+        # previous leader that it has not seen. Source: Ongaro, "bug in single-server membership changes", raft-dev.
         storage = self.storage
         if not storage.has_committed_in_term() or storage.configurations.newest_index > storage.commit_index:
             raise Overloaded("a change of the Raft configuration is under way; try again")
@@ -143,7 +143,7 @@ class Engine:
         self._on_state(RaftState.FOLLOWER, "started")
 
     def close(self) -> None:
-        """Answer everything that waits, and close the log."""
+        """Answer all pending requests, and close the log."""
         self.writes.fail(UnknownOutcome(_LOST))
         self.reads.fail(NotLeader())
         self.writes.refuse_queued(NotLeader())
@@ -249,7 +249,7 @@ class Engine:
         self.elections.hurry(node)
 
     def admits(self, hello: codec.Hello) -> bool:
-        """Return whether a server outside the configuration may speak. Without a leader, ours may be out of date."""
+        """Return whether to accept a non-member's messages. Without a leader, our configuration may be stale."""
         unsure = self.membership.standing is Standing.NONE or not self.elections.hears_leader()
         return unsure and bool(hello.server_id)
 
@@ -265,7 +265,7 @@ class Engine:
             if call := call_of(message):
                 self._on_call(node, message)
                 self.context.observe_since(raft.NET_RPC_RESPOND, began, (call,))
-            elif self.membership.is_itself(node):  # a new server at an old one's address does not answer for it
+            elif self.membership.is_itself(node):  # ignore a new server that reuses a member's address
                 self._on_reply(node, message)
         except OSError as error:
             self._on_disk_error(error)
@@ -309,7 +309,7 @@ class Engine:
             case codec.VoteReply():
                 self.elections.count_vote(node, reply, self.membership.voters)
 
-    # What a change in one part means for the others.
+    # Propagating changes between the parts.
 
     def _on_state(self, old: RaftState, reason: str) -> None:
         new, recorder = self.elections.state, self.context.recorder
@@ -339,7 +339,7 @@ class Engine:
     def _on_disk_error(self, error: OSError) -> None:
         self.disk.begin(error)
         self._replies.clear()
-        # Other voters may have the writes under way, and the next leader may commit them.
+        # Other voters may have the in-flight writes, and the next leader may commit them.
         withdrawn_from = math.inf if self.membership.voters else self.disk.withdraw()
         if self.storage.configurations.newest is not self.membership.configuration:
             self._configure()
@@ -359,7 +359,7 @@ class Engine:
         return NotLeader(leader.rpc_address if leader else "")
 
     def status(self, tick_lateness_seconds: float) -> ReplicatorStatus:
-        """Return one consistent look at all parts."""
+        """Return a consistent snapshot of the status of all parts."""
         now, leads, leader, voters = self.context.now(), self.leads, self._leader(), self.membership.voters
         log, storage, progress, totals = self.log, self.storage, self.progress, self.context.totals
         peers = []

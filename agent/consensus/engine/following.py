@@ -36,7 +36,7 @@ class Following:
         elif log.term_at(previous) != message.prev_term:
             return self.reply(message, self._first_of_term(previous), reset=True)
         stored = self._storage.merge(entries)
-        # The append vouches for no more than this. Later entries of the log may be another leader's.
+        # The append confirms the log only up to this index. Later entries of the log may be another leader's.
         verified = max(log.first_index, previous + len(message.entries))
         self._storage.healing.vouched(verified, log.term_at(verified))
         self._storage.commit(min(message.commit_index, verified))
@@ -46,7 +46,7 @@ class Following:
         return self.reply(message, verified + 1, success=True)
 
     def snapshot(self, node: str, piece: InstallSnapshot) -> AppendReply:
-        """Take a piece of a snapshot, and install the snapshot with its last piece."""
+        """Store a snapshot chunk, and install the snapshot after the last one."""
         if piece.first:
             self._receiving_since = self._context.now()
         try:

@@ -1,9 +1,9 @@
-"""A full disk: the server steps down, promises nothing, and continues by itself when there is room.
+"""Handles a full disk: the server steps down, and resumes automatically when space is free.
 
-Meanwhile it acknowledges nothing, enters no term, gives no vote and applies nothing. The others see a server that is
-cut off, and their alerts say so. It still hears who leads, so that it can forward requests.
+Meanwhile it does not acknowledge entries, change its term, vote or apply entries. To the other servers it looks
+partitioned, and their alerts say so. It still tracks the leader, so that it can forward requests.
 
-Any other disk error ends the Raft thread, because nobody knows what such a disk holds.
+Any other disk error stops the Raft thread, because the disk's contents are then unknown.
 """
 
 import math
@@ -39,7 +39,7 @@ class FullDisk:
         )
 
     def withdraw(self) -> float:
-        """On the only voter, remove the entries that are not durable. Return from which index on they are gone."""
+        """On the only voter, remove the entries that are not durable. Return the first removed index."""
         first = max(self._storage.commit_index, self._log.durable_index) + 1
         if first > self._log.last_index:
             return math.inf
@@ -47,7 +47,7 @@ class FullDisk:
         return first if _fits(lambda: self._log.withdraw_from(first)) else math.inf
 
     def retry(self) -> None:
-        """Try the disk once a second, and end the trouble if it takes everything."""
+        """Retry the disk once a second, and clear `trouble` if all writes succeed."""
         log, now = self._log, self._context.now()
         if now < self.retry_at:
             return

@@ -1,4 +1,4 @@
-"""Healing: a server whose last record was damaged must not vote until a leader has given the entry back.
+"""Healing: a server whose last record was damaged must not vote until a leader has replicated the entry again.
 
 It may have acknowledged that entry. With its vote, a majority could elect a leader that never had it. So it only
 follows, and acknowledges what it really holds. It is healed as soon as one of these is true:
@@ -25,7 +25,7 @@ _FIRST_REMINDER_SECONDS = 5.0
 """A group that starts together has a leader by then."""
 
 _REMIND_SECONDS = 60.0
-"""How often the log says that this server waits."""
+"""The interval between log messages that say that this server is still waiting."""
 
 _LED = "and waiting for the leader's log to grow past the damaged entries: the next writes repair this log"
 _UNLED = (
@@ -36,7 +36,7 @@ _UNLED = (
 
 
 class Healing:
-    """What became of the damage of *log*. Belongs to the thread that steps."""
+    """Tracks the recovery of a damaged *log*. Belongs to the Raft thread."""
 
     def __init__(self, log: RaftLog, clock: Clock, logger: logging.Logger) -> None:
         self._log, self._clock, self._logger = log, clock, logger
@@ -49,13 +49,16 @@ class Healing:
         )
 
     def vouched(self, index: int, term: int) -> None:
-        """Note that a leader or a snapshot vouches for the log up to *index*, which has *term*."""
+        """Note that a leader or a snapshot confirms the log up to *index*, which has *term*."""
         damage = self._log.damage
         if damage is not None and (index >= min(damage.lost_index, self._replaced_at) or term > damage.term):
             self._held = True
 
     def replaced(self, index: int) -> None:
-        """Note that a leader replaced the entries from *index* on. Of several lost records, one may have done so too."""
+        """Note that a leader replaced the entries from *index* on.
+
+        This proves nothing if several records were lost, because one of them may have replaced those entries too.
+        """
         if self._log.damage is not None and self._log.damage.single:
             self._replaced_at = min(self._replaced_at, index)
 
@@ -68,7 +71,7 @@ class Healing:
             self._logger.warning(template, self._log.last_index)
 
     def accept_loss(self) -> None:
-        """End the recovery because an operator gives the lost entries up."""
+        """End the recovery because an operator accepts the loss of the entries."""
         self._warn("healed: recovery with peers.json discarded the damaged entries")
         self._log.heal()
 
@@ -84,7 +87,7 @@ class Healing:
             self._logger.warning(template, what, damage.file, damage.offset, damage.lost_index, self._log.last_index)
 
     def require_snapshot(self, *, there: bool) -> None:
-        """Raise ConfigError when nothing was left of the log, and no snapshot is *there* to begin with."""
+        """Raise ConfigError if the whole log was lost and there is no snapshot to start from."""
         damage = self._log.damage
         if damage is not None and damage.kept_index == 0 and not there:
             raise ConfigError(

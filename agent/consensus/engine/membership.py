@@ -17,17 +17,17 @@ _PARTING_SECONDS = 5.0
 
 
 class Membership:
-    """The newest configuration, by nodes."""
+    """The newest configuration, keyed by node."""
 
     def __init__(self, me: Peer, links: Links, configuration: Configuration) -> None:
         self._me, self._links = me, links
         self._removed: dict[str, int] = {}  # the index of each removal that is not committed yet
-        self._parting: dict[str, tuple[int, float]] = {}  # committed removals: the index, and how long we tell of it
+        self._parting: dict[str, tuple[int, float]] = {}  # committed removals: index and notification deadline
         self.linked: list[str] = []
         self.configure(configuration, None)
 
     def configure(self, configuration: Configuration, leader: str | None) -> None:
-        """Take *configuration*. The *leader* that this server follows stays linked: an old one may not name it."""
+        """Apply *configuration*. Stay connected to *leader*, because an old configuration may not include it."""
         own = configuration.of(self._me)
         self.configuration = configuration
         self.standing = Standing.NONE if own is None else Standing.VOTER if own.voter else Standing.NONVOTER
@@ -80,10 +80,10 @@ class Membership:
             self._removed.pop(node, None)
 
     def tell_removed(self, commit_index: int, match_index: Mapping[str, int], now: float) -> bool:
-        """Replicate to a removed server from the commit until it knows; return whether `configure` is needed.
+        """Replicate a committed removal to the removed server; return whether `configure` is needed.
 
-        Not earlier: a server that held its own uncommitted removal would not stand, and with its longer log it would
-        vote for nobody else.
+        Wait for the commit: a server that held its own uncommitted removal would not campaign, and with its longer log
+        it would not vote for any other server.
         """
         if not self._removed and not self._parting:
             return False
@@ -98,7 +98,7 @@ class Membership:
         return bool(committed or notified)
 
     def forget_removed(self) -> bool:
-        """Stop telling removed servers, when the leadership ends; return whether `configure` is needed."""
+        """Stop notifying removed servers when the leadership ends; return whether `configure` is needed."""
         had = bool(self._removed or self._parting)
         self._removed, self._parting = {}, {}
         return had
@@ -107,13 +107,13 @@ class Membership:
         """Return the address at which *server* is linked, else the one that it advertises."""
         for node in self.linked if server.server_id else ():
             hello = self._links.identity(node)
-            # The address counts too: a link to where the server was before it moved may still be there.
+            # Compare the address too: a connection to the server's previous address may still be open.
             if hello and (hello.server_id, hello.raft_address) == (server.server_id, server.raft_address):
                 return node
         return server.raft_address
 
     def _named(self, server: ConfiguredServer) -> ConfiguredServer:
-        """Complete a server from a bootstrap or peers.json with what it has said of itself."""
+        """Complete a server from a bootstrap or peers.json with the details from its hello."""
         if server.name:
             return server
         peer = self._me if server.raft_address == self._me.raft_address else self.peer_of(server.raft_address)

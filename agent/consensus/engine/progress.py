@@ -58,19 +58,19 @@ class Progress:
         self.append_at, self.sample_at = now + timing.append_seconds, now + timing.lease_seconds
 
     def send_appends(self, commit_index: int, read_round: int) -> None:
-        """Send every follower what it lacks, or a heartbeat."""
+        """Send every follower its missing entries, or a heartbeat."""
         self.append_at = self._context.now() + self._context.timing.append_seconds
         self._sender.send_appends(self.connected, commit_index, read_round)
 
     def send_within(self, seconds: float) -> None:
-        """Let the next append leave after *seconds* at the latest."""
+        """Send the next append within *seconds*."""
         self.append_at = min(self.append_at, self._context.now() + seconds)
 
     def acknowledge(self, node: str, server_id: str, reply: AppendReply) -> None:
         """Count an answer that *node* gave in this leader's term."""
         now, recorder = self._context.now(), self._context.recorder
         took = now - reply.sent_at
-        # A late answer says nothing about now: a leader that was paused must see that its lease is over.
+        # A late reply does not prove current contact: a leader that was paused must notice that its lease has expired.
         contact = now if took <= self._context.timing.lease_seconds else reply.sent_at
         self.contact_at[node] = max(self.contact_at[node], contact)
         matches, nexts = self.match_index, self._sender.next_index
@@ -78,9 +78,10 @@ class Progress:
             matches[node] = max(matches[node], min(reply.next_index - 1, self._log.last_index))
             nexts[node] = max(nexts[node], matches[node] + 1)
         elif reply.reset:
-            # It may have less than it acknowledged earlier: its disk may have been replaced.
+            # The follower may have fewer entries than it acknowledged earlier: its disk may have been replaced.
             matches[node] = min(matches[node], reply.next_index - 1)
-            # Never forward: it also refuses the appends that followed, each with the end of its log.
+            # Never advance the index here: the follower also rejects the later appends, each time reporting the end of
+            # its log.
             nexts[node] = max(1, min(reply.next_index, nexts[node]))
         if reply.entries:
             recorder.observe(raft.REPLICATION_APPEND_ENTRIES_RPC, took * 1000, (server_id,))
@@ -116,7 +117,7 @@ class Progress:
             ages = [now - self.contact_at[node] for node in voters]
             for age in ages:
                 context.recorder.observe(raft.LEADER_LAST_CONTACT, age * 1000)
-            # As hashicorp/raft: look again when the oldest contact that still counts runs out.
+            # As in hashicorp/raft, check again when the oldest valid contact expires.
             self.sample_at = now + max(0.01, lease - max((age for age in ages if age < lease), default=0.0))
         if lost:
             context.totals["lease_losses"] += 1

@@ -1,5 +1,5 @@
 # ruff: noqa: N802, SLF001 - pysyncobj chooses the names, and has no public way to do these things
-"""pysyncobj, which starts a leadership, keeps each follower's indexes, and cuts the log into appends and snapshots.
+"""Adapter for pysyncobj, which starts a leader's term, tracks follower indexes, and builds appends and snapshots.
 
 Only this file imports pysyncobj and knows its private fields; a test fails when one of them is gone. We never call its
 tick or its message handler, for these reasons:
@@ -30,7 +30,7 @@ from agent.consensus.snapshot_store import SnapshotStore
 from telemetry.shared.clock import Clock
 
 BACKLOG_BYTES_MAX = 4 * 1024 * 1024
-"""A follower with more unread bytes gets nothing new. What it still has to read shows that the leader lives."""
+"""A follower with a larger backlog is sent nothing new. The backlog itself shows it that the leader is alive."""
 
 
 def _refuse_pickle(*_args: object, **_kwargs: object) -> Any:

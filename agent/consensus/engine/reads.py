@@ -1,7 +1,8 @@
 """Linearizable reads: one round of appends confirms the leadership for all reads that wait. No disk is involved.
 
 Each append carries the number of the newest round, and each reply carries it back. When a majority has answered a
-round, nobody else was elected before its reads came. They are answered once the commits up to then are applied.
+round, no other leader was elected before that round's reads arrived. The reads are answered once the commits up to then
+are applied.
 
 A process never repeats a number, only one process leads in a term, and the engine counts only replies of its own term.
 So no reply to another process's round can be taken for ours. Source: Raft dissertation (Ongaro), section 6.4.
@@ -24,9 +25,9 @@ class _Round:
 
 
 class ReadRounds:
-    """The reads that wait at one server. All but `ask` and `waiting` belongs to the Raft thread."""
+    """One server's pending reads. Only `ask` and `waiting` may be used outside the Raft thread."""
 
-    number = 0  # of the newest round
+    number = 0  # the newest round's number
 
     def __init__(self) -> None:
         self._asked: deque[Finish] = deque()
@@ -36,22 +37,22 @@ class ReadRounds:
 
     @property
     def waiting(self) -> int:
-        """Reads that no round was begun for; from any thread."""
+        """Reads that are not in a round yet; thread-safe."""
         return len(self._asked)
 
     @property
     def is_due(self) -> bool:
-        """Whether reads wait for a round and none is out that they would have to wait for."""
+        """Whether reads are waiting and no earlier round is still in flight."""
         return bool(self._asked) and not self._out
 
     def ask(self, finish: Finish) -> bool:
-        """Let a read wait; from any thread. True when nobody waited, so that the Raft thread is to be woken."""
+        """Queue a read; thread-safe. Return True if the queue was empty, so the caller must wake the Raft thread."""
         first = not self._asked
         self._asked.append(finish)
         return first
 
     def begin(self, commit_index: int) -> int:
-        """Begin a round for all reads that wait and return how many; before the appends that are to carry it leave."""
+        """Start a round for all waiting reads and return their count. Call this before sending the round's appends."""
         reads = [self._asked.popleft() for _ in range(len(self._asked))]
         if reads:
             self.number += 1
@@ -63,9 +64,9 @@ class ReadRounds:
         self._answered[node] = max(number, self._answered.get(node, 0))
 
     def settle(self, others: Collection[str], applied_index: int) -> None:
-        """Finish the reads whose round a majority of this server and the *others* that vote has answered.
+        """Finish the reads whose round a majority has acknowledged. *others* are the other voters.
 
-        Those whose index is above *applied_index* wait for it.
+        A read whose index is above *applied_index* waits until that index is applied.
         """
         if self._out:
             answered = majority_index([self.number, *(self._answered.get(node, 0) for node in others)])
@@ -76,7 +77,7 @@ class ReadRounds:
                 finish(b"")
 
     def fail(self, error: OutriderError) -> None:
-        """Finish everything that waits with *error*: this server does not lead, or leads no more."""
+        """Fail all pending reads with *error*, because this server is not the leader."""
         rounds = [*self._confirmed, *self._out]
         self._confirmed.clear()
         self._out.clear()

@@ -64,7 +64,7 @@ class Storage:
         self._store_seconds += self._context.now() - began
 
     def merge(self, entries: list[LogEntry]) -> bool:
-        """Store the leader's *entries*, and return whether any was new. Ours go only from the first that differs."""
+        """Store the leader's *entries*, and return whether any was new. Truncate only from the first conflict."""
         for number, (_, index, term) in enumerate(entries):
             if index <= self.log.last_index:
                 if self.log.term_at(index) == term:
@@ -149,7 +149,7 @@ class Storage:
         """Continue from the leader's *snapshot*, unless the state is newer."""
         if snapshot.index <= self.applied_index:
             return
-        # What can fail on a full disk comes first, and leaves everything as it was.
+        # Steps that can fail on a full disk come first, so that a failure changes nothing.
         self._identify(snapshot.cluster_id)
         self._align_log(snapshot)
         self._load(snapshot)
@@ -202,12 +202,12 @@ class Storage:
     # Writing snapshots.
 
     def force_snapshot(self) -> None:
-        """Begin a snapshot at the next step, whatever the threshold says; from any thread."""
+        """Begin a snapshot at the next step, whatever the threshold says; thread-safe."""
         self._snapshot_forced = True
         self._links.wake()
 
     def compact(self, settings: Compaction) -> None:
-        """Cut the log if a snapshot is finished, and begin the next one if it is due."""
+        """Compact the log if a snapshot is finished, and begin the next one if it is due."""
         state, index, error = self.snapshots.poll_write()
         if state is WriteState.WRITING:
             return

@@ -1,4 +1,4 @@
-"""Writes on their way: queued by any thread, appended by the leader, answered when they are applied."""
+"""Pending writes: queued by any thread, appended by the leader, answered when they are applied."""
 
 from collections import deque
 from threading import Lock
