@@ -19,12 +19,13 @@ WAIT_SECONDS = 60
 CONNECTIONS_MAX = 64
 """Consul accepts 200 connections from one address (http_max_conns_per_client), and tasks need some too."""
 BLOCKING_MAX, POLLING_MAX = 48, 8
-"""The share of templates. The rest is for registrations, checks and joining, which never wait for a template."""
+"""The connections that templates may use. The rest is for registrations, checks and joining, which never wait for a
+template."""
 T = TypeVar("T")
 
 
 class ConsulError(OutriderError):
-    """Consul did not answer, or with a `status` refused."""
+    """Consul did not answer, or refused the request with `status`."""
 
     def __init__(self, message: str, status: int = 0) -> None:
         super().__init__(message)
@@ -79,7 +80,7 @@ class ConsulApi:
         return body or b"null", max(found, 1) if found >= index else 0
 
     async def put(self, path: str, body: Any = None, **query: str) -> None:
-        """Write; raises ConsulError."""
+        """Send a PUT request; raises ConsulError."""
         await self._ask("PUT", path, query, body)
 
     async def _ask(

@@ -62,7 +62,7 @@ class Registrar:
             self._wanted[source] = marked
 
     async def run(self) -> None:
-        """Make rounds until cancelled."""
+        """Sync periodically until cancelled."""
         self._has_run = True
         while True:
             self._changed.clear()
@@ -80,7 +80,7 @@ class Registrar:
         await self.api.close()
 
     async def sync(self) -> None:
-        """Make one round, and log when trouble begins, changes or ends."""
+        """Sync once, and log when an error appears, changes or clears."""
         try:
             trouble = await self._round()
         except ConsulError as error:
