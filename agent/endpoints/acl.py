@@ -1,4 +1,4 @@
-"""Policies, roles, tokens, auth methods and binding rules. What all regions share is written in the authoritative one."""
+"""Policies, roles, tokens, auth methods and binding rules. Global records are written in the authoritative region."""
 
 import asyncio
 import re
@@ -40,7 +40,7 @@ _UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 
 
 class AclEndpoint:
-    """`ACL.*`, except logins. *caller* returns what reaches other regions."""
+    """`ACL.*`, except logins. *caller* returns the `Caller` for other regions."""
 
     def __init__(self, context: Context, caller: Callable[[], Caller]) -> None:
         self._context = context
@@ -50,7 +50,6 @@ class AclEndpoint:
         self._writing = asyncio.Lock()
 
     def handlers(self) -> Handlers:
-        """Return what answers which method."""
         finder = self._context.finder
         found: Handlers = {
             acl.ROLE_BY_NAME: finder(Role, lambda state, asked: state.owned(Role, asked.key)),
@@ -91,7 +90,7 @@ class AclEndpoint:
     async def _delete(self, methods: acl.Methods, request: Asked) -> Response:
         context = self._context
         old = context.state.get(methods.kind, request.key)
-        # What is not here may not have been replicated yet.
+        # A record that is missing here may not have been replicated yet.
         if not self._is_home and (is_shared(old) if old else methods.kind.table in TABLES):
             return await self._at_home(methods.delete, request)
         if old is None and methods.kind is not Policy:

@@ -1,4 +1,4 @@
-"""Allocations, to read. Source: nomad/alloc_endpoint.go."""
+"""Read-only allocation RPCs. Source: nomad/alloc_endpoint.go."""
 
 import msgspec
 
@@ -18,7 +18,6 @@ class AllocEndpoint:
         self._context = context
 
     def handlers(self) -> Handlers:
-        """Return what answers which method."""
         return {
             m.ALLOC_GET_ALLOC: self.get_alloc,
             m.ALLOC_GET_ALLOCS: self.get_allocs,
@@ -32,7 +31,7 @@ class AllocEndpoint:
         )
 
     async def get_allocs(self, request: m.AllocsGetRequest) -> m.AllocsResponse:
-        """Return those of the asked allocations that exist, in the order asked, each with its own group alone."""
+        """Return the requested allocations that exist, in request order. Each one's job has only its own group."""
         return await self._context.read(
             request,
             (Table.ALLOCS,),
@@ -51,7 +50,10 @@ class AllocEndpoint:
 
 
 def listed(allocs: list[Allocation]) -> list[Allocation]:
-    """Return *allocs* for one answer; raises RequestRefused. Each repeats its job, so large jobs lose their other groups."""
+    """Return *allocs* for one response; raises RequestRefused.
+
+    Each allocation embeds its job, so a large job is trimmed to that allocation's group.
+    """
     return allocs if _jobs_fit(allocs, MESSAGE_SIZE_MAX) else _with_own_group(allocs)
 
 

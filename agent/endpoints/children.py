@@ -28,7 +28,6 @@ class ChildrenEndpoint:
         self._with_token = asyncio.Lock()
 
     def handlers(self) -> Handlers:
-        """Return what answers which method."""
         return {changes.JOB_DISPATCH: self.dispatch, changes.JOB_FORCE_PERIODIC: self.force}
 
     async def force(self, request: m.JobSpecificRequest) -> m.JobRegisterResponse:

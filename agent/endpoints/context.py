@@ -66,7 +66,7 @@ class Context:
     """Whether every server is new enough to store job files."""
 
     def who(self, request: Request) -> Principal:
-        """Return the sender of *request*, who without ACLs may do everything; raises as `Principals.of`."""
+        """Return the sender of *request*, with all rights if ACLs are off; raises as `Principals.of`."""
         return (
             self.principals.of(request.auth_token, self.state, self.clock.wall()) if self.config.acl.enabled else SERVER
         )

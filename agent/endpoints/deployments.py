@@ -1,4 +1,4 @@
-"""Deployments: what is known of them, and what operators do with them. Source: nomad/deployment_endpoint.go."""
+"""Reads deployments, and applies operators' changes to them. Source: nomad/deployment_endpoint.go."""
 
 from typing import Any
 
@@ -19,7 +19,6 @@ class DeploymentEndpoint:
         self._context = context
 
     def handlers(self) -> Handlers:
-        """Return what answers which method."""
         finder = self._context.finder
         return {
             r.DEPLOYMENT_LIST: finder(Deployment, lambda state, asked: asked_of(state, Deployment, asked)),

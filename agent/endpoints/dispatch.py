@@ -35,7 +35,7 @@ LOOK_SECONDS = 1.0
 """Time between checks for a change of leader while a read is forwarded; the status may lag a tick behind."""
 
 CALL_SECONDS_MIN = 0.1
-"""The least time that a call gets, however late it is sent."""
+"""The minimum timeout of a call, however late it is sent."""
 
 RETRY_SECONDS = 0.05
 """Time between checks for a leader; an election takes half a second or more."""
@@ -121,7 +121,7 @@ class Dispatch:
             if clock.monotonic() + RETRY_SECONDS >= give_up:
                 raise (unknown or NoClusterLeader(self._context.status().disk_trouble)) from last
             await asyncio.sleep(RETRY_SECONDS)
-            # The next server waits for news only for the remaining time.
+            # The next server blocks only for the remaining time.
             left = max(0.0, wait_until - clock.monotonic())
             request = msgspec.structs.replace(request, max_query_time_seconds=left)
 
@@ -135,15 +135,14 @@ class Dispatch:
             raise NotLeader(leader.rpc_address)
         onward = msgspec.structs.replace(request, forwarded=True)
         call = self._remote.call(leader.rpc_address, method, onward, remaining_seconds)
-        # Never abandon a write for another attempt: its own outcome says more.
+        # Never abandon a write to retry it: waiting for its outcome is more informative.
         return await (self._while_it_leads(leader, call) if method.access is Access.READ else call)
 
     async def _as_leader(self, method: Method[Q, R], request: Q) -> R:
         """Answer as the leader; raises NotLeader for a read if the leadership cannot be confirmed.
 
-        A blocking query is confirmed when it comes. News that arrives during the wait is committed and newer, so it
-        needs no second confirmation. If the wait ends without news, the answer is as old as the wait, and is confirmed
-        again.
+        Leadership is confirmed when a blocking query arrives. A change during the wait is committed and newer, so it
+        needs no second confirmation. If the wait times out, the answer may be stale, so leadership is confirmed again.
         """
         if method.access is not Access.READ or request.allow_stale:
             return await self._here(method, request)

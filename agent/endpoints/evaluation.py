@@ -20,7 +20,7 @@ from telemetry.catalogue import outrider
 from telemetry.catalogue import plan as plan_metrics
 
 DEQUEUE_TIMEOUT_SECONDS_MAX = 5.0
-"""The longest wait for a worker; it asks again anyway."""
+"""The longest that a worker's dequeue blocks. The worker then retries."""
 
 
 class EvalEndpoint:
@@ -30,7 +30,6 @@ class EvalEndpoint:
         self._context = context
 
     def handlers(self) -> Handlers:
-        """Return what answers which method."""
         return {
             m.EVAL_GET_EVAL: self.get_eval,
             m.EVAL_LIST: self.list_evals,
@@ -123,7 +122,7 @@ class EvalEndpoint:
         """Write evaluations for the worker that holds the token."""
         self._assert_outstanding(request.eval_token)
         context = self._context
-        # Without an id, the result takes no place among those that are kept for repeated requests.
+        # Without an id, the result uses no slot in the cache for repeated requests.
         result = await context.propose(UpdateEvals(request_id="", at=context.now_ns(), evals=request.evals))
         return context.fresh(m.Response(), result.index)
 

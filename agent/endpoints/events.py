@@ -1,7 +1,7 @@
-"""What changed, for those who follow the stream of events. Source: nomad/state/events.go, nomad/stream.
+"""The event stream. Source: nomad/state/events.go, nomad/stream.
 
-A server keeps its last changes with their objects. Of older ones it keeps the ids, and shows the objects as they are when
-somebody asks. Removed evaluations and allocations have no events, as in Nomad.
+A server keeps recent changes with their objects. For older changes it keeps only ids, and serves the objects' current
+state. Removed evaluations and allocations have no events, as in Nomad.
 """
 
 import asyncio
@@ -23,13 +23,14 @@ from agent.rpc.methods import Request
 from agent.state.store import Changes, State
 
 KEPT_MAX = 4096
-"""Some seconds of the most writes that a cluster takes. A reader that is slower starts over."""
+"""Enough for a few seconds at the peak write rate. A slower reader starts over."""
 
 WHOLE_MAX = 100
-"""Changes that keep their objects, and that a new reader gets first; as many as Nomad keeps. A job can have megabytes."""
+"""How many changes keep their objects and are replayed to a new reader, as in Nomad. A job can take megabytes."""
 
 ENOUGH = 256
-"""After so many an answer ends with the index: allocations of some kilobytes, well below the largest message."""
+"""After this many events, a response ends with the current index. At a few kilobytes per allocation, it stays well
+below the message size limit."""
 
 _ENOUGH_JOB_BYTES = 1 << 20
 
@@ -48,12 +49,12 @@ _KINDS = {
     "alloc_client_update": "AllocationUpdated",
     "apply_deployment_status_update": "DeploymentStatusUpdate",
 }
-"""Nomad's word for each command that changes something."""
+"""Nomad's event type for each command that changes something."""
 
 _OUTLINE = ("id", "name", "namespace", "region", "type", "priority", "version", "status", "stop", "parent_id")
 
 _COLLECTED = "JobBatchDeregistered"
-"""The word for a job that went with its garbage; nothing else is told of a collection."""
+"""The event type for a garbage-collected job. Garbage collection emits no other events."""
 
 
 class EventsEndpoint:
@@ -63,12 +64,11 @@ class EventsEndpoint:
         self._context = context
         self._kept: deque[Changes] = deque()
         self._forgotten = 0
-        """The index up to which changes cannot be told."""
+        """Changes up to this index are no longer available."""
         self._news = asyncio.Event()
         context.replicated.listen(self._on_changes)
 
     def handlers(self) -> Handlers:
-        """Return what answers which method."""
         return {EVENT_STREAM: self.stream}
 
     async def stream(self, request: Request) -> EventsResponse:
@@ -88,7 +88,7 @@ class EventsEndpoint:
         gap = index < self._forgotten
         after = max(index, self._forgotten)
         found: list[Change] = []
-        # From the newest back: most readers lack the last few alone.
+        # Search backwards: most readers are missing only the last few changes.
         newer = list(takewhile(lambda changes: changes.index > index, reversed(self._kept)))
         size = 0
         while newer and len(found) < ENOUGH and size < _ENOUGH_JOB_BYTES:
@@ -140,7 +140,7 @@ def _change(index: int, kind: str, subject: Job | Evaluation | Allocation | Node
         case Evaluation():
             return Change(index, kind, evaluation=subject)
         case Allocation():
-            # As in Nomad: a job is many times as large as its allocation.
+            # Omit the job, as in Nomad: a job is many times as large as its allocation.
             return Change(index, kind, allocation=msgspec.structs.replace(subject, job=None))
         case Node():
             return Change(index, kind, node=msgspec.structs.replace(subject, secret_id=""))
@@ -155,7 +155,7 @@ def _current(state: State, changes: Changes) -> Iterator[Job | Evaluation | Allo
 
 
 def _slim(changes: Changes) -> Changes:
-    """Return *changes* with ids instead of objects. A removed job keeps what a list shows of it."""
+    """Return *changes* with ids instead of objects. A removed job keeps the fields of the job list."""
     removed = tuple(
         Job(**{name: getattr(each, name) for name in _OUTLINE}) if isinstance(each, Job) else each
         for each in changes.removed

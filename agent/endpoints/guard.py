@@ -1,4 +1,4 @@
-"""The one place where remote procedures are checked. The server that answers a request checks it, not one that forwards."""
+"""Enforces the ACL rules for all RPCs. The server that answers a request checks it; a forwarding server does not."""
 
 from functools import partial
 
@@ -12,7 +12,7 @@ _NOBODY = Principal()
 
 
 def guarded(context: Context, handlers: Handlers) -> Handlers:
-    """Return *handlers* behind their rules."""
+    """Wrap each of *handlers* in its ACL check."""
     lacking = [method.name for method in handlers if method not in RULES]
     assert not lacking, f"agent/acl/rules.py needs a rule for {', '.join(lacking)}"
     if not context.config.acl.enabled:

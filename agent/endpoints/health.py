@@ -14,7 +14,7 @@ from telemetry.shared.clock import Clock
 
 
 class HealthWatch:
-    """Judges the servers every two seconds while this one leads, and remembers since when each is healthy or not."""
+    """Checks server health every two seconds on the leader, and records when each server's health last changed."""
 
     def __init__(
         self,
@@ -60,7 +60,7 @@ class HealthWatch:
         self._recorder.set(metrics.HEALTHY, float(verdict.healthy))
         self._recorder.set(metrics.FAILURE_TOLERANCE, float(verdict.failure_tolerance))
         self._response = self._body(status, verdict, views)
-        # A server that was away starts again.
+        # Forget absent servers, so that their history restarts when they return.
         judged = {view.server_id for view, _ in views}
         self._since = {key: since for key, since in self._since.items() if key in judged}
 

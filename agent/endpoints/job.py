@@ -1,4 +1,4 @@
-"""Jobs: registration, stopping, and what is known of them. Source: nomad/job_endpoint.go."""
+"""Jobs: registration, stopping, and queries. Source: nomad/job_endpoint.go."""
 
 from collections.abc import Iterable
 from typing import TypeVar
@@ -49,7 +49,6 @@ class JobEndpoint:
         self._checks = Turns("check")
 
     def handlers(self) -> Handlers:
-        """Return what answers which method."""
         return {
             m.JOB_REGISTER: self.register,
             m.JOB_DEREGISTER: self.deregister,
@@ -77,7 +76,7 @@ class JobEndpoint:
         return await self._write(request, job)
 
     async def submitted(self, job: Job) -> Job:
-        """Return a caller's *job* as it would be stored; raises as `checked`, also if it cannot follow the stored one."""
+        """Return a caller's *job* as it would be stored; raises as `checked`, and for an invalid update."""
         old = self._context.state.job(job.namespace or DEFAULT_NAMESPACE, job.id)
         job = await self.checked(from_caller(job, old))
         require_same_child(job, old)

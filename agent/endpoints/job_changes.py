@@ -34,7 +34,6 @@ class JobChangesEndpoint:
         self._plans = Turns("plan")
 
     def handlers(self) -> Handlers:
-        """Return what answers which method."""
         return {
             changes.JOB_PLAN: self.plan,
             changes.JOB_REVERT: self.revert,
@@ -93,7 +92,7 @@ class JobChangesEndpoint:
         return await self._replace(request, current, wanted)
 
     async def stable(self, request: changes.JobStableRequest) -> m.Response:
-        """Mark a version of a job as stable, or as not."""
+        """Mark a version of a job as stable or unstable."""
         context = self._context
         command = MarkJobStable(
             context.new_id(), context.now_ns(), request.namespace, request.job_id, request.job_version, request.stable

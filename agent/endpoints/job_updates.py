@@ -14,7 +14,7 @@ _UNSET = {each.name: each.default for each in fields(Job) if each.encode_name in
 
 
 def from_caller(job: Job, old: Job | None) -> Job:
-    """Return *job* without the caller's values in the fields that the servers set. A stored child *old* keeps its own."""
+    """Clear the server-managed fields of a submitted *job*. If *old* is a stored child job, keep its values."""
     is_child = old is not None and old.started_by
     own = {name: getattr(old, name) for name in _UNSET} if is_child else _UNSET
     return replace(job, task_groups=list(map(_group_from_caller, job.task_groups)), **own)

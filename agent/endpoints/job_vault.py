@@ -11,7 +11,7 @@ from agent.model.stored import stored
 
 
 def with_vault(job: Job, settings: VaultSettings) -> Job:
-    """Return *job* with both; raises RequestRefused if its tasks could never log in."""
+    """Return *job* with the Vault identities and constraints; raises RequestRefused if its tasks could never log in."""
     if all(task.vault is None for group in job.task_groups for task in group.tasks):
         return job
     if not settings.enabled:

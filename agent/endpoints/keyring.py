@@ -30,7 +30,6 @@ class KeyringEndpoint:
         self._rotating = asyncio.Lock()
 
     def handlers(self) -> Handlers:
-        """Return what answers which method."""
         return {
             r.KEYRING_LIST: self._context.finder(RootKey, lambda state, _: map(without_secrets, _keys(state))),
             r.KEYRING_DELETE: self._delete,

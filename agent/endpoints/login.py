@@ -21,7 +21,7 @@ LOGIN_SECONDS = 600
 
 
 class LoginEndpoint:
-    """`ACL.Login` and `ACL.OIDC*`. A login under way takes no memory: its state and verifier are derived from a key."""
+    """`ACL.Login` and `ACL.OIDC*`. Pending logins use no memory: their state and verifier derive from a key."""
 
     def __init__(self, context: Context, records: AclEndpoint) -> None:
         self._context = context
@@ -30,7 +30,6 @@ class LoginEndpoint:
         self._key = os.urandom(32)
 
     def handlers(self) -> Handlers:
-        """Return what answers which method."""
         return {acl.LOGIN: self._login, acl.OIDC_AUTH_URL: self._begin, acl.OIDC_COMPLETE: self._complete}
 
     async def _login(self, request: acl.LoginRequest) -> Found[Any]:

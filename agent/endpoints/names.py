@@ -25,7 +25,6 @@ class NamesEndpoint:
         self._context = context
 
     def handlers(self) -> Handlers:
-        """Return what answers which method."""
         return {
             r.NAMESPACE_LIST: partial(self._list, Namespace),
             r.NAMESPACE_PUT: self._put,
@@ -67,7 +66,7 @@ def named(state: State, kind: type[Named], prefix: str) -> list[Named]:
 
 
 def misplaced(state: State, job: Job) -> str:
-    """Return why the namespace or the node pool of *job* does not take it, or ""."""
+    """Return why the namespace or the node pool of *job* rejects it, or ""."""
     namespace = state.get(Namespace, job.namespace)
     if namespace is None:
         return f'job "{job.id}" is in nonexistent namespace "{job.namespace}"; create it with `namespace apply`'

@@ -1,4 +1,4 @@
-"""Clients: registration, heartbeats, their allocations and what becomes of them. Source: nomad/node_endpoint.go."""
+"""Clients: registration, heartbeats, and allocation updates. Source: nomad/node_endpoint.go."""
 
 from msgspec.structs import replace
 
@@ -36,7 +36,6 @@ class NodeEndpoint:
         self._context = context
 
     def handlers(self) -> Handlers:
-        """Return what answers which method."""
         return {
             m.NODE_REGISTER: self.register,
             m.NODE_UPDATE_STATUS: self.update_status,
@@ -52,7 +51,7 @@ class NodeEndpoint:
         }
 
     async def register(self, request: m.NodeRegisterRequest) -> m.NodeUpdateResponse:
-        """Register a client, also again; raises RequestRefused if it does not identify itself."""
+        """Register or re-register a client; raises RequestRefused if it does not identify itself."""
         node = request.node
         for field, value in (("ID", node.id), ("datacenter", node.datacenter), ("name", node.name)):
             if not value:
@@ -65,7 +64,8 @@ class NodeEndpoint:
         )
         after = self._context.state.node(node.id)
         evals: list[Evaluation] = []
-        # Also if it was ready before: a restarted client may have other attributes, which a system job asks for.
+        # Even if the client was ready before: a restarted client may have other attributes, which a system job asks
+        # for.
         if after is not None and after.status == NodeStatus.READY:
             evals = await self._evaluate(after)
         return self._answer(node.id, after, result.index, evals)
@@ -210,7 +210,7 @@ class NodeEndpoint:
     async def get_client_allocs(self, request: m.NodeSpecificRequest) -> m.NodeClientAllocsResponse:
         """Return a node's allocations with the index at which the servers last changed each.
 
-        Waits for such a change alone: every client asks, and most changes are of others.
+        Only such a change ends the wait: every client runs this query, and most changes concern other nodes.
         """
         context, after = self._context, request.min_query_index
         if after > 0:

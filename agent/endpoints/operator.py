@@ -1,4 +1,4 @@
-"""Servers: who leads, who votes, who is healthy. Source: nomad/status_endpoint.go, nomad/operator_endpoint.go."""
+"""Leader, Raft peers and server health. Source: nomad/status_endpoint.go, nomad/operator_endpoint.go."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -17,7 +17,7 @@ from agent.rpc.caller import Caller, R
 from agent.state.fsm import CHANGED_STATUS
 
 CHANGE_SECONDS = 5.0
-"""Deadline of a change of the servers, as of any write."""
+"""The timeout for a membership change, the same as for any write."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,10 +35,10 @@ class Group:
 
 
 CATCH_UP_SECONDS = 2.0
-"""How long the next leader may take to get the whole log; on a busy cluster it has it only between two writes."""
+"""How long the next leader may take to catch up. On a busy cluster it is caught up only between writes."""
 
 TRANSFER_SECONDS = 5.0
-"""How long the new leader may take to be known; an election takes a few hundredths of a second."""
+"""How long to wait for the new leader; an election takes a few hundredths of a second."""
 
 _LOOK_SECONDS = 0.02
 
@@ -61,7 +61,6 @@ class OperatorEndpoint:
         self._group = group
 
     def handlers(self) -> Handlers:
-        """Return what answers which method."""
         return {
             m.STATUS_PING: self.ping,
             m.STATUS_ABSENT: self.absent,
@@ -82,7 +81,7 @@ class OperatorEndpoint:
         return self._context.fresh(m.Response(), self._context.state.index)
 
     async def absent(self, request: m.Request) -> m.Response:
-        """Return the freshness of an answer that is always empty; its index is always 1."""
+        """Return an empty response with only the freshness fields. Its index is always 1."""
         return await self._context.read(request, (), lambda _state: m.Response())
 
     async def leader(self, request: m.Request) -> m.StatusLeaderResponse:
@@ -92,7 +91,7 @@ class OperatorEndpoint:
         return self._fresh(m.StatusLeaderResponse(leader=leader.rpc_address if leader else ""))
 
     async def peers(self, request: m.Request) -> m.StatusPeersResponse:
-        """Return the servers of the configuration by gRPC address, or by Raft address if it holds no other."""
+        """Return the servers of the configuration by gRPC address, or by Raft address if that is the only one known."""
         del request
         status = self._context.status()
         own = [] if status.standing is Standing.NONE else [self._own.rpc_address]

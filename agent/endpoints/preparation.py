@@ -1,7 +1,7 @@
 """Decodes a staged snapshot in another thread, so that the log entry that activates it takes no time.
 
 Decoding 20,000 allocations takes a second or two. If all servers did that while they apply the entry, the leader would
-hear nobody for longer than its lease, and lose it.
+process no replies for longer than its lease, and step down.
 """
 
 import asyncio
@@ -20,7 +20,7 @@ class Preparation:
     def see(self, staged: Staged | None) -> None:
         """Start decoding *staged* once it is complete; forget snapshots that are no longer staged."""
         if self._job is not None and self._job.staged is not staged:
-            # By identity: pieces that were sent again under the same id may differ.
+            # Compare by identity: pieces that were sent again under the same id may differ.
             self._job = None
         if staged is not None and staged.complete and self._job is None:
             self._job = _Job(staged)

@@ -43,7 +43,7 @@ class Regions:
         raise RequestRefused(f'{NO_PATH}: no server of "{request.region}" answers; last tried {reason}')
 
     def _servers(self, region: str) -> list[str]:
-        """Return the most promising first. Failed ones are tried too: gossip takes half a minute to see them return."""
+        """Return the servers, best first. Failed ones are included: gossip takes half a minute to see a recovery."""
         found = {
             join_host_port(view.tags.get("rpc_addr", ""), int(port)): view.status is not Status.ALIVE
             for view in self._members()

@@ -44,7 +44,7 @@ _TIMERS: dict[str, tuple[Metric, str]] = {
 
 
 def _kind_of(command: AnyCommand) -> str:
-    """Return what *command* does. Nomad has a command for each table, and a timer for each command."""
+    """Return the kind of *command*. Nomad has a command for each table, and a timer for each command."""
     match command:
         case PutRecord(record=(table, _)) | ChangeRecords(put=[*_, (table, _)]):
             return f"put {table}"
@@ -72,7 +72,8 @@ class ReplicatedState:
         self._changes: deque[Changes] = deque()
         self._wakeup_pending = False
         self._changed = asyncio.Event()
-        # What blocking queries wait for. A write wakes no other query: thousands of clients have one each.
+        # The events that blocking queries wait on. A write wakes only the affected queries, because thousands of
+        # clients have one each.
         self._tables: WeakValueDictionary[tuple[Table, ...], asyncio.Event] = WeakValueDictionary()
         self._nodes: WeakValueDictionary[NodeID, asyncio.Event] = WeakValueDictionary()
         self._listeners: list[Callable[[Changes], None]] = []

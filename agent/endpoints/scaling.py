@@ -10,7 +10,6 @@ from agent.state.store import State, Table
 
 
 def handlers(context: Context) -> Handlers:
-    """Return what answers which method."""
     policies = _Policies()
 
     def listed(state: State, asked: r.Asked) -> Iterator[ScalingPolicy]:

@@ -11,7 +11,6 @@ from agent.state.records import CONFLICT_STATUS
 
 
 def handlers(context: Context) -> Handlers:
-    """Return what answers which method."""
     return {
         r.SCHEDULER_GET: context.finder(SchedulerConfig, lambda state, _: [state.scheduler_config]),
         r.SCHEDULER_SET: partial(_set, context),

@@ -1,4 +1,4 @@
-"""Finds ids by their beginning, and names by a part. Source: nomad/search_endpoint.go."""
+"""Finds ids by prefix, and names by substring. Source: nomad/search_endpoint.go."""
 
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
@@ -16,7 +16,7 @@ from agent.rpc import records as r
 from agent.state.store import State, Table
 
 MATCHES_MAX, FUZZY_MATCHES_MAX = 20, 100
-"""Results of each context, as in Nomad."""
+"""The maximum results per context, as in Nomad."""
 
 ALL_CONTEXTS = "all"
 
@@ -42,11 +42,11 @@ CONTEXTS: dict[str, Callable[[State, r.Asked, Principal], Iterable[Any]]] = {
         each for each in listed(state, asked) if who.may_on_variable("list", each.namespace, each.path)
     ),
 }
-"""What can be searched, and what of it the sender may see."""
+"""The search contexts. Each returns the items that the sender may see."""
 
 
 def handlers(context: Context) -> Handlers:
-    """Return what answers which method; each raises RequestRefused (400) for an unknown context."""
+    """Return the handler for each RPC; each raises RequestRefused (400) for an unknown context."""
     return {
         m.SEARCH_PREFIX: lambda request: context.read(
             request, tuple(Table), lambda state: _by_prefix(state, request, context.who(request))
@@ -98,7 +98,7 @@ def _fuzzy(state: State, request: r.FuzzyRequest, who: Principal) -> r.FuzzyResp
 def _names(
     state: State, context: str, namespace: str, text: str, who: Principal
 ) -> Iterator[tuple[str, str, list[str]]]:
-    """Yield the kind, the name and the owners of everything in a context. What has only an id is found by its beginning."""
+    """Yield the kind, the name and the owners of everything in a context. Items without a name match by id prefix."""
     asked = r.Asked(namespace=namespace, prefix=text if context in {"evals", "deployment", "host_volumes"} else "")
     found = CONTEXTS[context](state, asked, who)
     if context == "nodes":

@@ -10,7 +10,6 @@ from agent.state.store import State
 
 
 def handlers(context: Context) -> Handlers:
-    """Return what answers which method."""
     kind, finder = ServiceRegistration, context.finder
     return {
         r.SERVICE_LIST: finder(kind, _listed),

@@ -16,7 +16,7 @@ from agent.rpc import methods as m
 from agent.state.archive import ArchiveError, write_archive
 
 PART_BYTES = 4 * 1024 * 1024
-"""Of one answer."""
+"""The size of the part in one response."""
 
 KEPT_MAX = 2
 """The most files that can be fetched at the same time."""
@@ -43,7 +43,6 @@ class SnapshotEndpoint:
         self._making = 0
 
     def handlers(self) -> Handlers:
-        """Return what answers which method."""
         return {
             m.OPERATOR_SNAPSHOT_SAVE: self.save,
             m.OPERATOR_SNAPSHOT_STAGE: self.stage,
@@ -101,7 +100,7 @@ class SnapshotEndpoint:
     async def restore(self, request: m.SnapshotRestoreRequest) -> m.Response:
         """Activate the staged pieces as the state of all servers."""
         context = self._context
-        # All servers started decoding at the same time, so none is busy with it when it should hear its leader.
+        # All servers started decoding at the same time, so none is still decoding when it must respond to the leader.
         await context.replicated.until_prepared(request.restore_id)
         command = RestoreSnapshot(request_id=context.new_id(), at=context.now_ns(), restore_id=request.restore_id)
         result = await self._put_in_place(command)

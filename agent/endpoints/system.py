@@ -1,4 +1,4 @@
-"""What an operator asks of the servers as a whole. Source: nomad/system_endpoint.go."""
+"""Cluster-wide maintenance RPCs. Source: nomad/system_endpoint.go."""
 
 from agent.endpoints.context import Context, Handlers
 from agent.leader.garbage import Ages
@@ -13,11 +13,10 @@ class SystemEndpoint:
         self._context = context
 
     def handlers(self) -> Handlers:
-        """Return what answers which method."""
         return {SYSTEM_GC: self.collect_garbage}
 
     async def collect_garbage(self, request: m.Request) -> m.Response:
-        """Remove everything that may go, however young."""
+        """Remove everything that is eligible for garbage collection, regardless of age."""
         del request
         await self._context.duties.collector.collect(Ages(0, 0, 0, 0, 0))
         return self._context.fresh(m.Response(), self._context.state.index)

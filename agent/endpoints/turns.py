@@ -1,4 +1,4 @@
-"""Long computations for callers, such as a dry run: one at a time, off the event loop, and only while the caller waits."""
+"""Runs long computations, such as dry runs, one at a time off the event loop, and only while the caller waits."""
 
 import asyncio
 import threading
@@ -9,7 +9,7 @@ from typing import TypeVar
 from agent.errors import Overloaded
 
 WAITING_BYTES_MAX = 32 * 1024 * 1024
-"""The input of all calls that wait. Decoded, it takes up to ten times as much memory."""
+"""The maximum total input size of queued calls. Decoded, it takes up to ten times as much memory."""
 
 T = TypeVar("T")
 

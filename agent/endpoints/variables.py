@@ -33,7 +33,6 @@ class VariablesEndpoint:
         self._writing = asyncio.Lock()
 
     def handlers(self) -> Handlers:
-        """Return what answers which method."""
         finder = self._context.finder
         return {
             r.VARIABLE_LIST: finder(Variable, listed),

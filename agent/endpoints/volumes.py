@@ -28,7 +28,6 @@ class VolumesEndpoint:
         self._writing = asyncio.Lock()
 
     def handlers(self) -> Handlers:
-        """Return what answers which method."""
         listed = self._context.finder(HostVolume, lambda state, asked: asked_of(state, HostVolume, asked))
         return {r.VOLUME_LIST: listed, r.VOLUME_APPLY: self.apply}
 
