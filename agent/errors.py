@@ -18,7 +18,7 @@ Anything else that escapes is a bug.
 
 
 class OutriderError(Exception):
-    """The root: what is not below it was not raised on purpose."""
+    """The base class of all expected errors. Any other exception is a bug."""
 
 
 class ConfigError(OutriderError):
@@ -26,7 +26,7 @@ class ConfigError(OutriderError):
 
 
 class RetryElsewhere(OutriderError):
-    """The request is fine, this server is not the one to carry it out."""
+    """The request is valid, but another server must handle it."""
 
 
 class NotLeader(RetryElsewhere):
@@ -42,11 +42,11 @@ class Unreachable(RetryElsewhere):
 
 
 class RetryLater(OutriderError):
-    """The request is fine and the place is right, but not now."""
+    """The request is valid and reached the right server, but must be retried later."""
 
 
 class NoClusterLeader(RetryLater):
-    """The cluster has no leader, or none that answered within the hold time; `reason` says why, where this server knows."""
+    """The cluster has no leader, or none answered within the hold time. `reason` gives the cause, if known."""
 
     def __init__(self, reason: str = "") -> None:
         super().__init__(f"No cluster leader: {reason}" if reason else "No cluster leader")
@@ -70,14 +70,14 @@ class RequestRefused(OutriderError):
 
 
 class PermissionDenied(RequestRefused):
-    """The sender lacks the right. The message never has its token."""
+    """The sender does not have permission. The message never contains the token."""
 
     def __init__(self, message: str = "Permission denied") -> None:
         super().__init__(message, 403)
 
 
 class NotFound(RequestRefused):
-    """What was asked for does not exist; the message is Nomad's body, such as "job not found"."""
+    """The requested object does not exist; the message is Nomad's body, such as "job not found"."""
 
     def __init__(self, message: str) -> None:
         super().__init__(message, 404)
