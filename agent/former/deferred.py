@@ -20,7 +20,7 @@ class DeferredReplicator:
         self._stopped = False
 
     def form(self, peers: Mapping[str, str] | None) -> None:
-        """Begin with *peers*, the ids of the others by Raft address; None waits to be taken into a group that there is.
+        """Start with *peers*, the other servers' ids by Raft address; with None, wait to join an existing group.
 
         Raises ConfigError as `start`. Blocks for the disk.
         """
@@ -28,14 +28,14 @@ class DeferredReplicator:
         if not self._stopped:
             inner.start()
             self._inner = inner
-            if self._stopped:  # meanwhile, by the event loop
+            if self._stopped:  # the event loop stopped it meanwhile
                 inner.stop()
 
     def start(self) -> None:
         """Wait for `form`."""
 
     def stop(self) -> None:
-        """Stop the real one, or never make it."""
+        """Stop the real replicator, or prevent its creation."""
         self._stopped = True
         if self._inner is not None:
             self._inner.stop()
@@ -63,11 +63,11 @@ class DeferredReplicator:
         return await self._formed().snapshot()
 
     async def transfer_leadership(self, server_id: str = "") -> bool:
-        """Hand the lead over; there is none while there is no group."""
+        """Transfer leadership; does nothing while there is no group."""
         return self._inner is not None and await self._inner.transfer_leadership(server_id)
 
     async def add_server(self, peer: Peer, *, voter: bool, timeout_seconds: float) -> None:
-        """Take *peer* into the group; raises NotLeader while there is none."""
+        """Add *peer* to the group; raises NotLeader while there is none."""
         await self._formed().add_server(peer, voter=voter, timeout_seconds=timeout_seconds)
 
     async def remove_server(self, text: str, timeout_seconds: float) -> None:

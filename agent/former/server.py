@@ -93,7 +93,7 @@ def problem_of(job: Job) -> str:
 
 
 def unsupported(task: Task) -> list[str]:
-    """Return what *task* asks for that no client has."""
+    """Return the features of *task* that no client supports."""
     return list(limits._lacked_by_task(task))
 
 
@@ -130,7 +130,7 @@ def take(self: Placer, node_id: NodeID, ask: GroupAsk) -> None:
 
 
 def finish(self: Draft, request_id: str, result: bytes) -> tuple[State, Changes]:
-    """Return the new state and the changes; the draft is then spent."""
+    """Return the new state and the changes; the draft must not be used afterwards."""
     return self.finish(Command(request_id=request_id, at=0), result)
 
 
