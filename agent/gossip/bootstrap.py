@@ -33,7 +33,7 @@ _FORMED = ":formed"
 class Choice:
     """The first servers of a cluster, Raft addresses by id; `formed` once the cluster has begun.
 
-    Without servers, it is the choice to be added to an existing cluster.
+    An empty choice means that this server waits to join an existing cluster.
     """
 
     peers: Mapping[str, str]
@@ -54,7 +54,7 @@ class Waiting:
 
 
 def choose(views: Sequence[MemberView], region: str, expect: int) -> Choice | Waiting:
-    """Return the live servers of *region* as a choice, if they are as many as each of them expects."""
+    """Return the live servers of *region* as a choice, if their number matches what each of them expects."""
     found = [
         view
         for view in views
@@ -82,8 +82,8 @@ def choose(views: Sequence[MemberView], region: str, expect: int) -> Choice | Wa
 def joinable(choice: Choice | None, own_id: str, region: str, views: Sequence[MemberView]) -> bool:
     """Return whether to wait for an existing cluster instead of forming one.
 
-    Without a choice: if a live server of the region belongs to a cluster. With one: only if a chosen server belongs to
-    another cluster, because then this choice can never form one.
+    Before this server has chosen, wait if any live server of the region belongs to a cluster. Afterwards, wait only if
+    a chosen server belongs to another cluster, because then this choice can never form one.
     """
     for view in views:
         if (

@@ -1,4 +1,4 @@
-"""News that are sent along with other packets, each a limited number of times.
+"""Broadcasts that are piggybacked on other packets, each a limited number of times.
 
 Source: SWIM (Das, Gupta, Motivala), section 4.1: after a multiple of log(n) sends nearly every member has the news.
 Full exchanges reach the rest.
@@ -8,7 +8,7 @@ import math
 from dataclasses import dataclass
 
 QUEUE_LENGTH_MAX = 1024
-"""The most subjects with news at the same time. Above it, the most often sent news are dropped first."""
+"""The maximum number of queued subjects. Beyond it, the most often sent broadcasts are dropped first."""
 
 
 @dataclass(slots=True)
@@ -19,7 +19,7 @@ class _News:
 
 
 class BroadcastQueue:
-    """The latest news of each subject, with how often they were sent."""
+    """The latest broadcast for each subject, with its send count."""
 
     def __init__(self, retransmit_multiplier: int) -> None:
         self._multiplier = retransmit_multiplier
@@ -30,7 +30,7 @@ class BroadcastQueue:
         return len(self._news)
 
     def count(self, prefix: str) -> int:
-        """Return of how many subjects that begin with *prefix* there are news."""
+        """Return the number of queued subjects that begin with *prefix*."""
         return sum(subject.startswith(prefix) for subject in self._news)
 
     def put(self, subject: str, payload: bytes) -> None:
@@ -46,10 +46,10 @@ class BroadcastQueue:
             del self._news[subject]
 
     def take(self, budget: int, members: int) -> list[tuple[str, bytes]]:
-        """Return subject and payload of news, the least sent and then newest first, and count them as sent.
+        """Return (subject, payload) pairs, least sent and then newest first, and count them as sent.
 
-        Together they have *budget* bytes at most. *members* is the size of the group: news are dropped once they were
-        sent `sends_max` times.
+        They total at most *budget* bytes. *members* is the size of the group; a broadcast is dropped after `sends_max`
+        sends.
         """
         taken: list[tuple[str, bytes]] = []
         limit = sends_max(self._multiplier, members)

@@ -1,4 +1,4 @@
-"""The members with the same timings, near or far: the order in which they are probed, and the news for them."""
+"""A set of members with the same timings (near or far), with its probe order and broadcast queue."""
 
 import math
 import random
@@ -10,7 +10,7 @@ from agent.gossip.wire import Alive, Dead, JoinIntent, LeaveIntent, Left, Packet
 
 
 class Circle:
-    """Members with the same timings, without this one."""
+    """Members with the same timings, excluding the local member."""
 
     def __init__(self, timings: Timings, rng: random.Random, now: float) -> None:
         self.timings = timings
@@ -26,7 +26,7 @@ class Circle:
         self._at = 0
 
     def next_deadline(self, *, left: bool) -> float:
-        """Return when there is something to do: never without members, and only gossip after leaving."""
+        """Return when work is next due: never if there are no members. After leaving, only gossip is due."""
         if not self._ring:
             return math.inf
         return self.gossip_due if left else min(self.probe_due, self.gossip_due, self.push_pull_due)
@@ -49,11 +49,11 @@ class Circle:
             self._ring = [member for member in self._ring if member.name != name]
 
     def live(self) -> list[Member]:
-        """Return those that have not failed or left, by name."""
+        """Return the members that have not failed or left, by name."""
         return sorted((member for member in self._ring if not member.gone), key=lambda member: member.name)
 
     def to_probe(self) -> list[Member]:
-        """Return the members to probe now: so many that a round takes no longer than it may."""
+        """Return the members to probe now: enough to finish a round within its time limit."""
         live = self.live_count
         wanted = math.ceil(live / self.timings.round_intervals_max)
         chosen: list[Member] = []
@@ -67,7 +67,7 @@ class Circle:
         return chosen
 
     def to_tell(self, now: float) -> list[Member]:
-        """Return a few random members for news. Recently failed ones are included: if they live, they must object."""
+        """Return a few random gossip targets. Recently failed members are included, so that live ones can refute."""
         limit = self.timings.gossip_to_failed_seconds
         candidates = [
             member
@@ -77,7 +77,7 @@ class Circle:
         return self._rng.sample(candidates, min(len(candidates), self.timings.gossip_members))
 
     def put(self, message: PacketMessage) -> None:
-        """Queue *message* as news, replacing what it makes obsolete; without members there is nobody to tell."""
+        """Queue *message* for broadcast, replacing the messages that it supersedes. Does nothing without members."""
         if not self._ring:
             return
         match message:
@@ -94,6 +94,6 @@ class Circle:
         self.queue.put(subject, encode(message))
 
     def failed(self) -> list[Member]:
-        """Return those that failed, by name."""
+        """Return the failed members, by name."""
         failed = (member for member in self._ring if member.state is Liveness.DEAD)
         return sorted(failed, key=lambda member: member.name)

@@ -1,4 +1,4 @@
-"""What the state machine wants done; its shell does it and reports back. Pure."""
+"""The effects that the state machine requests. Its shell runs them and reports back. Pure."""
 
 from dataclasses import dataclass
 
@@ -16,7 +16,7 @@ class SendPacket:
 
 @dataclass(frozen=True, slots=True)
 class OpenStream:
-    """Connect to *to*, send *payload*, and report the answer under *token*, or that there is none in time."""
+    """Connect to *to*, send *payload*, and report the answer under *token*, or a timeout."""
 
     to: Address
     payload: bytes
@@ -26,7 +26,7 @@ class OpenStream:
 
 @dataclass(frozen=True, slots=True)
 class Exchanged:
-    """The full exchange of *token*, which a caller asked for, ended; *error* is empty when it succeeded."""
+    """The requested full exchange *token* has finished. *error* is empty on success."""
 
     token: int
     error: str = ""
@@ -34,7 +34,7 @@ class Exchanged:
 
 @dataclass(frozen=True, slots=True)
 class Departed:
-    """This member has left, and the others had time to hear it."""
+    """This member has left, and the others had time to receive the announcement."""
 
 
 Effect = SendPacket | OpenStream | Exchanged | Departed | Change

@@ -1,9 +1,9 @@
-"""A limit for the counters in news, so that the member concerned can always answer them.
+"""Limits the counters in gossip messages, so that a member can always refute a message about itself.
 
-Incarnations and Lamport times only grow, and a member objects to news with the next number. News with the highest
-possible number could never be answered, so one forged packet could remove a live member for ever. Therefore news are
-only accepted up to a limit that grows by one every second: a member that must answer news at the limit can do so a
-second later.
+Incarnations and Lamport times only grow, and a member refutes a message with the next number. A message with the
+highest possible number could never be refuted, so one forged packet could remove a live member forever. Counters are
+therefore accepted only up to a limit that grows by one every second: a message at the limit can be refuted a second
+later.
 
 A fixed limit would not work, because once somebody has used it there is no room for answers. A limit relative to
 earlier news would differ between members, which would then never agree. Real counters never come near the limit:
@@ -19,9 +19,9 @@ AHEAD = 2**32
 """The distance from the clock, 136 years, so that a member whose clock is wrong by decades is accepted."""
 
 ANSWER_ROOM = 60
-"""Above the limit, others accept only news that a member is alive or wants to be one, and the member itself accepts
-everything about itself. So if clocks differ by less than a minute, each member sees what it must answer, and all see
-the answer."""
+"""A margin above the limit. Within it, a member accepts any message about itself, but only alive messages and join
+intents about others. So if clocks differ by less than a minute, each member receives what it must refute, and all
+accept the refutation."""
 
 
 class Horizon:
@@ -32,7 +32,7 @@ class Horizon:
         self._began = incarnation - now
 
     def admits(self, news: PacketMessage, now: float) -> bool:
-        """Return whether *news* can be answered; news without a counter always can."""
+        """Return whether *news* can be refuted; news without a counter always can."""
         match news:
             case Alive():
                 return news.incarnation <= self.latest(now, room=True)

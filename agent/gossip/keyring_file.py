@@ -1,4 +1,4 @@
-"""The file that keeps the keys of gossip over a restart: a JSON list, the primary key first. Shell."""
+"""Persists the gossip keys across restarts: a JSON list, the primary key first. Shell."""
 
 import json
 import os
@@ -27,7 +27,7 @@ def read_keys(path: Path) -> list[bytes]:
 
 
 def write_keys(path: Path, keys: list[bytes]) -> None:
-    """Replace *path* in one step by one that holds *keys* and only its owner may read; raises OSError."""
+    """Atomically replace *path* with a file of *keys* that only its owner can read; raises OSError."""
     path.parent.mkdir(parents=True, exist_ok=True)
     scratch = path.with_suffix(".new")
     descriptor = os.open(scratch, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)

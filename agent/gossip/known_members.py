@@ -25,7 +25,7 @@ class KnownMembers:
     """Addresses (host:port) by name. Not thread-safe; `write` may block, so it is given what to write."""
 
     def __init__(self, path: Path | None, logger: logging.Logger) -> None:
-        """Read *path*; without one, or when it cannot be read, nobody is known."""
+        """Read *path*. Start empty if there is no path or the file is unreadable."""
         self._path = path
         self._logger = logger
         self._failed = False
@@ -42,7 +42,7 @@ class KnownMembers:
         return True
 
     def drop(self, name: str) -> bool:
-        """Know *name* no more; return whether it was known."""
+        """Forget *name*; return whether it was known."""
         return self.addresses.pop(name, None) is not None
 
     def forget_self(self, name: str, address: str) -> None:

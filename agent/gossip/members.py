@@ -43,7 +43,7 @@ MEMBERS_MAX = 1000
 
 
 class Liveness(IntEnum):
-    """Whether a member lives; the numbers are the wire's."""
+    """Whether a member is alive. The values are those of the wire format."""
 
     ALIVE = 0
     SUSPECT = 1
@@ -126,13 +126,12 @@ class Member:
         return Status.LEAVING if self.leaving else Status.ALIVE
 
     def view(self) -> MemberView:
-        """Return it as it is now."""
+        """Return a snapshot of the member."""
         return MemberView(
             self.name, self.address, self.tags, self.status, self.incarnation, self.state is Liveness.SUSPECT
         )
 
     def alive_message(self) -> Alive:
-        """Return the news that it lives."""
         return Alive(self.name, self.address.host, self.address.port, self.incarnation, dict(self.tags))
 
 
@@ -145,8 +144,7 @@ class _Tombstone:
 class Membership:
     """All members by name, including this one.
 
-    Each call adds its changes to `changes`, news for all members to `news`, and news for one address to `told`; the
-    caller collects them with `drain`.
+    Each call queues its changes, broadcasts and direct messages. The caller collects them with `drain`.
     """
 
     def __init__(self, own: Member, timings_of: Callable[[Member], Timings]) -> None:
@@ -164,7 +162,7 @@ class Membership:
         self._adopted: list[Member] = []
         self.refutations = 0
 
-    # --- asking ---------------------------------------------------------------------------------------------------
+    # --- queries --------------------------------------------------------------------------------------------------
 
     def listed(self) -> list[Member]:
         """Return all members by name."""
@@ -178,7 +176,7 @@ class Membership:
         return self._members.get(name)
 
     def drain(self) -> tuple[list[Change], list[PacketMessage], list[tuple[Address, PacketMessage]]]:
-        """Return and forget the changes since the last call, the news for all members, and that for one."""
+        """Return and clear the changes, broadcasts and direct messages queued since the last call."""
         drained = self._changes, self._news, self._direct_messages
         self._changes, self._news, self._direct_messages = [], [], []
         return drained
@@ -231,7 +229,7 @@ class Membership:
     def _alive_new(self, news: Alive, address: Address, now: float) -> None:
         tombstone = self._tombstones.get(news.name)
         if tombstone is not None and news.incarnation <= tombstone.incarnation:
-            # It does not know that it counts as failed, and cannot ask about a member that nobody lists.
+            # The member does not know that it is marked failed, and cannot find out while no other member lists it.
             self._direct_messages.append((address, Dead(news.name, tombstone.incarnation, self.own.name)))
             return
         if len(self._members) >= MEMBERS_MAX:
@@ -274,7 +272,7 @@ class Membership:
         if address != own.address and news.tags.get("id") != own.tags.get("id"):
             self._conflict(own, address)
         elif news.incarnation > own.incarnation or address != own.address or dict(news.tags) != own.tags:
-            self._refute(news.incarnation, "")  # somebody remembers an earlier life of this member
+            self._refute(news.incarnation, "")  # another member remembers an earlier incarnation of this one
 
     def suspect(self, news: Suspect, now: float) -> None:
         """Process news that *news.sender* suspects a member."""
@@ -331,7 +329,7 @@ class Membership:
         return min((deadline for _, deadline in self._doubts()), default=float("inf"))
 
     def postpone(self, seconds: float) -> None:
-        """Extend every suspicion by *seconds*, during which this process was paused and could hear nothing."""
+        """Extend every suspicion by *seconds*, during which this process was paused and could receive nothing."""
         for member in self._members.values():
             if member.suspicion is not None:
                 member.suspicion.postpone(seconds)
@@ -339,7 +337,7 @@ class Membership:
     # --- intents --------------------------------------------------------------------------------------------------
 
     def join_intent(self, news: JoinIntent) -> None:
-        """Process news that a member wants to be one."""
+        """Process a member's intent to join."""
         self.witness(news.time)
         member = self._members.get(news.name)
         if member is None:
@@ -375,7 +373,7 @@ class Membership:
             self._bury(member, now)
 
     def announce(self) -> None:
-        """Announce that this member wants to be one, later than any leave that it has heard of."""
+        """Broadcast this member's join intent, with a Lamport time after every known leave."""
         self.own.intent_time = self._tick()
         self._news.append(JoinIntent(self.own.name, self.own.intent_time))
 
@@ -436,7 +434,7 @@ class Membership:
     def merge(self, state: MemberState, sender: str, now: float) -> None:
         """Process another member's view of a member.
 
-        A death counts only as a suspicion, so that a live member can object. Unknown members are added as they are.
+        A death counts only as a suspicion, so that a live member can refute it. Unknown members are added as they are.
         """
         known = self._members.get(state.name)
         if state.state == Liveness.LEFT:

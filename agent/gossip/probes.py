@@ -1,4 +1,4 @@
-"""Probes that wait for an answer, probes for other members, and how well this member itself keeps up.
+"""Pending probes, probes relayed for other members, and this member's local health score.
 
 Source: Lifeguard (Dadgar, Phillips, Currey), section IV-A: if a probe fails although other members answer (with a
 nack), the fault may be this member's own, and it gives its probes more time.
@@ -17,7 +17,7 @@ RELAYS_MAX = 256
 
 @dataclass(slots=True)
 class Probe:
-    """A ping that waits. At `ask_at`, others are asked to probe; at `deadline`, the target is suspected."""
+    """A pending ping. At `ask_at`, others are asked to probe; at `deadline`, the target is suspected."""
 
     target: str
     began_at: float
@@ -39,12 +39,12 @@ class Relay:
 
 @dataclass(slots=True)
 class Awareness:
-    """How badly this member keeps up: 0 is good, and each step gives probes as much time again."""
+    """The local health score. 0 is healthy, and each point adds one base timeout to every probe."""
 
     score: int = 0
 
     def add(self, steps: int) -> bool:
-        """Change the score by *steps*; return whether it is another one now."""
+        """Change the score by *steps*; return whether it changed."""
         before, self.score = self.score, min(AWARENESS_MAX, max(0, self.score + steps))
         return before != self.score
 
@@ -72,11 +72,11 @@ class Probes:
             probe.deadline += seconds
 
     def unasked(self, now: float) -> list[tuple[int, Probe]]:
-        """Return own probes for which it is time to ask others, the oldest first."""
+        """Return this member's probes that are due for indirect probing, oldest first."""
         return [(sequence, probe) for sequence, probe in self.own.items() if not probe.asked and probe.ask_at <= now]
 
     def overdue(self, now: float) -> list[tuple[int, Probe]]:
-        """Return and forget own probes whose time is over."""
+        """Remove and return this member's timed-out probes."""
         found = [(sequence, probe) for sequence, probe in self.own.items() if probe.deadline <= now]
         for sequence, _ in found:
             del self.own[sequence]

@@ -1,8 +1,8 @@
 """The envelope of every packet and stream: version, label, and with a keyring authenticated encryption.
 
 AES-GCM also authenticates the header, the cluster's label and the purpose (packet, request or answer), so a message for
-another cluster or purpose is refused. With a keyring, nothing is decoded that no key authenticates; without one,
-nothing encrypted is. The primary key encrypts, and every key decrypts. The caller supplies the nonces, which must come
+another cluster or purpose is refused. With a keyring, only authenticated messages are decoded; without one, encrypted
+messages are refused. The primary key encrypts, and every key decrypts. The caller supplies the nonces, which must come
 from the system's randomness.
 """
 
@@ -26,7 +26,7 @@ _HEADER = struct.Struct(">2sBBB")
 
 
 class Purpose(IntEnum):
-    """What sealed bytes are for; one is not taken for another."""
+    """The purpose of a sealed message. A message sealed for one purpose is refused for any other."""
 
     PACKET = 1
     REQUEST = 2
@@ -34,7 +34,7 @@ class Purpose(IntEnum):
 
 
 class Keyring:
-    """Keys of which the first one, the primary, encrypts and each decrypts; without any, gossip is not encrypted."""
+    """The gossip keys. The first (primary) key encrypts, and every key decrypts. Without keys, gossip is plaintext."""
 
     def __init__(self, keys: "list[bytes] | tuple[bytes, ...]" = ()) -> None:
         self._ciphers: dict[bytes, AESGCM] = {}
@@ -48,7 +48,7 @@ class Keyring:
 
     @property
     def enabled(self) -> bool:
-        """Whether there is a key, and so encryption."""
+        """Whether a key is installed, which enables encryption."""
         return bool(self._ciphers)
 
     def install(self, key: bytes) -> None:
@@ -76,7 +76,7 @@ class Keyring:
         return nonce + next(iter(self._ciphers.values())).encrypt(nonce, plain, associated)
 
     def decrypt(self, sealed: bytes, associated: bytes) -> bytes:
-        """Return what any of the keys authenticates; raises WireError."""
+        """Decrypt with whichever key authenticates the data; raises WireError."""
         if len(sealed) < NONCE_BYTES + TAG_BYTES:
             raise WireError("too short to be encrypted")
         for cipher in self._ciphers.values():
@@ -88,7 +88,7 @@ class Keyring:
 
 
 class Seal:
-    """Seals and opens the bytes of one cluster, told from others by its *label* and its *keyring*."""
+    """Seals and opens the messages of one cluster, which its *label* and *keyring* identify."""
 
     def __init__(self, keyring: Keyring, label: str = "") -> None:
         self.keyring = keyring
@@ -98,12 +98,12 @@ class Seal:
 
     @property
     def packet_payload_max(self) -> int:
-        """Bytes that fit a packet before it is sealed."""
+        """The maximum size of a packet's payload before sealing."""
         return PACKET_BYTES_MAX - self._overhead
 
     @property
     def stream_bytes_max(self) -> int:
-        """Bytes of a sealed stream at most."""
+        """The maximum size of a sealed stream."""
         return STREAM_BYTES_MAX + self._overhead
 
     @property

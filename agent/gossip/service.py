@@ -42,10 +42,10 @@ to the configured interval."""
 KEYRING_SECONDS = 5.0
 
 REMEMBER_SECONDS = 1.0
-"""Between two writes of the members that are known."""
+"""The interval between writes of the known-members file."""
 
 FORGOTTEN_MAX = 1024
-"""Ids of servers that were pruned or reaped."""
+"""How many ids of pruned or reaped servers are remembered."""
 
 REPEATED_SECONDS = 60.0
 """Time between log lines of the same kind about one member, for events that can repeat for ever."""
@@ -55,7 +55,7 @@ REPEATED_SECONDS = 60.0
 class GossipSettings:
     """How a server gossips. `join` are addresses of others, as an operator writes them.
 
-    `known_file` keeps those that were met; a graceful leave empties it, unless `rejoin_after_leave`.
+    `known_file` stores the known members; a graceful leave empties it, unless `rejoin_after_leave`.
     """
 
     name: str
@@ -78,7 +78,7 @@ class GossipSettings:
 
 @dataclass(slots=True)
 class KeyringAnswers:
-    """What the members say to an operation on the keyring: errors by name, and how many have each key."""
+    """The members' replies to a keyring operation: errors by name, and how many have each key."""
 
     asked: int = 0
     messages: dict[str, str] = field(default_factory=dict)
@@ -96,7 +96,7 @@ class KeyringAnswers:
                 counts[text] = counts.get(text, 0) + 1
 
     def body(self) -> dict[str, Any]:
-        """Return it in Nomad's shape, the keys in base64."""
+        """Return the result in Nomad's format, with the keys in base64."""
         return {
             "Messages": self.messages, "Keys": self.keys, "PrimaryKeys": self.primary_keys, "NumNodes": self.asked,
         }  # fmt: skip
@@ -137,10 +137,10 @@ class Gossip:
         self._writing_known = asyncio.Lock()
         self._leaving = False
 
-    # --- life -----------------------------------------------------------------------------------------------------
+    # --- lifecycle ------------------------------------------------------------------------------------------------
 
     async def start(self) -> None:
-        """Listen and begin to look for the others; raises ConfigError when the address cannot be had."""
+        """Listen and start joining the other servers; raises ConfigError if the address cannot be bound."""
         settings = self._settings
         await self._sockets.start(settings.bind_host, settings.bind_port)
         host, port = split_host_port(settings.advertise, SERF_PORT)
@@ -167,12 +167,12 @@ class Gossip:
         self._tasks.spawn("gossip-remember", self._remember_loop, restart=True)
 
     async def stop(self) -> None:
-        """Stop without a word; harmless when not started."""
+        """Stop without notifying other members; safe to call before `start`."""
         await self._tasks.cancel()
         await self._sockets.stop()
 
     async def leave(self) -> None:
-        """Tell the others that this server leaves, and return once they had time to hear it."""
+        """Announce that this server is leaving, and wait for the message to spread."""
         self._leaving = True
         if not self._settings.rejoin_after_leave:
             async with self._writing_known:
@@ -180,11 +180,11 @@ class Gossip:
         self._carry_out(self._core.leave(self._clock.monotonic()))
         await self._departed.wait()
 
-    # --- asking ---------------------------------------------------------------------------------------------------
+    # --- queries --------------------------------------------------------------------------------------------------
 
     @property
     def address(self) -> Address:
-        """Where this server is reached, as the others know it."""
+        """This server's advertised address."""
         return self._core.members.own.address
 
     @property
@@ -202,7 +202,7 @@ class Gossip:
         yield Sampled(outrider.QUEUE_CAPACITY, float(PACKETS_MAX), (server, "gossip"))
 
     def known_ids(self) -> set[str]:
-        """Return the ids of all servers that are members, and of those that were and are forgotten."""
+        """Return the ids of all current members, and of former members that were pruned or reaped."""
         return {view.tags.get("id", "") for view in self.members()} - {""} | self._forgotten
 
     def stats(self) -> dict[str, str]:
@@ -240,12 +240,12 @@ class Gossip:
         return joined, errors
 
     def add_tags(self, tags: Mapping[str, str]) -> None:
-        """Say more of this server than at its start."""
+        """Add tags to those that this server started with."""
         known = self._core.members.own.tags
         self._carry_out(self._core.set_tags({**known, **tags}, self._clock.monotonic()))
 
     def force_leave(self, name: str, *, prune: bool) -> bool:
-        """Say that the failed *name* has left; return whether it is known."""
+        """Mark the failed member *name* as left; return whether it is known."""
         known, effects = self._core.force_leave(name, self._clock.monotonic(), prune=prune)
         self._carry_out(effects)
         return known
@@ -347,8 +347,8 @@ class Gossip:
     async def _rejoin_loop(self) -> None:
         """Join the configured addresses again while a member counts as failed.
 
-        Gossip looks for a member at the address that it was told, which may be forged: with three packets, all members
-        of a cluster could be made to look for each other at wrong addresses.
+        Gossip contacts a member at its gossiped address, which may be forged: with three packets, all members of a
+        cluster could be made to look for each other at wrong addresses.
         """
         while True:
             await asyncio.sleep(self._settings.retry_interval_seconds)
@@ -356,7 +356,7 @@ class Gossip:
                 await self.join(self._settings.join)
 
     async def _remember_loop(self) -> None:
-        """Keep the members that were met in the file, one write for all that changes together."""
+        """Save the known members to the file, batching changes into one write."""
         while True:
             await self._known_changed.wait()
             self._known_changed.clear()
@@ -418,7 +418,7 @@ class Gossip:
 
     async def _on_stream(self, payload: bytes) -> bytes | None:
         if self._swim is None:
-            return None  # the socket is there before the state machine
+            return None  # the socket opens before the state machine exists
         if wire.is_keyring_ask(payload):
             ask = wire.decode_stream(payload)
             # Without encryption anybody could ask, and read the answer.
@@ -461,7 +461,7 @@ class Gossip:
 
 
 _REPEATED = frozenset({Event.CONFLICT, Event.NO_PACKETS, Event.REFUTED, Event.SUSPECTED})
-"""Log an event that a bad link, or an attacker, can repeat for ever."""
+"""Events that a bad link or an attacker can repeat forever. Their log lines are rate-limited."""
 
 _LEVELS = {
     Event.CONFLICT: logging.ERROR,
@@ -472,7 +472,7 @@ _LEVELS = {
 
 
 def _keyring(settings: GossipSettings) -> Keyring:
-    """Return the keys of the file; where there is none, `encrypt`, which then begins the file."""
+    """Return the keys in the keyring file. If there is none, create it from `encrypt`."""
     keys = read_keys(settings.keyring_file) if settings.keyring_file is not None else []
     try:
         if not keys and settings.encrypt:

@@ -22,7 +22,7 @@ class Suspicion:
     confirmed_by: set[str] = field(default_factory=set)
 
     def confirm(self, member: str) -> bool:
-        """Add the suspicion of *member*; return whether others should hear of it."""
+        """Add the suspicion of *member*; return whether it should be broadcast."""
         if member in self.confirmed_by or len(self.confirmed_by) > self.confirmations_wanted:
             return False
         self.confirmed_by.add(member)
@@ -31,7 +31,7 @@ class Suspicion:
     def deadline(self, witnesses: int) -> float:
         """Return when the member counts as failed; *witnesses* counts the other unsuspected members and this one.
 
-        More members cannot confirm it: if three of five servers die together, two are left to say so.
+        Only witnesses can confirm a suspicion: if three of five servers die together, just two remain.
         """
         further = max(0, len(self.confirmed_by) - 1)
         wanted = min(self.confirmations_wanted, witnesses - 1)
@@ -43,7 +43,7 @@ class Suspicion:
 
 
 def suspicion_of(timings: Timings, members: int, by: str, now: float) -> Suspicion:
-    """Return a suspicion by *by* that starts *now*, among so many live *members*."""
+    """Return a suspicion that *by* raises at *now*, in a group of *members* live members."""
     shortest = shortest_seconds(timings, members)
     longest = shortest * timings.suspicion_longest_multiplier
     return Suspicion(now, shortest, longest, timings.suspicion_multiplier - 2, {by})
@@ -55,7 +55,7 @@ def shortest_seconds(timings: Timings, members: int) -> float:
 
 
 def remaining_seconds(further: int, wanted: int, shortest: float, longest: float) -> float:
-    """Return how long a suspicion lasts that *further* members share; with *wanted* of them it is the shortest."""
+    """Return the suspicion timeout after *further* confirmations. It reaches its minimum at *wanted*."""
     if wanted < 1 or further >= wanted:
         return shortest
     share = math.log(further + 1.0) / math.log(wanted + 1.0)

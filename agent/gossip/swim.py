@@ -29,7 +29,7 @@ AWAY_SECONDS = 0.75
 """A longer pause means that this process was stopped. Deadlines that passed meanwhile are not the others' fault."""
 
 HOUSEKEEPING_SECONDS = 30.0
-"""Between two looks for failed members to reconnect to, old ones to forget, and depths of queues. Source: serf's
+"""The interval for reconnecting to failed members, reaping old ones and sampling queue depths. Source: serf's
 `ReconnectInterval`, and the pace at which a real Nomad sets nomad_serf_queue_*."""
 
 LEAVING_SECONDS = 0.3
@@ -48,12 +48,12 @@ NACK_SHARE = 0.8
 EXCHANGES_MAX = 64
 
 HEARD_MAX = 2048
-"""Addresses of which it is known when they were last heard."""
+"""The maximum number of addresses whose last contact time is tracked."""
 
 
 @dataclass(frozen=True, slots=True)
 class SwimSettings:
-    """Who this member is. `near` are the timings of its region.
+    """This member's identity and settings. `near` are the timings of its region.
 
     `incarnation` is the start time in seconds, so that a restarted member is newer than everything known of its earlier
     life.
@@ -71,7 +71,7 @@ class SwimSettings:
 
 @dataclass(frozen=True, slots=True)
 class _Exchange:
-    """A stream under way: a full exchange, of which a caller may want to know the end, or the probe of *sequence*."""
+    """An open stream: a full exchange, whose result a caller may await, or the probe *sequence*."""
 
     to: Address
     began_at: float
@@ -80,7 +80,7 @@ class _Exchange:
 
 
 class Swim:
-    """One member. Every method that takes *now* returns what is to be done; *now* never goes back."""
+    """One member. Every method that takes *now* returns effects; *now* never goes back."""
 
     def __init__(self, settings: SwimSettings, rng: random.Random, recorder: Recorder, now: float) -> None:
         self._settings = settings
@@ -107,7 +107,7 @@ class Swim:
         """Rounds of gossip."""
         self.members.note(Event.JOIN, own)
 
-    # --- asking ---------------------------------------------------------------------------------------------------
+    # --- queries --------------------------------------------------------------------------------------------------
 
     @property
     def leaving(self) -> bool:
@@ -130,7 +130,7 @@ class Swim:
     # --- what comes in --------------------------------------------------------------------------------------------
 
     def on_packet(self, source: Address, payload: bytes, now: float) -> list[Effect]:
-        """Take in a packet that *source* sent."""
+        """Handle a packet from *source*."""
         self._advance(now)
         try:
             messages = wire.decode_packet(payload)
@@ -146,7 +146,7 @@ class Swim:
         return self._taken()
 
     def on_stream(self, payload: bytes, now: float) -> tuple[bytes | None, list[Effect]]:
-        """Take in what a stream brought that another member opened; return the answer to send back, if any."""
+        """Handle the message of an incoming stream; return the reply, if any."""
         self._advance(now)
         answer = None
         try:
@@ -159,13 +159,13 @@ class Swim:
         if isinstance(message, wire.Ping):
             answer = wire.encode(wire.Ack(message.sequence)) if message.target == self._settings.name else None
         elif isinstance(message, wire.PushPull) and not message.answer:
-            # The answer says what this member knew before: the sender has the rest already.
+            # Reply with the state from before the merge: the sender already has the rest.
             answer = self._state(message.token, answer=True)
             self._merge(message)
         return answer, self._taken()
 
     def on_answer(self, token: int, payload: bytes, now: float) -> list[Effect]:
-        """Take in the answer to the stream of *token*."""
+        """Handle the answer to the stream of *token*."""
         self._advance(now)
         exchange = self._exchanges.pop(token, None)
         if exchange is None:
@@ -187,7 +187,7 @@ class Swim:
         return self._ended(exchange, token, "it gave another answer than was asked for")
 
     def on_stream_failed(self, token: int, reason: str, now: float) -> list[Effect]:
-        """Take in that the stream of *token* brought no answer."""
+        """Handle the stream *token* ending without an answer."""
         self._advance(now)
         exchange = self._exchanges.pop(token, None)
         return self._taken() if exchange is None else self._ended(exchange, token, reason)
@@ -212,13 +212,13 @@ class Swim:
     # --- what an operator asks ------------------------------------------------------------------------------------
 
     def join(self, address: Address, now: float) -> tuple[int, list[Effect]]:
-        """Exchange everything with *address*; return the token under which `Exchanged` will tell the end."""
+        """Start a full exchange with *address*; return the token that its `Exchanged` effect will carry."""
         self._advance(now)
         token = self._exchange(address, asked=True)
         return token, self._taken()
 
     def leave(self, now: float) -> list[Effect]:
-        """Leave of this member's own will; `Departed` comes when it is done."""
+        """Leave gracefully. A `Departed` effect follows on completion."""
         self._advance(now)
         if not self.leaving:
             self.members.say_leaving(self._settings.name, now)
@@ -229,9 +229,9 @@ class Swim:
         return self._taken()
 
     def force_leave(self, name: str, now: float, *, prune: bool = False) -> tuple[bool, list[Effect]]:
-        """Say that *name*, which failed, has left, and with *prune* that it is to be forgotten; return if it is known.
+        """Mark the failed member *name* as left, and with *prune* forget it; return whether it is known.
 
-        A member that lives objects, and stays.
+        A live member refutes this and stays.
         """
         self._advance(now)
         known = name != self._settings.name and self.members.say_leaving(name, now, prune=prune)
@@ -329,7 +329,7 @@ class Swim:
             )
             messages: list[PacketMessage] = [wire.Ping(sequence, member.name, self._settings.name)]
             if member.state is Liveness.SUSPECT:
-                # It must learn of the suspicion to object, and this packet may be the one that reaches it.
+                # The member must learn of the suspicion to refute it, and this packet may be the one that reaches it.
                 messages.append(wire.Suspect(member.name, member.incarnation, self._settings.name))
             self._send(member.address, messages, circle)
 
@@ -341,7 +341,7 @@ class Swim:
         for _, probe in self._probes.overdue(self._now):
             self._recorder.observe(memberlist.PROBE_NODE, (self._now - probe.began_at) * 1000)
             member = self.members.get(probe.target)
-            # A helper that was alive and did not report anything speaks against this member's own link.
+            # If a live helper did not reply at all, this member's own link is probably at fault.
             there = sum(self._received_at.get(helper, -math.inf) >= probe.ask_at for helper in probe.helpers)
             self._keep_up(max(0, there - probe.nacks))
             if member is not None:
@@ -401,7 +401,7 @@ class Swim:
             self._effects.append(Departed())
 
     def _verdict(self, member: Member) -> PacketMessage:
-        """Return the news that *member* failed or left; if it is alive, it will object."""
+        """Return the news that *member* failed or left; a live member will refute it."""
         if member.state is Liveness.LEFT:
             return wire.Left(member.name, member.incarnation)
         return wire.Dead(member.name, member.incarnation, self._settings.name)
@@ -475,7 +475,7 @@ class Swim:
             return
         for circle in (self._near, self._far):
             failed = circle.failed()
-            # Spread the work: all members together ask for about one failed member each.
+            # Spread the work, so that each failed member gets about one attempt from the whole group.
             if failed and self._rng.random() * (1 + circle.live_count) < len(failed):
                 self._exchange(self._rng.choice(failed).address, timings=circle.timings)
 
@@ -522,7 +522,7 @@ class Swim:
             self._send(address, [message])
 
     def _place(self, member: Member) -> None:
-        """Take *member* into its circle, unless it is this one."""
+        """Add *member* to its circle, unless it is the local member."""
         if member is not self.members.own:
             circle = self._circle_of(member)
             (self._far if circle is self._near else self._near).remove(member.name)
@@ -531,7 +531,7 @@ class Swim:
     # --- sending --------------------------------------------------------------------------------------------------
 
     def _send(self, to: Address, messages: list[PacketMessage], circle: Circle | None = None) -> None:
-        """Send *messages*, and with a *circle* as many of its news as fit beside them."""
+        """Send *messages*. With a *circle*, piggyback as many of its broadcasts as fit."""
         encoded = [wire.encode(message) for message in messages]
         if circle is not None:
             budget = self._settings.payload_bytes_max - wire.PACKET_HEADER_BYTES - sum(map(len, encoded))

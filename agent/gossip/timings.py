@@ -31,7 +31,7 @@ class Timings:
     push_pull_interval_seconds: float
     stream_timeout_seconds: float
     gossip_to_failed_seconds: float
-    """How long a failed member still gets news, so that it can object if it is alive."""
+    """How long a failed member still gets news, so that it can refute the failure if it is alive."""
 
 
 LAN = Timings(

@@ -19,19 +19,19 @@ from telemetry.metrics.recorder import Recorder
 from telemetry.shared.clock import Clock
 
 STREAM_SECONDS = 10.0
-"""For everything that one accepted connection does. Source: memberlist's `TCPTimeout`."""
+"""The total deadline of an accepted connection. Source: memberlist's `TCPTimeout`."""
 
 STREAMS_MAX = 32
 """The most accepted connections at the same time: each may hold a megabyte."""
 
 STREAMS_OF_HOST_MAX = 8
-"""The most of them from one address: one host must not keep the members out."""
+"""The maximum number of connections from one address: one host must not keep the members out."""
 
 PACKETS_MAX = 1024
 """The most packets that wait to be processed. Further ones are dropped, as a network would."""
 
 REFUSAL_SECONDS = 60.0
-"""Between two lines of the log about the same sender for the same reason."""
+"""The minimum interval between log lines about the same sender for the same reason."""
 
 _ANY_PORT_TRIES = 10
 """The system chooses a free TCP port, but the UDP port with the same number may be in use."""
@@ -45,7 +45,7 @@ _WHERE = "a server gossips on its ports.serf, 4648 by default"
 
 
 class GossipSockets:
-    """UDP and TCP on one address. `packets` are those that arrived, opened, with their senders."""
+    """UDP and TCP on one address. `packets` holds the received packets, unsealed, with their senders."""
 
     def __init__(
         self, seal: Seal, on_stream: OnStream, clock: Clock, recorder: Recorder, logger: logging.Logger
@@ -105,12 +105,12 @@ class GossipSockets:
     # --- packets --------------------------------------------------------------------------------------------------
 
     def send(self, to: Address, payload: bytes) -> None:
-        """Send *payload* as a packet; it may be lost, here too."""
+        """Send *payload* as a packet. It may be dropped, even locally."""
         udp = self._udp
         if udp is None or udp.is_closing() or self._full:
-            return  # what the kernel does not take is lost: news are sent again, probes repeated
+            return  # drop the packet if the kernel cannot take it: broadcasts and probes are repeated
         sealed = self._seal.close(Purpose.PACKET, payload, os.urandom(NONCE_BYTES))
-        with suppress(OSError):  # an address without a route is as silent as one without a listener
+        with suppress(OSError):  # treat an unroutable address like one without a listener
             udp.sendto(sealed, (to.host, to.port))
             self._recorder.add(memberlist.UDP_SENT, float(len(sealed)))
 
@@ -135,9 +135,9 @@ class GossipSockets:
     # --- streams --------------------------------------------------------------------------------------------------
 
     async def ask(self, to: Address, payload: bytes, timeout_seconds: float) -> bytes:
-        """Send *payload* over a connection of its own and return the answer.
+        """Send *payload* over a new connection and return the reply.
 
-        Raises WireError with the reason when there is none that can be opened in time.
+        Raises WireError with the reason if no valid reply arrives in time.
         """
         try:
             async with asyncio.timeout(timeout_seconds):
@@ -149,7 +149,7 @@ class GossipSockets:
                 "it closed the connection without an answer: do both have the same encrypt and gossip_label?"
             ) from error
         except OSError as error:
-            # asyncio's own text is Python's.
+            # Prefer the system's error text: asyncio's is Python-specific.
             reason = os.strerror(error.errno) if error.errno and error.errno > 0 else str(error)
             raise WireError(f"{reason}: {_WHERE}") from error
 
@@ -221,8 +221,8 @@ class _Packets(asyncio.DatagramProtocol):
         self._set_full(False)
 
     def datagram_received(self, data: bytes, addr: tuple[str, int] | tuple[str, int, int, int]) -> None:
-        # The zone of a link-local address is this machine's affair.
+        # Strip the zone of a link-local address: it has meaning only on this machine.
         self._arrived(data, Address(addr[0].partition("%")[0], addr[1]))
 
     def error_received(self, exc: Exception) -> None:
-        """A packet was not taken by the other side: probes notice without it."""
+        """Ignore delivery errors: probes detect the failure anyway."""

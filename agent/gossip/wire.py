@@ -10,15 +10,15 @@ from typing import Annotated, NamedTuple
 import msgspec
 
 PACKET_BYTES_MAX = 1400
-"""A UDP payload that no link in use splits, encryption included. Source: memberlist's `UDPBufferSize`."""
+"""A UDP payload size that common links do not fragment, encryption included. Source: memberlist's `UDPBufferSize`."""
 
 STREAM_BYTES_MAX = 1024 * 1024
-"""A full exchange of the most members there may be; a longer one is refused before it is read."""
+"""Fits a full exchange with the maximum number of members. A longer stream is refused before it is read."""
 
 MEMBERS_MAX = 4096
 MESSAGES_MAX = 128
 TAG_BYTES_MAX = 512
-"""All tags of a member together: news of it must fit a packet beside others."""
+"""The total size of a member's tags. Its alive message must fit in a packet with other messages."""
 
 _INT_MAX = 2**62
 
@@ -44,7 +44,7 @@ class Address(NamedTuple):
 
 
 class Ping(msgspec.Struct, frozen=True, array_like=True, tag=1, forbid_unknown_fields=True):
-    """Are you there? *target* is the name that is meant: an address may have a new owner."""
+    """A direct probe. *target* names the intended member, because an address may be reused."""
 
     sequence: Sequence
     target: Name
@@ -60,7 +60,7 @@ class PingRequest(msgspec.Struct, frozen=True, array_like=True, tag=2, forbid_un
 
 
 class Ack(msgspec.Struct, frozen=True, array_like=True, tag=3, forbid_unknown_fields=True):
-    """Yes, to the ping of that *sequence*."""
+    """The reply to the ping *sequence*."""
 
     sequence: Sequence
 
@@ -90,7 +90,7 @@ class Suspect(msgspec.Struct, frozen=True, array_like=True, tag=6, forbid_unknow
 
 
 class Dead(msgspec.Struct, frozen=True, array_like=True, tag=7, forbid_unknown_fields=True):
-    """*sender* has given *name* up."""
+    """*sender* has declared *name* dead."""
 
     name: Name
     incarnation: Incarnation
@@ -105,7 +105,7 @@ class Left(msgspec.Struct, frozen=True, array_like=True, tag=8, forbid_unknown_f
 
 
 class JoinIntent(msgspec.Struct, frozen=True, array_like=True, tag=9, forbid_unknown_fields=True):
-    """*name* means to be a member, as of *time*: leave intents before it are void."""
+    """*name* intends to join at *time*. Earlier leave intents are ignored."""
 
     name: Name
     time: LamportTime
@@ -152,7 +152,7 @@ class KeyringAsk(msgspec.Struct, frozen=True, array_like=True, tag=12, forbid_un
 
 
 class KeyringAnswer(msgspec.Struct, frozen=True, array_like=True, tag=13, forbid_unknown_fields=True):
-    """What came of it: *error* is empty when it was done; *keys*, the primary one first, for a list."""
+    """The result of a keyring operation. *error* is empty on success. A list returns *keys*, the primary first."""
 
     token: Sequence
     error: _Word
@@ -211,7 +211,7 @@ def decode_stream(payload: bytes) -> StreamMessage:
 
 
 def is_keyring_ask(payload: bytes) -> bool:
-    """Tell whether a stream asks for the keyring, by its tag."""
+    """Return whether a stream's tag marks it as a keyring request."""
     return payload[1:2] == bytes([12])
 
 
