@@ -1,4 +1,4 @@
-"""What an HCL text says, as frozen values, each with its place; nothing is evaluated yet."""
+"""The HCL syntax tree: immutable, unevaluated nodes with source positions."""
 
 from collections.abc import Iterator
 
@@ -24,7 +24,7 @@ class Position(msgspec.Struct, frozen=True, gc=False):
 
 
 class HclError(ConfigError):
-    """A text that is no HCL, or an expression without a value; begins with file:line:column."""
+    """An HCL syntax or evaluation error. The message begins with file:line:column."""
 
     def __init__(self, position: Position, message: str) -> None:
         super().__init__(f"{position.exact}: {message}")

@@ -1,4 +1,4 @@
-"""Expressions to values: references, templates, operators, for-expressions and calls.
+"""Evaluates expressions: references, templates, operators, for-expressions and calls.
 
 An interpolation that names something only known when the task runs (${attr.kernel.name}, ${NOMAD_PORT_http},
 ${env["HOME"]}) stays as it is written: the client fills it in. Anything else without a value is an HclError.
@@ -31,8 +31,8 @@ from agent.hcl.patterns import pattern_function
 from agent.shared.patterns import Matcher
 
 MAX_STEPS = 200_000  # values computed for one file; the largest of real job files need some hundreds
-MAX_PARTS = 1_000_000  # of all values that one file computes or passes on, each time that it does
-PART_CHARACTERS = 32  # so much text counts as one part
+MAX_PARTS = 1_000_000  # total parts of the values that one file computes or passes on, counted at each use
+PART_CHARACTERS = 32  # this many characters count as one part
 MAX_VALUE_DEPTH = 40
 MAX_CALL_DEPTH = 120  # expressions inside expressions, through local values too; about 4 frames each
 
@@ -54,7 +54,7 @@ class Effort:
     depth: int = 0
     matcher: Matcher = field(default_factory=Matcher)
     tries: int = 0
-    """Calls of try() and can() under way. Nobody reads their errors, so those need no hint."""
+    """The number of active try() and can() calls. Nobody reads their errors, so those need no hint."""
 
     @property
     def is_spent(self) -> bool:
@@ -106,7 +106,7 @@ class Effort:
 
 @dataclass(slots=True)
 class Scope:
-    """What names mean. `local` holds expressions, evaluated when first asked for."""
+    """The name bindings. `local` holds expressions, evaluated when first asked for."""
 
     variables: Mapping[str, Value] = field(default_factory=dict)
     local: Mapping[str, ast.Expression] = field(default_factory=dict)
@@ -118,7 +118,7 @@ class Scope:
     """Further functions that this file may call."""
 
     def knows(self, name: str) -> bool:
-        """Say whether *name* has a meaning here, rather than only on the client."""
+        """Return whether *name* is defined here, rather than only on the client at run time."""
         return name in {"var", "local"} or any(name == loop for loop, _ in self.loops)
 
     def inside(self, *loops: tuple[str, Value]) -> "Scope":
@@ -167,7 +167,7 @@ def _evaluate(expression: ast.Expression, scope: Scope) -> Value:
 
 
 def _compute(expression: ast.Expression, scope: Scope) -> Value:
-    """Choose by the kind of expression."""
+    """Dispatch on the kind of expression."""
     match expression:
         case ast.Name() | ast.Index():
             return _reference(expression, scope)
@@ -222,7 +222,7 @@ def _template(template: ast.Template, scope: Scope) -> Value:
 
 
 def _left_to_client(expression: ast.Expression, scope: Scope) -> bool:
-    """Say whether an interpolation is a plain reference to something that only a client knows."""
+    """Return whether an interpolation is a plain reference to something that only a client knows."""
     while isinstance(expression, ast.Index | ast.Splat):
         if isinstance(expression, ast.Index) and not isinstance(expression.key, ast.Literal):
             return False
@@ -289,7 +289,7 @@ def _root(root: ast.Name, keys: list[ast.Expression], scope: Scope) -> tuple[Val
 
 
 def _written(key: ast.Expression) -> str:
-    """Return how an access is written."""
+    """Return the source notation of an access."""
     if not isinstance(key, ast.Literal):
         raise HclError(key.position, "found a computed index into what only the client knows, expected a plain one")
     return f".{key.value}" if isinstance(key.value, str) and _PLAIN_NAME.fullmatch(key.value) else f"[{_quoted(key)}]"
@@ -371,7 +371,7 @@ def _unary(expression: ast.Unary, scope: Scope) -> Value:
 
 
 def _binary(expression: ast.Binary, scope: Scope) -> Value:
-    """Compute a chain of operators from its left end, without a frame for each link."""
+    """Evaluate a chain of operators from the left, without recursing for each operator."""
     chain: list[ast.Binary] = []
     leftmost: ast.Expression = expression
     while isinstance(leftmost, ast.Binary):
@@ -388,7 +388,7 @@ def _operate(link: ast.Binary, left: Value, scope: Scope) -> Value:
     operator = link.operator
     if operator in {"&&", "||"}:
         first = _as_bool(link.left, left)
-        # both sides are computed, as in HCL2: an error to the right is an error
+        # no short-circuit, as in HCL2: an error on the right side is still an error
         second = _as_bool(link.right, _evaluate(link.right, scope))
         return (first and second) if operator == "&&" else (first or second)
     right = _evaluate(link.right, scope)
@@ -462,7 +462,7 @@ def _call(call: ast.Call, scope: Scope) -> Value:
         result = function.call(*arguments)
     except (ValueError, OverflowError) as error:
         raise HclError(call.position, f"{call.function}(): {error}") from None
-    # Counted before it is judged: try() may repeat a call whose result is too large.
+    # Count the cost before checking the size: try() may repeat a call whose result is too large.
     if function.cost and isinstance(result, Sized):
         scope.effort.spend(len(result) // (PART_CHARACTERS if isinstance(result, str) else 1), call.position)
     return _bounded(result, call.position)

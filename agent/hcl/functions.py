@@ -40,7 +40,7 @@ class Function:
     fewest: int
     most: int | None
     cost: int = 1
-    """How often the size of its arguments counts as work; 0 if it only picks a part of them."""
+    """The multiplier with which argument size counts as work; 0 if the function only selects a part."""
 
 
 def type_name(value: Value) -> str:
@@ -220,7 +220,7 @@ def _join(between: Value, *lists: Value) -> Value:
 
 
 def _trim(text: Value, cutset: Value) -> Value:
-    """As `str.strip`, which reads the whole of *cutset* for each character."""
+    """Like `str.strip`, but without scanning all of *cutset* for each character."""
     whole, is_cut = to_text(text), set(to_text(cutset)).__contains__
     rest = "".join(dropwhile(is_cut, whole))
     return "".join(dropwhile(is_cut, reversed(rest)))[::-1]

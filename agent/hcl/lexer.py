@@ -1,4 +1,4 @@
-"""Text to tokens: the words of HCL, with strings already taken apart into text and interpolations.
+"""The HCL lexer. It also splits strings into text and interpolations.
 
 Source: the HCL native syntax specification; HCL1's numbers and keys where agent files use them.
 """
@@ -38,7 +38,7 @@ class Piece:
 
 
 class Token(msgspec.Struct, frozen=True, gc=False):
-    """One word. `text` is as written; a STRING has `parts`; a NUMBER has `number`."""
+    """One token. `text` is as written; a STRING has `parts`; a NUMBER has `number`."""
 
     kind: Kind
     text: str
@@ -74,7 +74,7 @@ _OPENING, _CLOSING = ("{", "[", "("), ("}", "]", ")")
 def tokenize(source: str, filename: str, *, templates: bool = True) -> tuple[Token, ...]:
     """Return the tokens of *source*, ended by one END; without *templates*, ${ is text like any other.
 
-    Raises HclError at the first character that fits nowhere.
+    Raises HclError at the first invalid character.
     """
     return _Lexer(source.removeprefix("\ufeff"), filename, templates=templates).run()
 
@@ -103,13 +103,13 @@ class _Lexer:
         return (*tokens, Token(Kind.END, "", self.position()))
 
     def position(self, at: int | None = None) -> Position:
-        """Return the place of offset *at* (now if None); offsets are asked for in rising order, or nearly so."""
+        """Return the position of offset *at*, by default the current one. Calls come in roughly ascending order."""
         offset = self.at if at is None else at
         if offset < self.counted:
             line = self.source.count("\n", 0, offset) + 1
             return Position(self.filename, line, offset - self.source.rfind("\n", 0, offset))
         passed = self.source.count("\n", self.counted, offset)
-        if passed:  # the start of the line is remembered: looking for it costs the square of a very long line
+        if passed:  # cache the line's start: searching for it is quadratic on a very long line
             self.line += passed
             self.line_start = self.source.rfind("\n", self.counted, offset) + 1
         self.counted = offset
@@ -139,7 +139,7 @@ class _Lexer:
                 continue
             token = self.token()
             if token.text == "\n" and (open_brackets[-1] != "{" if open_brackets else inside):
-                continue  # a line ends nothing inside ( ), [ ] and ${ }
+                continue  # newlines are insignificant inside ( ), [ ] and ${ }
             if token.text in _OPENING:
                 open_brackets.append(token.text)
                 if len(open_brackets) + self.depth > MAX_DEPTH:
@@ -158,7 +158,7 @@ class _Lexer:
         return tokens
 
     def skip_comment(self) -> bool:
-        """Pass over one comment; say whether there was any."""
+        """Skip one comment; return whether there was one."""
         if self.source.startswith(("#", "//"), self.at):
             end = self.source.find("\n", self.at)
             self.at = len(self.source) if end < 0 else end

@@ -1,4 +1,4 @@
-"""Tokens to a body of attributes and blocks, or to one expression.
+"""Parses tokens into a body of attributes and blocks, or into one expression.
 
 Two dialects share one grammar. AGENT is HCL1 as Nomad's agent files use it: quoted and dotted keys, ${ as plain
 text, several settings on a line. JOB is HCL2: templates, functions, references.
@@ -37,7 +37,7 @@ class Dialect(Enum):
 
 
 def parse(source: str, filename: str, dialect: Dialect = Dialect.JOB) -> ast.Body:
-    """Return what *source* says. Raises HclError with file, line, column, what was found and what was expected."""
+    """Parse *source*. Raises HclError with file, line, column, what was found and what was expected."""
     tokens = tokenize(source, filename, templates=dialect is Dialect.JOB)
     return _Parser(tokens, dialect).whole_body()
 
@@ -58,7 +58,7 @@ def parse_json_object(source: str, filename: str) -> ast.Body:
 
 
 def parse_expression(source: str, filename: str) -> ast.Expression:
-    """Return the one expression that *source* is. Raises HclError."""
+    """Parse *source* as a single expression. Raises HclError."""
     parser = _Parser(tokenize(source, filename), Dialect.JOB)
     parser.skip_newlines()
     value = parser.expression()
@@ -90,7 +90,7 @@ class _Parser:
     # The tokens
 
     def advance(self) -> Token:
-        """Pass over the next token and return it; END stays."""
+        """Consume and return the next token. END is never consumed."""
         token = self.token
         if token.kind is not Kind.END:
             self.at += 1
@@ -98,11 +98,11 @@ class _Parser:
         return token
 
     def is_operator(self, text: str) -> bool:
-        """Say whether the operator *text* is next."""
+        """Return whether the operator *text* is next."""
         return self.token.text == text and self.token.kind is Kind.OPERATOR
 
     def accept(self, text: str) -> bool:
-        """Pass over the operator *text* if it is next."""
+        """Consume the operator *text* if it is next."""
         if self.is_operator(text):
             self.advance()
             return True
@@ -113,7 +113,7 @@ class _Parser:
         return HclError(self.token.position, f"found {self.token.describe()}, expected {expected}")
 
     def expect(self, text: str, where: str) -> None:
-        """Pass over the operator *text*, or raise."""
+        """Consume the operator *text*, or raise."""
         if not self.accept(text):
             raise self.fail(f'"{text}" {where}')
 
@@ -384,7 +384,7 @@ class _Parser:
         return ast.ObjectExpression(position, tuple(items))
 
     def is_key_ahead(self) -> bool:
-        """Say whether the next word is the key of an object, not the start of a for-expression."""
+        """Return whether the next word is the key of an object, not the start of a for-expression."""
         following = self.tokens[self.at + 1]
         return following.kind is Kind.OPERATOR and following.text in {"=", ":"}
 
@@ -433,7 +433,7 @@ class _Parser:
         return ast.For(position, names[0] if len(names) > 1 else "", names[-1], source, key, value, test, group)
 
     def lone_expression(self) -> ast.Expression:
-        """Parse an expression with the ends of lines around it, which mean nothing there."""
+        """Parse an expression, ignoring the newlines around it."""
         self.skip_newlines()
         value = self.expression()
         self.skip_newlines()
