@@ -1,1 +1,1 @@
-"""The HTTP API of an agent, in Nomad's words: one module for each resource of /v1."""
+"""The agent's Nomad-compatible HTTP API: one module for each resource of /v1."""

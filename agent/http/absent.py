@@ -1,4 +1,4 @@
-"""What Nomad has and this agent does not: its lists are empty, and changes are refused.
+"""Stubs for Nomad features that this agent does not have: lists are empty, and changes are refused.
 
 Programs made for Nomad ask for these along the way: `nomad node status` fails if it cannot list volumes.
 Source: bodies recorded from Nomad 2.0.5.
@@ -18,7 +18,7 @@ NOT_BUILT = 501
 
 _PARTS = "acl agent client deployment jobs node operator plugin quota recommendation scaling sentinel system volume"
 _OF_NOMAD = tuple(f"/v1/{part}" for part in _PARTS.split())
-"""Where Nomad has endpoints that this agent lacks."""
+"""The path prefixes of Nomad endpoints that this agent does not have."""
 
 
 async def no_items(api: AgentApi, request: web.Request) -> Reply:

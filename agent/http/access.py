@@ -1,7 +1,7 @@
 """The one place where HTTP requests are checked.
 
-Most routes only call the servers, which check each call by `agent.acl.rules`. Their handlers get nothing of the agent but
-a caller with the request's token. A route that uses the agent itself must say what it `needs`.
+Most routes only call the servers, which check each call by `agent.acl.rules`. Their handlers receive only a caller with
+the request's token. A route that uses the agent itself must say what it `needs`.
 """
 
 from collections.abc import Callable
@@ -23,7 +23,7 @@ from agent.rpc.caller import WithToken
 
 @dataclass(slots=True)
 class _View:
-    """The agent as one request may use it."""
+    """A view of the agent, restricted to what one request may use."""
 
     caller: WithToken
     region: str
@@ -44,12 +44,12 @@ async def admitted(api: AgentApi, route: Route, request: web.Request) -> AgentAp
 
 
 async def nothing(_api: AgentApi, _request: web.Request) -> bool:
-    """Everyone may ask, also with a wrong token."""
+    """Allow every request, even with an invalid token."""
     return True
 
 
 def on_agent(block: str, capability: str) -> Need:
-    """A capability in the agent's own region, whichever region the request names."""
+    """Require a capability in the agent's own region, whichever region the request names."""
 
     async def need(api: AgentApi, request: web.Request) -> bool:
         return (await api.rights(token_of(request), api.region)).may(block, capability)
@@ -58,7 +58,7 @@ def on_agent(block: str, capability: str) -> Need:
 
 
 def in_region(allows: Callable[[Rights, web.Request], bool]) -> Need:
-    """Rights in the region that the request names; only for routes that show nothing of this agent."""
+    """Require rights in the region that the request names; only for routes that show nothing of this agent."""
 
     async def need(api: AgentApi, request: web.Request) -> bool:
         return allows(await api.rights(token_of(request), region_of(api, request)), request)
@@ -74,7 +74,10 @@ def in_namespace(capability: str) -> Need:
 
 
 def on_alloc(capability: str) -> Need:
-    """A capability in the namespace of the allocation in the path. A relayed request is checked by both agents."""
+    """Require a capability in the namespace of the allocation in the path.
+
+    A relayed request is checked by both agents.
+    """
 
     async def need(api: AgentApi, request: web.Request) -> bool:
         alloc_id = AllocID(id_in_path(request, "alloc"))

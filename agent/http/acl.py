@@ -87,7 +87,7 @@ def _routes(methods: acl.Methods, one: str, many: str, key_field: str) -> Iterat
         document = read_json(await read_body(request))
         if isinstance(document, dict) and isinstance(
             config := document.get("Config"), dict
-        ):  # unlike a task's, it has no nulls
+        ):  # unlike a task's Config, this one must not keep nulls
             document["Config"] = {name: value for name, value in config.items() if value is not None}
         posted = read_as(document, methods.kind)
         key = request.match_info.get("key", posted.key)

@@ -30,23 +30,23 @@ class AgentHealth:
 
 
 class KeyringResult(Protocol):
-    """What the servers say to an operation on the keyring: how many were asked, and errors by name."""
+    """The result of a keyring operation: how many servers were asked, and errors by name."""
 
     asked: int
     messages: dict[str, str]
 
     def body(self) -> dict[str, Any]:
-        """Return it in Nomad's shape."""
+        """Return the result in Nomad's shape."""
 
 
 class GossipApi(Protocol):
-    """What an operator may ask of gossip; `agent.gossip.service.Gossip`, which a client does not even import."""
+    """Gossip operations for operators. Implemented by `agent.gossip.service.Gossip`, which clients never import."""
 
     async def join(self, texts: Sequence[str]) -> tuple[int, list[str]]:
         """Join every address; return how many succeeded and why others did not."""
 
     def force_leave(self, name: str, *, prune: bool) -> bool:
-        """Say that the failed *name* has left; return whether it is known."""
+        """Mark the failed member *name* as left; return whether it is known."""
 
     async def keyring(self, operation: str, text: str = "") -> KeyringResult:
         """Carry *operation* out on all servers; raises RequestRefused."""
@@ -67,7 +67,7 @@ class AllocTasks(Protocol):
         """Return whether the driver of *task* isolates it from the node."""
 
     async def command(self, task: str, words: Sequence[str], *, terminal: bool = False) -> Command:
-        """Return how to run *words* inside *task*; raises OutriderError."""
+        """Return the command that runs *words* inside *task*; raises OutriderError."""
 
     def restart(self, task: str = "") -> None:
         """Restart *task*, or every running task; raises RequestRefused if none runs."""
@@ -98,7 +98,7 @@ class AgentApi(Protocol):
         """Whether the agent checks tokens."""
 
     async def rights(self, token: str, region: str) -> Rights:
-        """Return what *token* may do in *region*; raises as a call."""
+        """Return what *token* may do in *region*; raises the errors of an RPC."""
 
     @property
     def is_server(self) -> bool:
@@ -119,13 +119,13 @@ class AgentApi(Protocol):
         """Return the tasks of an allocation that this agent's client has, or None."""
 
     async def alloc_stats(self, alloc_id: AllocID) -> dict[str, Any] | None:
-        """Return what the tasks of an allocation that this agent's client has use now, or None."""
+        """Return the current resource usage of an allocation's tasks, or None if it is not on this client."""
 
     async def collect_allocs(self, node_id: str) -> bool:
-        """Remove the directories of ended allocations; return False unless this agent's client is the node or none is named."""
+        """Remove the directories of ended allocations; return False if the request is not for this client."""
 
     async def host_stats(self, node_id: str) -> dict[str, Any] | None:
-        """Return what the host uses now, if this agent's client is the node or none is named."""
+        """Return the host's current resource usage, if the request names this client's node or no node."""
 
     @property
     def allows_exec(self) -> bool:
@@ -153,10 +153,10 @@ class AgentApi(Protocol):
         """The gossip of the agent's server; None on a client."""
 
     async def health(self) -> AgentHealth:
-        """Return how both halves are; may take the five seconds that a call waits for a leader. Never raises."""
+        """Return server and client health. May wait five seconds for a leader. Never raises."""
 
     def known_servers(self) -> list[str]:
-        """Return the host:port of gRPC of the servers a client knows."""
+        """Return the gRPC host:port of each server that the client knows."""
 
     async def metrics_prometheus(self, *, packed: bool) -> bytes | None:
         """Return all series as text 0.0.4, *packed* with gzip or not, or None when `prometheus_metrics` is off."""

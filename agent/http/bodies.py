@@ -22,13 +22,13 @@ EVALUATION_ALWAYS = frozenset({
     "CreateIndex", "CreateTime", "ID", "JobID", "ModifyIndex", "ModifyTime", "Namespace", "Priority", "SnapshotIndex",
     "Status", "TriggeredBy", "Type",
 })  # fmt: skip
-"""What an evaluation shows even when it is zero; everything else is left out then."""
+"""The evaluation fields that are shown even when zero. Other zero fields are omitted."""
 
 ALLOCATION_OPTIONAL = frozenset({
     "DeploymentID", "DeploymentStatus", "DesiredDescription", "DesiredTransition", "FollowupEvalID", "NextAllocation",
     "PreemptedAllocations", "PreemptedByAllocation", "PreviousAllocation", "RescheduleTracker",
 })  # fmt: skip
-"""What an allocation leaves out when it is zero."""
+"""The allocation fields that are omitted when zero."""
 
 _EVENT_ZEROS: dict[str, Any] = {
     "DiskLimit": 0, "DownloadError": "", "DriverMessage": "", "FailedSibling": "", "GenericSource": "",
@@ -110,7 +110,7 @@ def register_body(response: m.JobRegisterResponse) -> dict[str, Any]:
 
 
 def scale_body(job: Job, groups: Mapping[str, m.TaskGroupScale]) -> dict[str, Any]:
-    """Return what a job's task groups are to have and have; nothing scales them, so there are no events."""
+    """Return the desired and actual counts of a job's task groups, without scaling events."""
     return {
         "JobID": job.id, "Namespace": job.namespace, "JobCreateIndex": job.create_index,
         "JobModifyIndex": job.modify_index, "JobStopped": job.stop,
@@ -127,7 +127,7 @@ def validate_body(problem: str, warnings: str) -> dict[str, Any]:
 
 
 def meta(response: m.Response) -> dict[str, Any]:
-    """Return what some bodies repeat of the headers."""
+    """Return the header values that some bodies repeat."""
     return {
         "Index": max(response.index, 1), "KnownLeader": response.known_leader,
         "LastContact": int(response.last_contact_seconds * 1e9), "NextToken": "",
@@ -156,7 +156,7 @@ def _task_states(states: Mapping[str, dict[str, Any]] | None) -> dict[str, dict[
 
 
 def allocated_resources(alloc: Allocation) -> dict[str, Any]:
-    """Return what *alloc* holds, in Nomad's newer shape."""
+    """Return the resources of *alloc*, in Nomad's newer shape."""
     tasks, shared, ports = msgspec.to_builtins((alloc.task_resources, alloc.shared_resources or {}, list(alloc.ports)))
     group = alloc.job.group(alloc.task_group) if alloc.job else None
     network = network_of(group) if group else Network()

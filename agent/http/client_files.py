@@ -23,7 +23,7 @@ from agent.http.reply import JSON, TEXT, Handler, Reply, get, json_reply
 from agent.model.base import AllocID
 
 LOOK_SECONDS = 0.25
-"""Between two looks at a file that is followed."""
+"""The polling interval for a followed file."""
 
 HEARTBEAT_LOOKS = 40
 """After this many checks without news, send an empty frame, so that the reader knows that the connection works."""
@@ -34,7 +34,7 @@ OFFSET_MAX = 2**63 - 1
 _AS_IT_IS = {"X-Content-Type-Options": "nosniff"}
 
 Read = Callable[[], tuple[str, int, bytes]]
-"""Returns the file, the offset behind the data, and the data; no data if there is no more yet."""
+"""Returns the file, the offset after the data, and the data; no data if there is no more yet."""
 
 
 def on_files(answer: Callable[[AllocFiles, web.Request], Reply]) -> Handler:
@@ -51,23 +51,23 @@ def on_files(answer: Callable[[AllocFiles, web.Request], Reply]) -> Handler:
 
 
 def listed(files: AllocFiles, request: web.Request) -> Reply:
-    """Answer with what is in a directory."""
+    """Answer with a directory listing."""
     return json_reply(files.list(request.query.get("path") or "/"))
 
 
 def stated(files: AllocFiles, request: web.Request) -> Reply:
-    """Answer with what is known of one file."""
+    """Answer with one file's metadata."""
     return json_reply(files.stat(_path(request)))
 
 
 def whole(files: AllocFiles, request: web.Request) -> Reply:
-    """Answer with a file, as long as it is now."""
+    """Answer with a file, up to its current length."""
     path = _path(request)
     return _plain(_limited(files, path, 0, files.size(path)))
 
 
 def part(files: AllocFiles, request: web.Request) -> Reply:
-    """Answer with `limit` bytes of a file from `offset` on; with -1, which `alloc fs -tail` sends, with all."""
+    """Answer with `limit` bytes from `offset`. A limit of -1, which `alloc fs -tail` sends, reads to the end."""
     path = _path(request)
     if not request.query.get("limit"):
         raise RequestRefused("limit parameter required", 400)
@@ -122,7 +122,7 @@ def _followed(request: web.Request, read: Read, *, follow: bool) -> Reply:
 
 async def _pieces(read: Read, shown: Callable[[str, int, bytes], bytes], *, follow: bool) -> AsyncIterator[bytes]:
     quiet = 0
-    # The header goes out with the first part, and a follower of a silent task waits for it.
+    # Send an empty part to flush the headers. Otherwise a reader would wait for them until the task prints something.
     yield shown("", 0, b"")
     while True:
         file, offset, data = await asyncio.to_thread(read)

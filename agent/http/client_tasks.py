@@ -50,7 +50,7 @@ def signal(tasks: AllocTasks, body: bytes) -> None:
 
 
 async def stats(api: AgentApi, request: web.Request) -> Reply:
-    """Answer with what the tasks of an allocation use now."""
+    """Answer with the current resource usage of an allocation's tasks."""
     alloc_id = AllocID(id_in_path(request, "alloc"))
     found = await api.alloc_stats(alloc_id)
     if found is not None and (task := request.query.get("task")):
@@ -68,7 +68,7 @@ async def checks(api: AgentApi, request: web.Request) -> Reply:
 
 
 async def host(api: AgentApi, request: web.Request) -> Reply:
-    """Answer with what the host of a client uses now."""
+    """Answer with the current resource usage of a client's host."""
     node_id = request.query.get("node_id", "")
     found = await api.host_stats(node_id)
     return await relay_to_node(api, request, node_id) if found is None else json_reply(found)

@@ -1,4 +1,4 @@
-"""Bodies of requests: JSON into the model, with errors in the words Go's decoder uses. Pure but for `read_body`.
+"""Decodes JSON request bodies into the model, with Go's error messages. Pure except for `read_body`.
 
 Source: encoding/json; bodies recorded from Nomad 2.0.5.
 """
@@ -18,7 +18,7 @@ from telemetry.shared.compiled import compiled
 T = TypeVar("T", bound=msgspec.Struct)
 
 BODY_TIMEOUT_SECONDS = 30.0
-"""For a body to arrive whole; a job is a few kilobytes."""
+"""The deadline for receiving a body; a job is a few kilobytes."""
 
 RESPELT: Any = web.RequestKey("respelt", bytes) if hasattr(web, "RequestKey") else "respelt"
 """The body of a request, once `http.unread` has corrected the case of its fields. Older versions of aiohttp take text
@@ -40,14 +40,14 @@ _FAST = msgspec.json.Decoder()
 _NESTED = (dict, list)
 
 _CARRIED_UNREAD = frozenset({"Config", "Meta", "Env"})
-"""Maps that keep their null values, because they belong to others."""
+"""Maps that keep their null values, because their contents are passed through unread."""
 
 
 async def read_body(request: web.Request) -> bytes:
     """Return the whole body; a sender that trickles is refused with 408."""
     if RESPELT in request:
         return bytes(request[RESPELT])
-    if request.content.is_eof():  # it came with its header, as nearly all do
+    if request.content.is_eof():  # the body arrived with the headers, as it usually does
         return await request.read()
     try:
         async with asyncio.timeout(BODY_TIMEOUT_SECONDS):
@@ -72,13 +72,13 @@ def decode_body(body: bytes, kind: type[T]) -> T:
 
 
 def read_json(body: bytes) -> Any:
-    """Return what *body* says, without members that are null; raises RequestRefused with status 400."""
+    """Parse *body* and drop null members; raises RequestRefused with status 400."""
     try:
         document = _without_nulls(_bounded(_FAST.decode(body), len(body)), DEPTH_MAX)
     except (msgspec.DecodeError, RecursionError, UnicodeDecodeError):
         document = _without_nulls(_bounded(_slowly(body), len(body)), DEPTH_MAX)
     try:
-        msgspec.msgpack.encode(document)  # RPC and the log can hold less than JSON can
+        msgspec.msgpack.encode(document)  # RPC and the log cannot encode every JSON value
     except OverflowError:
         raise RequestRefused("the body has a number of more than 64 bits; send it as a string", 400) from None
     except (UnicodeEncodeError, RecursionError):
@@ -97,7 +97,7 @@ def _bounded(document: Any, size_bytes: int) -> Any:
 
 
 def _slowly(body: bytes) -> Any:
-    """Return what *body* says by Python's own decoder, which takes a little more and tells where it stopped."""
+    """Parse *body* with Python's decoder, which accepts slightly more and reports the error position."""
     try:
         return json.loads(body)
     except json.JSONDecodeError as error:
@@ -132,7 +132,7 @@ def _without_nulls(value: Any, depth: int) -> Any:
 
 
 def _syntax_message(body: bytes, error: json.JSONDecodeError) -> str:
-    """Return what Go's decoder says where Python's stopped."""
+    """Return Go's error message for the position where Python's decoder failed."""
     if not body.strip():
         return "EOF"
     if error.pos >= len(error.doc.rstrip()) or error.msg.startswith("Unterminated string"):

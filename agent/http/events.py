@@ -20,20 +20,20 @@ from agent.model.job import Job
 from agent.rpc.events import EVENT_STREAM, Change, EventsRequest, EventsResponse
 
 HEARTBEAT_SECONDS = 10.0
-"""After as long without news an empty object is sent, so that the reader knows that the connection works."""
+"""After this long without events, an empty object is sent, so that the reader knows that the connection works."""
 
 HEARTBEAT = b"{}\n"
 ALL = "*"
 
 Topics = Mapping[str, set[str]]
-"""By topic the keys that are asked for; either may be `ALL`."""
+"""The requested keys by topic. A topic or a key may be `ALL`."""
 
 
 async def stream(api: AgentApi, request: web.Request) -> Reply:
-    """Answer with the last changes, or those from an index on, and with new ones for as long as the reader stays."""
+    """Stream the recent changes, or those from a given index, and then new ones until the reader disconnects."""
     query = read_query(api, request)
     topics = read_topics(request.query.getall("topic", [ALL]))
-    # The index itself is included; nothing of interest happens at the first.
+    # The requested index is inclusive. The log's first index has no events.
     first = await _fetch_events(
         api, query, topics, max(1, query.min_query_index - 1) if query.min_query_index else 0, 0.0
     )
@@ -41,7 +41,7 @@ async def stream(api: AgentApi, request: web.Request) -> Reply:
 
 
 def read_topics(texts: Iterable[str]) -> Topics:
-    """Return what is asked for by `topic=Job`, `topic=Job:web` and `topic=*`; raises RequestRefused."""
+    """Parse `topic=Job`, `topic=Job:web` and `topic=*`; raises RequestRefused."""
     topics: dict[str, set[str]] = {}
     for text in texts:
         topic, *keys = text.split(":")
@@ -52,7 +52,7 @@ def read_topics(texts: Iterable[str]) -> Topics:
 
 
 async def _fetch_events(api: AgentApi, query: Query, topics: Topics, after: int, seconds: float) -> EventsResponse:
-    # Any server can tell: what is not applied there yet comes later.
+    # Any server can answer: changes that it has not applied yet are delivered later.
     asked = EventsRequest(
         region=query.region,
         namespace=query.namespace,
@@ -77,7 +77,7 @@ async def _lines(api: AgentApi, query: Query, topics: Topics, answer: EventsResp
         except OutriderError:
             return
         if answer.gap:
-            return  # the reader has to start over, and learns it by the end
+            return  # ending the stream tells the reader to start over
         if not answer.changes:
             yield HEARTBEAT
 

@@ -34,14 +34,15 @@ def failure_reply(error: OutriderError) -> Reply:
         case Overloaded():
             return text_reply(str(error), 429)
         case UnknownOutcome():
-            # Nomad says only the first half, as for a failed write; repeating that could carry it out twice.
+            # Nomad sends only the first half, which looks like a failed write. A retry could then apply the write
+            # twice.
             return text_reply(f"{error}: the outcome is not known, and it may still be carried out", 500)
         case _:
             return text_reply(str(error), 500)
 
 
 def id_in_path(request: web.Request, kind: str) -> str:
-    """Return the id in the path of the *kind* "node", "alloc" or "eval"; refuses an impossible one."""
+    """Return the "node", "alloc" or "eval" id in the path; refuses a malformed id."""
     text = request.match_info[f"{kind}_id"]
     require_uuid(kind, text)
     return text

@@ -34,7 +34,7 @@ SHUTDOWN_SECONDS = 2.0
 
 @dataclass(frozen=True, slots=True)
 class HttpLimits:
-    """Limits on what strangers can use. 0 connections per client means no limit, as in Nomad's configuration."""
+    """Limits for untrusted peers. 0 connections per client means no limit, as in Nomad's configuration."""
 
     connections_per_client_max: int = 100
     connections_max: int = 1000
@@ -75,7 +75,7 @@ class Door:
 
     @property
     def tls_context(self) -> ssl.SSLContext | None:
-        """What the next connection is secured with; None for plain text."""
+        """The TLS context for new connections; None for plaintext."""
         return self._tls.current.https_server if self._tls is not None else None
 
     def close(self) -> None:
@@ -93,7 +93,7 @@ class Door:
         self._open[transport] = self._open.pop(plain)
 
     def refused(self, address: str, reason: str) -> None:
-        """Tell that a handshake with *address* failed. A TCP health check, such as Consul's, only closes."""
+        """Report a failed handshake with *address*, unless the peer merely closed, as Consul's TCP check does."""
         if reason != CLOSED:
             self._refusals.tell(asyncio.get_running_loop().time(), address, reason)
 
@@ -138,16 +138,16 @@ class GuardedConnection(asyncio.Protocol):
     def __init__(self, door: Door) -> None:
         self._door = door
         self._inner: asyncio.Protocol | None = None
-        """aiohttp's protocol, from the acceptance on, or from the end of the handshake."""
+        """aiohttp's protocol. Set when the connection is admitted or, with TLS, after the handshake."""
         self._transport: asyncio.BaseTransport | None = None
         self._client = ""
         self._header_due = math.inf
         self._timer: asyncio.TimerHandle | None = None
-        """A timer that keeps running while headers arrive in time, and checks when it ends. A new timer for each header
+        """One timer serves successive headers, and checks the deadline when it fires. A new timer for each header
         would cost more than reading it."""
         self._awaits_header = False
         self._early = b""
-        """What asyncio decrypts before it says that the handshake is over."""
+        """Data that asyncio decrypts before it reports that the handshake is complete."""
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Admit the connection, or refuse it and close."""
@@ -170,7 +170,7 @@ class GuardedConnection(asyncio.Protocol):
         self._door.handshake_began(loop.create_task(self._shake_hands(transport, context, address), name="http-tls"))
 
     async def _shake_hands(self, plain: asyncio.Transport, context: ssl.SSLContext, address: str) -> None:
-        """Put TLS on *plain*, or close it and tell why."""
+        """Start TLS on *plain*. On failure, close it and report the reason."""
         loop = asyncio.get_running_loop()
         reason = CLOSED
         secured: asyncio.Transport | None = None
@@ -183,9 +183,9 @@ class GuardedConnection(asyncio.Protocol):
                 ssl_handshake_timeout=self._door.limits.header_timeout_seconds,
                 ssl_shutdown_timeout=SHUTDOWN_SECONDS,
             )
-        except OSError as error:  # TLS said no, the peer went away, or time is up
+        except OSError as error:  # a TLS error, a disconnect or a timeout
             reason = reason_of(error)
-            forget_frames(error)  # 256 KB of asyncio's buffers
+            forget_frames(error)  # the traceback holds 256 KB of asyncio's buffers
         finally:
             if secured is None and self._transport is not None:
                 self._leave()
@@ -233,11 +233,11 @@ class GuardedConnection(asyncio.Protocol):
             transport.close()
 
     def await_header(self) -> None:
-        """Give the next header the same time, from its first byte on."""
+        """Apply the header timeout to the next header, starting at its first byte."""
         self._awaits_header = True
 
     def header_came(self) -> None:
-        """Let the connection live: its request has arrived."""
+        """Clear the header deadline: the request has arrived."""
         self._awaits_header = False
         self._header_due = math.inf
 
@@ -251,7 +251,6 @@ class GuardedConnection(asyncio.Protocol):
             self._inner = None
 
     def data_received(self, data: bytes) -> None:
-        """Pass on what came."""
         if self._transport is None:
             return
         if self._awaits_header:
@@ -263,15 +262,12 @@ class GuardedConnection(asyncio.Protocol):
             self._early += data
 
     def eof_received(self) -> bool | None:
-        """Pass on the end of what the client sends."""
         return self._inner.eof_received() if self._inner is not None else None
 
     def pause_writing(self) -> None:
-        """Pass on that the client reads slowly."""
         if self._inner is not None:
             self._inner.pause_writing()
 
     def resume_writing(self) -> None:
-        """Pass on that the client reads again."""
         if self._inner is not None:
             self._inner.resume_writing()

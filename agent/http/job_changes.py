@@ -28,8 +28,6 @@ class PlanBody(Model, frozen=True):
 
 
 class RevertBody(Model, frozen=True):
-    """The body of a return to an earlier version."""
-
     job_id: str = ""
     job_version: int = 0
     enforce_prior_version: int | None = None
@@ -44,23 +42,17 @@ class ScaleBody(Model, frozen=True):
 
 
 class EvaluateBody(Model, frozen=True):
-    """The body of a request for an evaluation."""
-
     job_id: str = ""
     eval_options: dict[str, bool] | None = None
 
 
 class StableBody(Model, frozen=True):
-    """The body that marks a version."""
-
     job_id: str = ""
     job_version: int = 0
     stable: bool = False
 
 
 class DispatchBody(Model, frozen=True):
-    """The body of a dispatch."""
-
     job_id: str = ""
     payload: bytes = b""
     meta: dict[str, str] | None = None
@@ -69,7 +61,7 @@ class DispatchBody(Model, frozen=True):
 
 
 async def stable(api: AgentApi, request: web.Request) -> Reply:
-    """Mark a version of the job as stable, or as not."""
+    """Mark a version of the job as stable or unstable."""
     posted = decode_body(await read_body(request), StableBody)
     asked = changes.JobStableRequest(
         job_version=posted.job_version, stable=posted.stable, **_named(api, request, posted.job_id)

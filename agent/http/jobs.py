@@ -60,7 +60,7 @@ class Submission(Model, frozen=True):
 
     @property
     def size_bytes(self) -> int:
-        """What `job_max_source_size` is compared with."""
+        """The size that is checked against `job_max_source_size`."""
         return len("".join((self.source, self.variables, *self.variable_flags, *self.variable_flags.values())).encode())
 
 
@@ -77,7 +77,7 @@ class RegisterBody(Model, frozen=True):
 
 
 class Destination(Model, frozen=True):
-    """Where the job in the same body goes."""
+    """The region and namespace that a request body gives for its job."""
 
     region: str = ""
     namespace: str = ""
@@ -98,7 +98,7 @@ class ParseBody(Model, frozen=True):
 
 
 async def jobs(api: AgentApi, request: web.Request) -> Reply:
-    """Answer with the jobs and the counts of their allocations, by id; only those of the node pool in the path."""
+    """Answer with the jobs and the counts of their allocations, by id. A node pool in the path filters them."""
     query, pool = read_query(api, request, filters=True), request.match_info.get("key")
     response, with_meta = await ask(api, m.JOB_LIST, query), boolean(request.query, "meta")
     found = response.jobs if pool is None else [entry for entry in response.jobs if entry.job.node_pool == pool]
@@ -281,9 +281,10 @@ def posted_job(body: Any) -> Job:
 
 
 def placed(job: Job, posted: dict[str, Any], query: Query, request: web.Request, body: Any = None) -> Job:
-    """Return *job* with its region and namespace. As in Nomad, the query's region wins, and the job's namespace.
+    """Return *job* with its region and namespace.
 
-    The *body* around the job can name both too.
+    As in Nomad, the query takes precedence for the region, and the job for the namespace. The enclosing *body* can also
+    name both.
     """
     around = read_as(body or {}, Destination)
     named = next((each for each in (around.region, job.region) if each not in {"", "global"}), query.region)

@@ -17,7 +17,7 @@ from agent.http.reply import JSON, TEXT, Reply, get
 from agent.shared import logs
 
 LINES_MAX = 512
-"""A reader that is slower loses the oldest lines."""
+"""The lines buffered per reader. A slow reader loses the oldest."""
 
 PACE_SECONDS = 0.25
 
@@ -32,7 +32,7 @@ class _Lines(logging.Handler):
 
 
 async def monitor(api: AgentApi, request: web.Request) -> Reply:
-    """Answer with log lines for as long as the reader stays; with `?node_id=` those of a client."""
+    """Stream log lines until the reader disconnects. `?node_id=` selects a client's log."""
     if request.query.get("server_id"):
         raise RequestRefused("server_id is not supported by this version of Outrider; ask that server's address", 501)
     if request.query.get("node_id") and RELAYED not in request.headers:

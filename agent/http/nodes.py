@@ -30,11 +30,11 @@ class DrainBody(Model, frozen=True):
 
 
 DEADLINE_LIMIT_NS = 2**63
-"""Go's durations are below it, both ways."""
+"""The bound on the magnitude of a Go duration."""
 
 
 async def nodes(api: AgentApi, request: web.Request) -> Reply:
-    """Answer with the nodes, by id; only those of the node pool in the path."""
+    """Answer with the nodes, by id. A node pool in the path filters them."""
     query, pool = read_query(api, request, filters=True), request.match_info.get("key", "all")
     response = await ask(
         api, m.NODE_LIST, query, resources=boolean(request.query, "resources"), os=boolean(request.query, "os")

@@ -89,7 +89,7 @@ async def scheduler(api: AgentApi, request: web.Request) -> Reply:
 
 
 async def set_scheduler(api: AgentApi, request: web.Request) -> Reply:
-    """Change them, with `?cas=INDEX` only if they have not changed since that index."""
+    """Change the scheduler settings, with `?cas=INDEX` only if they have not changed since that index."""
     posted = decode_body(await read_body(request), SchedulerConfig)
     response = await ask(api, SCHEDULER_SET, read_query(api, request), record=posted, check_index=check_index(request))
     return write_reply(response, {"Updated": not response.conflict, "Index": response.index})

@@ -1,4 +1,4 @@
-"""What a browser finds: / leads to /ui/, and /ui/ says that there is none and where to look instead."""
+"""Browser pages: / redirects to /ui/, which explains that there is no UI and where to look instead."""
 
 from aiohttp import web
 
@@ -16,7 +16,7 @@ _NO_UI = b"""<!DOCTYPE html>
 
 
 async def root(_api: AgentApi, _request: web.Request) -> Reply:
-    """Lead to /ui/, as Nomad does."""
+    """Redirect to /ui/, as Nomad does."""
     body = b'<a href="/ui/">Temporary Redirect</a>.\n\n'
     return Reply(body, 307, HTML, {"Location": "/ui/"})
 

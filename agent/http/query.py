@@ -48,7 +48,7 @@ class Query:
     filter: str = ""
 
     def options(self) -> dict[str, Any]:
-        """Return the fields of an RPC request that say the same."""
+        """Return these options as fields of an RPC request."""
         return {
             "region": self.region,
             "namespace": self.namespace,
@@ -70,7 +70,7 @@ def region_of(api: AgentApi, request: web.Request) -> str:
 
 
 def token_of(request: web.Request) -> str:
-    """Return the token in `X-Nomad-Token`, or the bearer token. Characters that no token has become "?"."""
+    """Return the token in `X-Nomad-Token`, or the bearer token. Invalid characters become "?"."""
     token = request.headers.get("X-Nomad-Token")
     if not token:
         scheme, _, token = request.headers.get("Authorization", "").partition(" ")

@@ -31,7 +31,7 @@ def listing(
 ) -> Handler:
     """Return a handler that answers with a page of the records; *by_age* puts the oldest first, unless *newest_first*.
 
-    A query parameter in *equal* keeps the records that have its value in the field of that name.
+    Each query parameter in *equal* filters the records by the field of the same name.
     """
     place: Callable[[str], Any] = by_index if by_age else unquote
 

@@ -44,7 +44,7 @@ class Reply:
     headers: Mapping[str, str] = field(default_factory=dict)
     parts: AsyncIterator[bytes] | None = None
     socket: web.WebSocketResponse | None = None
-    """A WebSocket that has been the whole answer."""
+    """A WebSocket that has already served as the response."""
 
 
 Handler = Callable[[AgentApi, web.Request], Awaitable[Reply]]
@@ -101,7 +101,7 @@ def read_headers(response: Response) -> dict[str, str]:
 
 
 def write_headers(response: Response) -> dict[str, str]:
-    """Return what a write says: the index it got."""
+    """Return the headers with a write's index."""
     return {"X-Nomad-Index": str(response.index)}
 
 
@@ -130,7 +130,7 @@ def wants_indented(request: web.Request) -> bool:
 
 
 def takes_gzip(request: web.Request) -> bool:
-    """Whether the answer may be packed."""
+    """Whether the response may be gzipped."""
     return "gzip" in request.headers.get("Accept-Encoding", "")
 
 

@@ -13,7 +13,7 @@ from agent.rpc import records as r
 
 
 async def policies(api: AgentApi, request: web.Request) -> Reply:
-    """Answer with the policies, by id; `?job` keeps those of one job, and `?type` those whose type begins so."""
+    """Answer with the policies, sorted by id. `?job` filters by job, and `?type` by type prefix."""
     response = await ask(api, r.SCALING_LIST, read_query(api, request))
     job, kind = request.query.get("job", ""), request.query.get("type", "")
     found = (each for each in response.records if job in {"", each.target["Job"]} and each.type.startswith(kind))

@@ -66,7 +66,7 @@ GZIP_BYTES_IN_LOOP_MAX = 64 * 1024
 """Above this a body is compressed in a thread: it takes milliseconds, in which no heartbeat is answered."""
 
 STOP_TIMEOUT_SECONDS = 2.0
-"""For requests under way when the server stops; blocking queries are cut off."""
+"""The grace period for in-flight requests when the server stops; blocking queries are cut off."""
 
 _Next = Callable[[web.Request], Awaitable[web.StreamResponse]]
 
@@ -182,7 +182,7 @@ class HttpServer:
         return application
 
     def _endpoint(self, route: Route) -> Callable[[web.Request], Awaitable[web.StreamResponse]]:
-        """Return what aiohttp calls for *route*."""
+        """Return the aiohttp handler for *route*."""
 
         async def endpoint(request: web.Request) -> web.StreamResponse:
             handler = route.handlers.get(request.method)
@@ -205,7 +205,7 @@ class HttpServer:
         return with_warnings(reply, warnings)
 
     async def _write(self, handler: Handler, api: AgentApi, request: web.Request) -> Reply:
-        """Run a write. It continues when its sender disconnects, because its outcome is already on the way."""
+        """Run a write. It continues when its sender disconnects, because it is already in flight."""
         task = asyncio.ensure_future(handler(api, request))
         self._writes.add(task)
         task.add_done_callback(self._writes.discard)
@@ -215,7 +215,7 @@ class HttpServer:
             task.add_done_callback(_discard_error)
             raise
         finally:
-            del task  # its error would keep this frame, and the frame the task
+            del task  # break the reference cycle between the task, its error and this frame
 
     async def _read(self, handler: Handler, api: AgentApi, request: web.Request) -> Reply:
         """Run a read; one that blocks is remembered, so that stopping need not wait for it."""
@@ -230,7 +230,7 @@ class HttpServer:
 
     @web.middleware
     async def _answer(self, request: web.Request, handler: _Next) -> web.StreamResponse:
-        """Be the root of every request: whatever is raised becomes an answer."""
+        """The top-level request handler: converts any exception to a response."""
         assert self._door is not None, "requests come in through the door"
         self._door.request_began(request.transport)
         loop = asyncio.get_running_loop()
@@ -267,7 +267,7 @@ class HttpServer:
             case web.HTTPException():
                 return text_reply(error.reason, error.status)
             case web.RequestPayloadError():
-                # Bytes that are not in the Content-Encoding or the chunks that their headers promised.
+                # The body does not match the Content-Encoding or chunking that its headers declare.
                 return text_reply(f"the body cannot be read: {_first_line(error)}", 400)
             case _:
                 self._logger.error(
@@ -288,7 +288,7 @@ def _refuse_foreign_page(request: web.Request) -> None:
 
 
 def _response(request: web.Request, reply: Reply) -> web.Response:
-    """Put *reply* into aiohttp's words: pretty when asked, compressed when that pays."""
+    """Convert *reply* to an aiohttp response, indented on request and compressed if large enough."""
     if reply.parts is not None:
         return web.Response(
             body=reply.parts, status=reply.status, headers={"Content-Type": reply.content_type, **reply.headers}
@@ -306,7 +306,7 @@ def _response(request: web.Request, reply: Reply) -> web.Response:
 
 
 def _discard_error(task: asyncio.Task[Reply]) -> None:
-    """Let go what a write failed with whose sender had hung up."""
+    """Discard the error of a write whose sender has disconnected."""
     if not task.cancelled() and (error := task.exception()) is not None:
         forget_frames(error)
 
@@ -325,7 +325,7 @@ class _ServerLog(logging.LoggerAdapter[logging.Logger]):
         self._refusals = Refusals("http: refused a request from", logger)
 
     def debug(self, msg: object, *args: object, exc_info: Any = None, **options: Any) -> None:
-        """Log what aiohttp takes for granted, such as a first line that is no HTTP."""
+        """Log an error that aiohttp treats as routine, such as an invalid request line."""
         super().debug(msg, *args, exc_info=exc_info, **options)
         if isinstance(exc_info, BaseException):
             forget_frames(exc_info)
@@ -336,7 +336,7 @@ class _ServerLog(logging.LoggerAdapter[logging.Logger]):
         if isinstance(error, web.RequestPayloadError | HttpProcessingError):
             forget_frames(error)
         if isinstance(error, web.RequestPayloadError):
-            return  # raised once more where the rest of a body is thrown away; its sender was told
+            return  # raised again while the rest of the body is discarded; the sender already has the error
         if isinstance(error, HttpProcessingError):
             reason = f"it is no HTTP: {type(error).__name__}"
             self._refusals.tell(asyncio.get_running_loop().time(), f"{args[0]}:*", reason)

@@ -23,13 +23,13 @@ from agent.state.restore import PACKED_BYTES_MAX, PIECE_BYTES_MAX, pack
 GZIP = "application/x-gzip"
 
 SAVE_SECONDS = 60.0
-"""For a server to make the file: 20,000 allocations take a second or two."""
+"""The deadline for a server to create the file: 20,000 allocations take a second or two."""
 
 RESTORE_SECONDS = 60.0
-"""For all servers to have the pieces and put the state in place."""
+"""The deadline for all servers to receive the chunks and restore the state."""
 
 UPLOAD_SECONDS = 300.0
-"""For a file to arrive."""
+"""The deadline for uploading a file."""
 
 
 async def save(api: AgentApi, request: web.Request) -> Reply:
@@ -61,7 +61,7 @@ async def _parts(api: AgentApi, query: Query, first: m.SnapshotSaveResponse) -> 
 
 
 async def restore(api: AgentApi, request: web.Request) -> Reply:
-    """Put the snapshot in the body in place of the state of all servers, or say what is wrong with it with 400."""
+    """Restore all servers from the snapshot in the body, or answer 400 with the reason."""
     region = read_query(api, request).region
     with _alone():
         packed, state_bytes = await asyncio.to_thread(_checked, await _body(request))
@@ -70,7 +70,7 @@ async def restore(api: AgentApi, request: web.Request) -> Reply:
 
 
 async def _body(request: web.Request) -> bytes:
-    """Return the body, of a size that no other request may have; raises RequestRefused."""
+    """Return the body, which may exceed the usual size limit; raises RequestRefused."""
     body = bytearray()
     try:
         async with asyncio.timeout(UPLOAD_SECONDS):
@@ -84,7 +84,10 @@ async def _body(request: web.Request) -> bytes:
 
 
 def _checked(file: bytes) -> tuple[bytes, int]:
-    """Return the state in *file*, packed, and its size unpacked; raises RequestRefused. For a thread: may take seconds."""
+    """Return the compressed state in *file* and its uncompressed size; raises RequestRefused.
+
+    Run it in a thread: it may take seconds.
+    """
     try:
         dumped = read_archive(file).dumped
     except ArchiveError as error:
@@ -119,7 +122,7 @@ _busy: set[str] = set()
 
 @contextmanager
 def _alone() -> Iterator[None]:
-    """Let one restore of this process be under way: each holds its file in memory; raises Overloaded."""
+    """Allow one restore at a time per process, because each holds its file in memory; raises Overloaded."""
     if _busy:
         raise Overloaded("another restore is under way at this agent; wait for its end")
     _busy.add("restore")

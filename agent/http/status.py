@@ -1,4 +1,4 @@
-"""Who leads and who votes: /v1/status/leader and /v1/status/peers."""
+"""The leader and the Raft peers: /v1/status/leader and /v1/status/peers."""
 
 from aiohttp import web
 

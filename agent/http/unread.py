@@ -1,4 +1,4 @@
-"""Refuses a request for what this agent lacks, and warns of what it ignores, by the tables in `agent.compatibility`."""
+"""Refuses unsupported requests and warns about ignored fields, using the tables in `agent.compatibility`."""
 
 import asyncio
 import re

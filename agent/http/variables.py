@@ -19,15 +19,13 @@ _LOCKING = ("lock-acquire", "lock-renew", "lock-release")
 
 
 class VariableBody(Model, frozen=True):
-    """What is posted of a variable."""
-
     namespace: str = ""
     items: dict[str, str] | None = None
     lock: Lock | None = None
 
 
 async def apply(api: AgentApi, request: web.Request) -> Reply:
-    """Write or delete a variable, or use its lock. A conflict gets 409 and the variable that is there."""
+    """Write or delete a variable, or use its lock. A conflict gets 409 and the current variable."""
     query, posted, cas = read_query(api, request), await optional_body(request, VariableBody), request.query.get("cas")
     if cas is not None and not (cas.isascii() and cas.isdigit() and len(cas) < 19):
         raise RequestRefused(f'cas is "{cas}"; it must be the variable\'s modify index, or 0 for a new one', 400)

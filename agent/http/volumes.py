@@ -22,7 +22,7 @@ class CreateBody(Model, frozen=True):
 
 
 async def volumes(api: AgentApi, request: web.Request) -> Reply:
-    """Answer with the host volumes; there are none of CSI."""
+    """Answer with the host volumes; there are no CSI volumes."""
     of_hosts = listing(r.VOLUME_LIST, equal=("node_id", "node_pool"))
     return await (of_hosts if request.query.get("type") == "host" else no_items)(api, request)
 
