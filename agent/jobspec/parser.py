@@ -1,4 +1,4 @@
-"""A job file to the job that Nomad's API takes: HCL with variables, or JSON.
+"""Converts a job file, HCL with variables or JSON, to a job for Nomad's API.
 
 Defaults are not filled in: the server does that, for every client alike. Source: Nomad's job specification; the
 folding of short forms (constraints, static ports) is that of jobspec2.
@@ -87,7 +87,7 @@ def _did_you_mean(name: str, names: tuple[str, ...]) -> str:
 
 
 def _read(body: ast.Body, spec: JobBlock, scope: Scope, where: str) -> Job:
-    """Return the JSON of one block, which errors call *where*."""
+    """Return the JSON of one block. *where* names the block in error messages."""
     result: Job = {}
     seen: dict[str, Position] = {}
     for item, inner_scope in _items(body, scope):
@@ -115,7 +115,7 @@ def _read(body: ast.Body, spec: JobBlock, scope: Scope, where: str) -> Job:
 
 
 def _items(body: ast.Body, scope: Scope) -> Iterator[tuple[ast.Attribute | ast.Block, Scope]]:
-    """Yield the items of a body with the scope of each; a dynamic block stands for as many as it makes."""
+    """Yield each item of a body with its scope, expanding dynamic blocks."""
     for item in body.items:
         if isinstance(item, ast.Block) and item.type == "dynamic":
             yield from _dynamic(item, scope)
@@ -196,7 +196,7 @@ def _read_block(block: ast.Block, inner: Inner, scope: Scope, result: Job, seen:
 
 
 def _fold(block: ast.Block, value: Job) -> None:
-    """Bring the short forms of a block into the fields that the API has."""
+    """Convert a block's shorthand attributes to the API's fields."""
     match block.type:
         case "constraint" | "affinity":
             _fold_targets(value)
@@ -283,7 +283,7 @@ def _convert(value: Value, kind: FieldKind) -> Any:
 
 
 def _free(body: ast.Body, scope: Scope) -> dict[str, Value]:
-    """Return a block whose keys belong to somebody else (a driver): inner blocks become lists of objects."""
+    """Return a block with free-form keys, such as a driver's config: inner blocks become lists of objects."""
     result: dict[str, Value] = {}
     for item, inner_scope in _items(body, scope):
         if isinstance(item, ast.Attribute):
@@ -320,7 +320,7 @@ def _normalize(job: Job, effort: Effort, position: Position) -> Job:
 
 
 def _split_identities(task: Job) -> None:
-    """Part the default identity of a task, which the API holds alone, from those with a name."""
+    """Separate a task's default identity, which has its own API field, from its named identities."""
     identities = task.pop("Identities", [])
     named = [identity for identity in identities if identity.get("Name", "default") != "default"]
     default = [identity for identity in identities if identity.get("Name", "default") == "default"]

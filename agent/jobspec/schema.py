@@ -35,7 +35,7 @@ _KINDS = {
 
 
 class Many(Enum):
-    """How often a block may stand, and what that makes in JSON."""
+    """How often a block may appear, and its resulting JSON shape."""
 
     ONE = "an object"
     LIST = "a list"
@@ -54,7 +54,7 @@ class Inner:
 
 @dataclass(frozen=True, slots=True)
 class JobBlock:
-    """The attributes and inner blocks of one kind of block. `absent` maps what is not there yet to the reason."""
+    """The attributes and inner blocks of one kind of block. `absent` maps each unsupported name to the reason."""
 
     fields: Mapping[str, tuple[str, FieldKind]]
     blocks: Mapping[str, Inner] = field(default_factory=dict)

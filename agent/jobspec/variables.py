@@ -30,7 +30,7 @@ class Machine:
 def build_scope(body: ast.Body, given: Mapping[str, str], filename: str, machine: Machine | None = None) -> Scope:
     """Return the scope that a file's `variable`, `variables` and `locals` blocks make with the values *given*.
 
-    Raises HclError for a value that does not fit, a variable without a value, and a value for no variable.
+    Raises HclError for a value that does not fit, a variable without a value, and a value for an undeclared variable.
     """
     declared = dict(_declarations(body))
     for name in sorted(given):
@@ -176,7 +176,7 @@ def _convert_object(
 
 
 def _validate(name: str, block: ast.Block, scope: Scope) -> None:
-    """Hold a variable against its validation blocks."""
+    """Check a variable against its validation blocks."""
     for rule in block.body.blocks:
         if rule.type != "validation":
             raise HclError(rule.position, f'found the block {rule.type} in variable "{name}", expected validation')
