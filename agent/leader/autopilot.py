@@ -19,13 +19,12 @@ takes about as long; it should not cost a server its vote. Nomad, whose gossip t
 44 s."""
 
 LEFT_SECONDS = 0.3
-"""How long a server must have left in gossip before it is removed: a live server objects to false news within this
+"""How long a server must have left in gossip before it is removed: a live server refutes a false report within this
 time."""
 
 SILENT_SECONDS = 3.0
-"""How long Raft must not have heard a server before it is removed, whatever gossip says: without encryption, anybody
-can forge gossip. Even with the slowest timings a live server is heard every second. A leaving server asks for its
-removal itself."""
+"""How long a server must be silent in Raft before it is removed, regardless of gossip: anyone can forge unencrypted
+gossip. Even with the slowest timings, a live server replies every second. A leaving server requests its own removal."""
 
 INTERVAL_SECONDS = 2.0
 """How often the leader judges the servers, as in Nomad."""
@@ -33,7 +32,7 @@ INTERVAL_SECONDS = 2.0
 
 @dataclass(frozen=True, slots=True)
 class ServerView:
-    """What the leader knows of one server. `last_contact_seconds` is None if it was never heard."""
+    """What the leader knows of one server. `last_contact_seconds` is None before the first contact."""
 
     server_id: str
     voter: bool
@@ -83,7 +82,7 @@ class Step(Enum):
     """One change of the Raft configuration."""
 
     ADD = auto()
-    """As a non-voter."""
+    """Add the server as a non-voter."""
     PROMOTE = auto()
     REMOVE = auto()
 
@@ -141,7 +140,7 @@ def decide(servers: Sequence[Standing], config: AutopilotConfig) -> Decision | N
         if server.raft_address in addresses and server.word is not Word.ALIVE:
             return Decision(Step.REMOVE, server.key, "another server has its address")
     for server in silent:
-        # It is added again at its new address. If Raft still hears it at the old one, it only has two names.
+        # The server is re-added at its new address. If it still answers Raft at the old one, both addresses are valid.
         if server.moved and server.word is Word.ALIVE and server.healthy_seconds is None:
             return Decision(Step.REMOVE, server.key, "it has another address now")
     dead = _dead(servers, silent, config)

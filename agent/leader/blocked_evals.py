@@ -12,7 +12,7 @@ from agent.model.base import JobKey
 from agent.model.evaluation import Evaluation
 
 JOBS_SHOWN = 1_000
-"""Blocked jobs that get series of their own: those that have waited longest."""
+"""How many blocked jobs get their own series. Those that have waited longest are chosen."""
 
 Place = tuple[str, str, str]
 """Data center, node class and node pool."""
@@ -28,7 +28,8 @@ class BlockedStats:
     by_job: dict[JobKey, tuple[int, int]]
     """The MHz and MB that the blocked evaluations of a job ask for; for `JOBS_SHOWN` jobs at most."""
     by_place: dict[Place, tuple[int, int]]
-    """The same by place. An evaluation counts in full in each place that had no room: Nomad, blocked_evals_stats.go."""
+    """The requested MHz and MB by place. An evaluation counts in full in each place that had no room: Nomad,
+    blocked_evals_stats.go."""
 
 
 class BlockedEvals:
@@ -53,10 +54,9 @@ class BlockedEvals:
         self._unblock_index = 0
 
     def block(self, evaluation: Evaluation) -> tuple[Evaluation | None, Evaluation | None]:
-        """Keep *evaluation*; return (the older one of its job to cancel, the one to run at once).
+        """Store *evaluation*; return (the job's older evaluation to cancel, an evaluation to run at once).
 
-        If capacity changed after the evaluation's snapshot, it could not see that. It is then returned to run again,
-        not kept.
+        If capacity changed after the evaluation's snapshot, it is returned to run again instead of being stored.
         """
         if not self._enabled:
             return None, None

@@ -11,13 +11,13 @@ from agent.model.command import ChangeRecords, DeleteEvals, DeleteRecord, Deregi
 from agent.model.records import Deployment
 
 IDS_MAX = 1000
-"""Ids in one command, which every server applies in one go."""
+"""The maximum number of ids in one command, which every server applies in one go."""
 
 T = TypeVar("T")
 
 
 class Collector:
-    """The collections of one leader. Belongs to one event loop."""
+    """The leader's garbage collector. Belongs to one event loop."""
 
     def __init__(self, around: Surroundings) -> None:
         self._around = around
@@ -37,9 +37,9 @@ class Collector:
                 self._around.logger.warning("garbage collection failed: reason=%s", error)
 
     async def collect(self, ages: Ages) -> None:
-        """Remove what ended longer ago than *ages*; raises as a write."""
+        """Remove what ended longer ago than *ages*; raises the errors of a Raft write."""
         around = self._around
-        # In a thread: there may be tens of thousands, and heartbeats wait for the loop.
+        # Use a thread: scanning tens of thousands of jobs on the event loop would delay heartbeats.
         jobs = await asyncio.to_thread(dead_jobs, around.state(), around.now_ns(), ages)
         for namespace, job_id in jobs:
             await around.propose(

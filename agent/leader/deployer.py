@@ -13,7 +13,7 @@ CHECKED_AT_ONCE = 200
 """Unchanged deployments that one round checks for their deadline."""
 
 GRACE_SECONDS = 10.0
-"""A new leader fails no deployment this soon: clients could not report health while there was no leader."""
+"""A new leader waits this long before it fails a deployment: clients could not report health without a leader."""
 
 
 class Deployer:

@@ -1,4 +1,4 @@
-"""The next step of a running deployment, from the state alone, so that a new leader continues where the last one was.
+"""Decides a running deployment's next step from the state alone, so that a new leader can resume it.
 
 Source: Nomad, nomad/deploymentwatcher.
 """

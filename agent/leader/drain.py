@@ -1,4 +1,4 @@
-"""The next steps for draining clients, from the state alone, so that a new leader continues where the last one was.
+"""Decides the next steps of drains from the state alone, so that a new leader can resume them.
 
 A service moves as many allocations at a time as its `migrate` block allows, and the next ones once those are healthy.
 Batch work may finish. System jobs go last. At the deadline everything goes at once. A drain is complete when no task is
@@ -82,9 +82,9 @@ def _counts(alloc: Allocation, strategy: DrainStrategy) -> bool:
 
 
 def _in_turn(state: State, key: JobKey, name: str, drainable: Sequence[Allocation], healthy: int) -> list[Allocation]:
-    """Return the allocations among *drainable* that may move now, of a group with so many *healthy* ones.
+    """Return the allocations among *drainable* that may move now, given the group's *healthy* count.
 
-    Allocations that do not run move at once. Of the running ones, the group keeps its count less `max_parallel`.
+    Allocations that do not run move at once. The group keeps at least its count minus `max_parallel` running.
     """
     job = state.job(*key)
     group = job.group(name) if job is not None and not job.stop else None

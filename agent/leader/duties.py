@@ -68,7 +68,7 @@ INVALIDATIONS_AT_ONCE = 64
 
 
 class LeaderDuties:
-    """The leader's memory and loops. Belongs to one event loop; `established` says whether they run."""
+    """The leader's in-memory state and loops. Belongs to one event loop; `established` says whether they run."""
 
     def __init__(
         self,
@@ -76,7 +76,7 @@ class LeaderDuties:
         heartbeat_settings: HeartbeatSettings,
         autopilot: AutopilotConfig = AUTOPILOT_DEFAULTS,
     ) -> None:
-        """Prepare; *autopilot* is the first configuration of a new cluster."""
+        """*autopilot* is the initial configuration of a new cluster."""
         self._around = around
         self._autopilot = autopilot
         self._tasks = Tasks(around.logger, around.recorder)
@@ -163,7 +163,7 @@ class LeaderDuties:
                 await self._upgrade()
 
     async def revoke(self) -> None:
-        """Stop all duties and forget their memory; waiting plans fail with NotLeader."""
+        """Stop all duties and discard their in-memory state; waiting plans fail with NotLeader."""
         started = self._now()
         was_established = self.established
         self._forget()
@@ -308,7 +308,7 @@ class LeaderDuties:
         try:
             await self._around.propose(command)
         except OutriderError as error:
-            # Without the leadership, the next leader notices the client. With it, this server must try again.
+            # If leadership was lost, the next leader detects the missed heartbeat. Otherwise this server must retry.
             self._around.logger.error("node not marked down: node_id=%s reason=%s", node_id, error)  # noqa: TRY400
             if self.established:
                 self.heartbeats.renew(node_id, self._now())
@@ -324,7 +324,7 @@ class LeaderDuties:
             await self._sleep_until(self.broker.next_deadline())
 
     async def _give_up_failed(self) -> None:
-        """Mark evaluations as failed that no worker could finish, each with a new one that tries again later.
+        """Fail the evaluations that no worker could finish, and create a delayed follow-up for each.
 
         Otherwise such an evaluation would block its job for ever. Source: Nomad, nomad/leader.go,
         reapFailedEvaluations.

@@ -1,7 +1,7 @@
 """The leader's queue of evaluations. Each is delivered at least once, and only one of each job at a time.
 
-An evaluation waits for its time (delayed) or behind another of its job (pending), is ready, or is with a worker
-(unacknowledged). If a worker stays silent, another one gets the evaluation. After three failures it is put aside.
+An evaluation is delayed (not due yet), pending (behind another of its job), ready, or unacknowledged (with a worker).
+If a worker stays silent, another one gets the evaluation. After three failures it is put aside.
 
 Source: Nomad, nomad/eval_broker.go; concepts, scheduling.
 """
@@ -108,12 +108,12 @@ class EvalBroker:
         self._enabled = True
 
     def disable(self) -> None:
-        """Forget everything; the next leader delivers it again."""
+        """Drop all evaluations; the next leader delivers them again."""
         self._enabled = False
         self._clear()
 
     def enqueue(self, evaluation: Evaluation, now: float, delay_seconds: float = 0.0) -> None:
-        """Queue *evaluation*, ready after *delay_seconds*; one that is known already counts once.
+        """Queue *evaluation*, ready after *delay_seconds*; duplicates are merged.
 
         If it was updated while a worker has it, it is queued again after that worker has finished.
         """
@@ -162,7 +162,7 @@ class EvalBroker:
         return any(held.token == token for held in self._unacked.values())
 
     def touch(self, eval_id: EvalID, token: str, now: float) -> None:
-        """Restart a worker's time after a sign of life; raises StaleTokenError."""
+        """Reset a delivery's nack timeout; raises StaleTokenError."""
         self._held(eval_id, token).deadline = now + NACK_TIMEOUT_SECONDS
 
     def ack(self, eval_id: EvalID, token: str, now: float) -> Acknowledged:
@@ -209,12 +209,12 @@ class EvalBroker:
             unacked=len(self._unacked),
             pending=sum(len(heap) for heap in self._pending.values()),
             waiting=len(self._waiting),
-            cancelable=0,  # superseded ones are cancelled with the acknowledgement, so none waits for it
+            cancelable=0,  # superseded evaluations are cancelled on acknowledgement, so none waits
             by_scheduler={name: (ready, unacked) for name, (ready, unacked) in by_scheduler.items()},
         )
 
     def waiting_seconds(self, now: float) -> dict[JobKey, float]:
-        """Return how long the next evaluation of each job still waits for its time.
+        """Return the remaining delay of each job's next evaluation.
 
         Evaluations that wait because a worker returned them do not count.
         """
@@ -259,7 +259,7 @@ class EvalBroker:
         heapq.heappush(queue.heap, (-evaluation.priority, self._next(), evaluation, now))
 
     def _queue_of(self, unacked: Evaluation) -> str:
-        """Return the queue for an evaluation that *unacked* returned: after the last allowed delivery, the leader's."""
+        """Return the queue that *unacked* was delivered from: the failed queue once it is past the delivery limit."""
         given_up = self._deliveries.get(unacked.id, 0) > DELIVERY_LIMIT
         return FAILED_QUEUE if given_up else unacked.type
 

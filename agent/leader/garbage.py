@@ -64,7 +64,7 @@ def ended(state: State, now_ns: int, ages: Ages) -> tuple[list[EvalID], list[All
 
 
 def old_deployments(state: State, now_ns: int, ages: Ages) -> list[str]:
-    """Return the ended deployments that can go. That of a job's current version stays: the scheduler obeys it."""
+    """Return the removable ended deployments. That of a job's current version is kept for the scheduler."""
     return [
         each.id
         for each in state.all(Deployment)

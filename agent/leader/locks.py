@@ -1,4 +1,4 @@
-"""Releases the locks of variables that nobody renews. A new leader gives each lock its whole time again."""
+"""Releases variable locks that are not renewed. A new leader restarts each lock's TTL."""
 
 import asyncio
 
@@ -23,7 +23,7 @@ class Locks:
         self._renewed: dict[str, tuple[str, float]] = {}
 
     def on_changes(self, changes: Changes) -> None:
-        """Start the time of new locks."""
+        """Start the TTL of new locks."""
         for record in changes.records:
             if isinstance(record, Variable):
                 self._age(record)

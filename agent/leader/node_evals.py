@@ -63,7 +63,7 @@ def _evals(
 
 
 def failed_evals(evaluation: Evaluation, new_id: str, now_ns: int, wait_seconds: float) -> list[Evaluation]:
-    """Return *evaluation* as failed, and one of id *new_id* that tries again after *wait_seconds*.
+    """Return *evaluation* as failed, and a follow-up *new_id* that retries after *wait_seconds*.
 
     *now_ns* is Unix nanoseconds. Source: Nomad, nomad/leader.go, reapFailedEvaluations.
     """

@@ -1,4 +1,4 @@
-"""Starts periodic jobs. A new leader makes up for missed starts with one. Source: Nomad, nomad/periodic.go."""
+"""Starts periodic jobs. A new leader launches once to cover any missed launches. Source: Nomad, nomad/periodic.go."""
 
 import asyncio
 import math
@@ -29,7 +29,7 @@ class Timetable:
         self._times: dict[tuple[str, str], float] = {}
 
     def next(self, periodic: Periodic, after: float) -> float:
-        """Return the first time of any schedule behind *after*; raises CronError."""
+        """Return the earliest scheduled time later than *after*; raises CronError."""
         known = self._times if after >= self._after else {}  # the clock may have been set back
         self._times = {
             each: known[each] if known.get(each, after) > after else Cron(*each).next(after)
@@ -95,7 +95,7 @@ class Launcher:
             return ""
         each = len(msgspec.msgpack.encode(job)) + bounds.allocs_bytes(job, state.nodes)
         most = max(1, bounds.kept_bytes_max(count_max) // each)
-        # The summary also counts collected children, but does not have to read all jobs.
+        # A fast check: the summary overcounts (it includes collected children), but avoids reading all jobs.
         if sum(msgspec.structs.astuple(summary.children)) < most or len(state.children_of(job)) < most:
             return ""
         return (

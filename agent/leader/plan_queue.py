@@ -8,7 +8,7 @@ from agent.errors import NotLeader, Overloaded
 from agent.model.plan import Plan
 
 DEPTH_MAX = 4096
-"""More plans than there are workers. Above it, somebody submits without waiting for answers."""
+"""Exceeds the number of workers. A deeper queue means that a caller submits plans without waiting for results."""
 
 T = TypeVar("T")
 
