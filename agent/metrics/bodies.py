@@ -17,7 +17,7 @@ long."""
 
 
 class SharedBody:
-    """A body that everyone gets who asks while it is being built."""
+    """A response body shared by all requests that arrive while it is being built."""
 
     def __init__(self, make: Callable[[], Awaitable[bytes]]) -> None:
         self._make = make

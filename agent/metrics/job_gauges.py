@@ -18,8 +18,8 @@ from telemetry.metrics.recorder import Recorder
 from telemetry.shared.clock import Clock
 
 SAID_AGAIN_SECONDS = 5.0
-"""How old an unchanged value may get: a twelfth of a series' life, and half an interval of the JSON metrics and of
-statsd."""
+"""How old an unchanged value may get: a twelfth of a series' expiry time, and half an interval of the JSON metrics
+and of statsd."""
 
 _WORK_AT_ONCE = 500.0
 """Microseconds of work after which other tasks get a turn, estimated from the costs below."""
@@ -30,7 +30,7 @@ _LOOK, _SAY, _SAY_FIRST = 1.0, 15.0, 70.0
 _SHARES = 8
 
 GROUPS_MAX = 12_500
-"""Seven series each leave an eighth of the registry to everything else, by which alerts know the cluster."""
+"""At seven series per group, this leaves an eighth of the registry for the other series, which cluster alerts need."""
 
 _STATUSES: tuple[tuple[JobStatus, Metric], ...] = (
     (JobStatus.PENDING, job.STATUS_PENDING),

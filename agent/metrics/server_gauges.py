@@ -82,7 +82,7 @@ class ServerObserver:
         """Yield the present values of the `outrider_*` series of a server."""
         status = self._observed.status()
         age = max(0.0, self._clock.monotonic() - status.taken_at_seconds)
-        # After a longer silence of the Raft thread another server may lead: this process may have been paused.
+        # If the Raft thread has been silent for longer, this process may have been paused and another server may lead.
         leads = status.state is RaftState.LEADER and status.has_quorum and age <= self._timing.lease_seconds
         hears = self._hears_leader(status, age)
         me = self._server
@@ -155,7 +155,8 @@ class ServerObserver:
     def _last_contact(self, status: ReplicatorStatus) -> float:
         """Return, on the leader, the time since a majority last answered."""
         if status.state is not RaftState.LEADER:
-            # Never heard is not 0: a server that starts without a leader must not look healthy.
+            # Report infinity, not 0, before the first contact: a server that starts without a leader must not look
+            # healthy.
             return float("inf") if status.last_contact_seconds is None else status.last_contact_seconds
         contact_ages = sorted(
             float("inf") if entry.last_contact_seconds is None else entry.last_contact_seconds
