@@ -119,7 +119,7 @@ ANONYMOUS = Token(accessor_id="anonymous", name="Anonymous Token", type=CLIENT, 
 
 
 class AuthConfig(Model, frozen=True):
-    """Whose JWTs an auth method accepts, and which claims its binding rules can use."""
+    """Which issuers' JWTs an auth method accepts, and which claims its binding rules can use."""
 
     public_keys: list[str] = msgspec.field(name="JWTValidationPubKeys", default=[])
     jwks_url: str = msgspec.field(name="JWKSURL", default="")
@@ -196,7 +196,7 @@ class Bootstrapped(Single, frozen=True):
 
 
 class ServerSecret(Single, frozen=True):
-    """The token with which the servers of a region call each other. Only they have the state."""
+    """The token with which the servers of a region call each other. Only servers can read it from the state."""
 
     table: ClassVar[str] = "server_secret"
     secret: str = ""

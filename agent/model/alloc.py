@@ -14,15 +14,13 @@ from agent.model.records import ServiceRegistration
 
 
 class DesiredStatus(StrEnum):
-    """What the servers want of an allocation."""
-
     RUN = "run"
     STOP = "stop"
     EVICT = "evict"
 
 
 class ClientStatus(StrEnum):
-    """What the client says of an allocation; `LOST` and `UNKNOWN` are set by the servers."""
+    """An allocation's status as its client reports it; `LOST` and `UNKNOWN` are set by the servers."""
 
     PENDING = "pending"
     RUNNING = "running"
@@ -36,8 +34,6 @@ TERMINAL_CLIENT_STATUSES = frozenset({ClientStatus.COMPLETE, ClientStatus.FAILED
 
 
 class TaskState(StrEnum):
-    """Where a task is in its life."""
-
     PENDING = "pending"
     RUNNING = "running"
     DEAD = "dead"
@@ -106,7 +102,7 @@ class NodeScore(Model, frozen=True):
 
 
 class AllocMetric(Model, frozen=True):
-    """What a scheduler saw while it looked for a place; `allocation_time` in ns."""
+    """The scheduler's statistics for one placement; `allocation_time` in ns."""
 
     allocation_time: int = 0
     coalesced_failures: int = 0
@@ -173,11 +169,11 @@ class Allocation(Model, frozen=True):
     modify_time: int = 0
     ports: tuple[PortMapping, ...] = ()
     services: tuple[ServiceRegistration, ...] = ()
-    """What its client offers now."""
+    """The services that the allocation currently offers."""
 
     @property
     def healthy(self) -> bool | None:
-        """Whether it became healthy; None while that is open."""
+        """Whether it became healthy; None while undecided."""
         return self.deployment_status.healthy if self.deployment_status else None
 
     @property
@@ -233,7 +229,7 @@ class AllocStub(Model, frozen=True):
 
     @classmethod
     def of(cls, alloc: Allocation) -> "AllocStub":
-        """Return what a list shows of *alloc*."""
+        """Return the list stub for *alloc*."""
         job = alloc.job
         return cls(
             id=alloc.id, name=alloc.name, namespace=alloc.namespace, eval_id=alloc.eval_id, node_id=alloc.node_id,

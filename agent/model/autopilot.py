@@ -1,4 +1,4 @@
-"""What an operator may set of autopilot. Source: Nomad, nomad/structs/operator.go, AutopilotConfig."""
+"""The autopilot settings. Source: Nomad, nomad/structs/operator.go, AutopilotConfig."""
 
 from agent.config.schema import AutopilotSettings
 from agent.model.base import Model
@@ -8,7 +8,7 @@ _SECOND_NS = 1_000_000_000
 
 
 class AutopilotConfig(Model, frozen=True):
-    """The settings of autopilot; times are nanoseconds, `min_quorum` 0 is no floor. The defaults are Nomad's.
+    """The settings of autopilot; times are nanoseconds, `min_quorum` 0 means no minimum. The defaults are Nomad's.
 
     `create_index` is 0 until the first leader has written what its configuration says.
     """
@@ -23,7 +23,7 @@ class AutopilotConfig(Model, frozen=True):
 
 
 def initial_config(settings: AutopilotSettings) -> AutopilotConfig:
-    """Return what a new cluster begins with, by the autopilot block of its first leader."""
+    """Return a new cluster's initial settings, from its first leader's autopilot block."""
     return AutopilotConfig(
         cleanup_dead_servers=settings.cleanup_dead_servers,
         last_contact_threshold=round(settings.last_contact_threshold_seconds * _SECOND_NS),

@@ -14,7 +14,7 @@ AllocID = NewType("AllocID", str)
 EvalID = NewType("EvalID", str)
 
 JobKey = tuple[str, str]
-"""(namespace, job id): what a job is known by."""
+"""(namespace, job id): a job's unique key."""
 
 DEFAULT_NAMESPACE = "default"
 

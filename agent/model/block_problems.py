@@ -1,4 +1,4 @@
-"""What is wrong with the blocks of a job. Each problem names the block, the value and what is allowed."""
+"""Validates the blocks of a job. Each problem names the block, the value and what is allowed."""
 
 import posixpath
 import re
@@ -15,7 +15,7 @@ from telemetry.shared.cron import Cron, CronError
 
 PORT_MAX = 65_535
 _USUAL_VALUE = "x" * 64
-"""Stands for an attribute of a node when the work of a pattern is estimated."""
+"""A stand-in node attribute for estimating a pattern's cost."""
 _SERVICE_NAME = re.compile(r"[a-zA-Z0-9]([a-zA-Z0-9-]{0,61}[a-zA-Z0-9])?")
 _REFERENCE = re.compile(r"\$\{[^}$]*\}")
 _ON_UPDATE = ("require_healthy", "ignore_warnings", "ignore")
@@ -59,7 +59,7 @@ def conditions_of(job: Job) -> list[Constraint]:
 
 
 def of_patterns(conditions: Iterable[Constraint]) -> Iterator[str]:
-    """Yield the first pattern that is invalid, or with which *conditions* together need too much work for one node."""
+    """Yield a problem for the first pattern that is invalid or takes *conditions* over the cost limit per node."""
     matcher = Matcher()
     try:
         for each in conditions:

@@ -27,7 +27,7 @@ class Block(Model, frozen=True, dict=True, gc=True):
     """
 
     def plain(self) -> dict[str, Any]:
-        """Return the data that it was read from, with unknown keys; for a block that was not read, its fields."""
+        """Return the block's source data, including unknown keys; for a block built in code, its fields."""
         data: dict[str, Any] = vars(self)["data"] if "data" in vars(self) else msgspec.to_builtins(self)
         return data
 
@@ -236,7 +236,7 @@ class Artifact(Block, frozen=True):
 
 
 class Identity(Block, frozen=True):
-    """A JWT that says which task has it, and where the task finds it."""
+    """A workload identity JWT, and where the task finds it."""
 
     name: str = DEFAULT_IDENTITY
     audience: list[str] | None = None
@@ -312,7 +312,7 @@ class Periodic(Block, frozen=True):
 
 
 class Parameterized(Block, frozen=True):
-    """What a dispatch may and must bring."""
+    """The payload and metadata that a dispatch may or must supply."""
 
     payload: str = "optional"
     meta_required: list[str] | None = None
@@ -320,7 +320,7 @@ class Parameterized(Block, frozen=True):
 
 
 class Affinity(Constraint, Block, frozen=True, gc=True):
-    """A preference for nodes that meet a condition; against them with a negative weight."""
+    """A preference for nodes that meet a condition. A negative weight avoids them."""
 
     weight: int = 50
 

@@ -1,4 +1,4 @@
-"""How large a job may be, and how much work it may order. docs/agent/limits.md lists the limits.
+"""How large a job may be, and how much work it may cause. docs/agent/limits.md lists the limits.
 
 The `require_` functions protect messages and the log, and always apply. `excess` has the limits on what multiplies
 work; `job_max_count = 0` lifts them.
@@ -21,11 +21,11 @@ VALUES_MAX, DEPTH_MAX = 400_000, 200
 """A group with a port, a checked service and a template has about 175 values."""
 
 JOB_BYTES_MAX = 6 * 1024 * 1024
-"""With its defaults. A job must fit into one request between agents."""
+"""The maximum size of a job with its defaults. A job must fit into one request between agents."""
 
 ENTRY_BYTES_MAX = 510 * 1024
-"""One group with the job's own blocks, which each allocation carries; also the whole job once it is compressed. An entry
-of the Raft log has 512 KiB."""
+"""The size limit for one group plus the job's own blocks, which each allocation carries, and for the whole
+compressed job. A Raft log entry holds 512 KiB."""
 
 NAME_MAX = 512
 GROUP_TASKS_MAX = 128
@@ -35,16 +35,17 @@ SPREADS_MAX, GROUP_RULES_MAX, RULES_MAX = 16, 1_000, 20_000
 """A scheduler may check each rule on each node."""
 
 RULE_BYTES = 200
-"""A long rule counts once more for each of these."""
+"""A long rule counts as one more rule per this many bytes."""
 
 CRONS_MAX, CRON_CHARACTERS_MAX = 64, 1_024
 RESOURCE_MAX = 2**40
 
 ALLOC_BYTES, ALLOC_BYTES_MAX = 1024, 128 * 1024
-"""An allocation without what its job adds, and with it."""
+"""The base size of an allocation, and its maximum size including what its job adds."""
 
 KEPT_BYTES_MAX = 256_000_000
-"""All allocations of a job, or all children of a periodic job. It grows with a `job_max_count` above the default."""
+"""The size limit for all allocations of a job, or all children of a periodic job. It grows with a `job_max_count`
+above the default."""
 
 _SERVICE_BYTES = 256
 _ENCODER = msgspec.msgpack.Encoder()
@@ -69,7 +70,7 @@ def refusing(job: Job) -> Iterator[None]:
 
 
 def measure(value: Any) -> int:
-    """Return how many objects *value* has, each as often as it is used; raises TooLargeError as soon as it can."""
+    """Count the objects in *value*, once per reference; raises TooLargeError as soon as a limit is exceeded."""
     level, objects, values, characters = [value], 0, 0, 0
     for _ in range(DEPTH_MAX):
         inner: list[Any] = []

@@ -58,19 +58,19 @@ _UPDATE, _MIGRATE = msgspec.to_builtins((blocks.Update(), blocks.Migrate()), ord
 _ZEROED_UPDATE = {key: type(value)() for key, value in _UPDATE.items()}
 
 _KEPT_IN_JOB = ("MaxParallel", "Stagger")
-"""What of the update block the job itself keeps; Nomad does it for old clients."""
+"""The update fields that stay on the job itself. Nomad keeps them for old clients."""
 
 _SHARED_KEYS_MAX = 32
 """Each group gets a copy of a shared block. The largest has nine keys."""
 
 
 def restart_policy(job_type: str) -> RestartPolicy:
-    """Return how often a client restarts a task of a job that says nothing of it."""
+    """Return the default restart policy for a job type."""
     return _BATCH_RESTART if job_type in _RUN_TO_END else _SERVICE_RESTART
 
 
 def reschedule_policy(job_type: str) -> ReschedulePolicy | None:
-    """Return how often a failed allocation of such a job is replaced; None where there is no elsewhere."""
+    """Return the default reschedule policy for a job type; None if its allocations cannot move."""
     return _RESCHEDULE.get(job_type)
 
 
@@ -80,12 +80,12 @@ def job_update(job_type: str) -> dict[str, Any]:
 
 
 def group_update(job_type: str) -> dict[str, Any] | None:
-    """Return how a group of such a job is updated when nothing is said of it."""
+    """Return a group's default update block for a job type."""
     return dict(_UPDATE) if job_type in _ROLLING else None
 
 
 def group_migrate(job_type: str) -> dict[str, Any] | None:
-    """Return how a group of such a job leaves a node that drains when nothing is said of it."""
+    """Return a group's default migrate block for a job type."""
     return dict(_MIGRATE) if job_type == JobType.SERVICE else None
 
 
@@ -132,7 +132,7 @@ def _inheriting(group: TaskGroup, body: Body, job_type: str, posted: Body) -> Ta
 
 
 def _policy(kind: type[P], default: P | None, *given: Body) -> P | None:
-    """Return *default* with what was *given* of it, later blocks stronger."""
+    """Return *default* overridden by the *given* blocks; later blocks win."""
     if not any(given):
         return default
     return msgspec.convert(_merged(msgspec.to_builtins(default), *given), compiled(kind))
@@ -149,7 +149,7 @@ def _shared(posted: Body, name: str) -> Body:
 
 
 def _block(body: Body, name: str) -> Body:
-    """Return a block; nothing for one that is not there."""
+    """Return a block; empty if it is missing."""
     value = body.get(name)
     if value is None:
         return {}
@@ -159,14 +159,14 @@ def _block(body: Body, name: str) -> Body:
 
 
 def _merged(default: Body | None, *given: Body) -> dict[str, Any] | None:
-    """Return the blocks in one, later ones stronger; None when there is none at all."""
+    """Merge the blocks, later ones winning; None if there are none."""
     if default is None and not any(given):
         return None
     return {name: value for block in (default or {}, *given) for name, value in block.items()}
 
 
 def canonicalize(job: Job) -> Job:
-    """Return *job* with Nomad's defaults where it says nothing; canonicalizing twice changes nothing more.
+    """Return *job* with Nomad's defaults for unset values; idempotent.
 
     Raises ValueError for a malformed block, and for a job that is too large.
     """
@@ -256,7 +256,10 @@ def completed_all(kind: type[B], values: Any, where: str, fill: Callable[[B], B]
 
 
 def _as_posted(kind: type[B], value: Any, where: str) -> Any:
-    """Return *value* if it fits; raises as `completed`. More keys would give an unchanged job a new version."""
+    """Return *value* unchanged if it is valid; raises as `completed`.
+
+    More keys would give an unchanged job a new version.
+    """
     if value is not None:
         _checked(kind, value, where)
     return value
@@ -280,7 +283,7 @@ def _template(template: blocks.Template) -> blocks.Template:
 
 
 def _service(names: dict[str, str], service: blocks.Service) -> blocks.Service:
-    """Return *service* with its names filled in; its checks inherit what it says."""
+    """Return *service* with its names filled in; its checks inherit its settings."""
     name, task = _service_name(service.name or "${BASE}", names), service.task_name or names.get("TASK", "")
     _require_short("TaskName", len(task))
     _require_short("OnUpdate", len(service.on_update))

@@ -27,7 +27,7 @@ VERSION, COMPRESSED = 1, 2
 UNPACKED_BYTES_MAX = 8 * 1024 * 1024
 
 PART_BYTES_MAX = 256 * 1024
-"""What `parts` puts into one command: half of what the log takes, as the rest of a command wants room."""
+"""The most that `parts` puts into one command: half a log entry, which leaves room for the command's other fields."""
 
 T = TypeVar("T")
 
@@ -36,7 +36,7 @@ class Command(Model, frozen=True, tag_field="C"):
     """The base of all commands. `request_id` makes a repeated request count once; `at` is Unix nanoseconds."""
 
     kind: ClassVar[str] = ""
-    """The word of the command in the series nomad_nomad_fsm_<kind>."""
+    """The command's name in the series nomad_nomad_fsm_<kind>."""
     request_id: str
     at: int
 
@@ -69,9 +69,9 @@ class UpdateNodeEligibility(Command, tag="node_eligibility_update", frozen=True)
 
 
 class UpdateNodeDrain(Command, tag="node_drain_update", frozen=True):
-    """An operator drains a client, changes how, or with no specification ends it.
+    """An operator starts or changes a client's drain, or ends it by giving no specification.
 
-    `mark_eligible` lets new work onto it again when the drain ends; evaluations for its jobs come with that.
+    `mark_eligible` makes the client eligible when the drain ends; the command then carries evaluations for its jobs.
     """
 
     kind: ClassVar[str] = "node_drain_update"
@@ -101,7 +101,7 @@ class UpdateAllocDesiredTransition(Command, tag="alloc_update_desired_transition
 
 
 class RegisterJob(Command, tag="register_job", frozen=True):
-    """A job is created or changed, together with the evaluation that looks at it.
+    """A job is created or changed, together with the evaluation that schedules it.
 
     With `enforce_index`, the job's modify index must be `job_modify_index` (0: the job must not exist).
     """
@@ -112,11 +112,11 @@ class RegisterJob(Command, tag="register_job", frozen=True):
     enforce_index: bool = False
     job_modify_index: int = 0
     source: JobSource | None = None
-    """Only once every server stores job files: an older one could not read the snapshots of the others."""
+    """Set only once every server stores job files: an older one could not read the snapshots of the others."""
 
 
 class DeregisterJob(Command, tag="deregister_job", frozen=True):
-    """A job is stopped, or removed with `purge`; with `if_dead` only if it is still over, with nothing open or alive."""
+    """Stops a job, or removes it with `purge`. With `if_dead`, only if it is still dead and has no active work."""
 
     kind: ClassVar[str] = "deregister_job"
     namespace: str
@@ -139,14 +139,14 @@ class ApplyPlanResults(Command, tag="apply_plan_results", frozen=True):
     kind: ClassVar[str] = "apply_plan_results"
     eval_id: EvalID
     updated: list[Allocation] = []
-    """Allocations placed or stopped, as they shall be; jobs are taken from the state when absent."""
+    """Allocations placed or stopped, in their desired state; jobs are taken from the state when absent."""
     snapshot_index: int = 0
-    """The plan's: an absent job is the version that its scheduler saw there, with 0 the newest."""
+    """The plan's snapshot index. An omitted job resolves to the version at this index; 0 means the newest."""
     deployment: Deployment | None = None
 
 
 class UpdateAllocsFromClient(Command, tag="alloc_client_update", frozen=True):
-    """A client tells what became of its allocations; evaluations for the failed ones come with it."""
+    """A client reports allocation updates, with evaluations for the failed allocations."""
 
     kind: ClassVar[str] = "alloc_client_update"
     allocs: list[Allocation]
@@ -162,7 +162,7 @@ class DeleteEvals(Command, tag="delete_eval", frozen=True):
 
 
 class UpdateAutopilot(Command, tag="autopilot", frozen=True):
-    """An operator changes autopilot; with `check_index` only if the settings were last modified at it."""
+    """An operator changes autopilot; with `check_index` only if that is the settings' modify index."""
 
     kind: ClassVar[str] = "autopilot"
     config: AutopilotConfig
@@ -170,10 +170,10 @@ class UpdateAutopilot(Command, tag="autopilot", frozen=True):
 
 
 class StageSnapshot(Command, tag="snapshot_stage", frozen=True):
-    """A piece of a snapshot that an operator restores; nothing but memory is used until `RestoreSnapshot`.
+    """One chunk of a snapshot that an operator restores. It is only held in memory until `RestoreSnapshot`.
 
-    `offset` 0 begins anew, and ends what another operator had begun. All pieces together are `packed_bytes`, and unpack
-    to `state_bytes`.
+    `offset` 0 starts a new upload and discards any earlier one. All pieces together are `packed_bytes`, and unpack to
+    `state_bytes`.
     """
 
     kind: ClassVar[str] = "snapshot_stage"
@@ -204,7 +204,7 @@ class Upgrade(Command, tag="upgrade", frozen=True):
 
 
 class UpdateDeployment(Command, tag="deployment_update", frozen=True):
-    """An operator or the leader moves a deployment on; with `check_index` only if it was last modified at it.
+    """An operator or the leader updates a deployment; with `check_index` only if that is its modify index.
 
     `promote` names groups. With `revert`, the last stable version of the job is registered again.
     """
@@ -231,7 +231,7 @@ class MarkJobStable(Command, tag="job_stability", frozen=True):
 
 
 class PutRecord(Command, tag="put_record", frozen=True):
-    """A record is created or replaced; with `check_index` only if it was last modified at it (0: it must not exist)."""
+    """Creates or replaces a record; with `check_index` only if that is its modify index (0: it must not exist)."""
 
     kind: ClassVar[str] = "put_record"
     record: Packed
@@ -289,7 +289,7 @@ AnyCommand = (
 
 
 class Result(Model, frozen=True):
-    """What applying a command said: the index it got, or why it was refused."""
+    """The result of applying a command: its index, or why it was refused."""
 
     index: int = 0
     error: str = ""
@@ -308,7 +308,7 @@ def encode(command: AnyCommand) -> bytes:
 
 
 def compressed(data: bytes) -> bytes:
-    """Return an encoded command in fewer bytes, unless it is too large to unpack. Older servers would skip the result."""
+    """Compress an encoded command, unless it is too large to unpack. Older servers would skip the result."""
     return bytes((COMPRESSED,)) + zlib.compress(data) if len(data) <= UNPACKED_BYTES_MAX else data
 
 
@@ -337,7 +337,7 @@ def _shared_job(data: bytes) -> Job:
 
 
 def parts(items: Sequence[T]) -> Iterator[list[T]]:
-    """Yield *items* in their order, each list small enough for a command; one that alone is too large comes alone.
+    """Split *items*, in order, into lists that each fit in a command. An oversized item gets its own list.
 
     A plan may place thousands of allocations, and the log takes half a megabyte at a time.
     """

@@ -105,7 +105,7 @@ class DockerConfig(msgspec.Struct, frozen=True):
 
 @dataclass(frozen=True, slots=True)
 class DriverKeys:
-    """The fields of `config` work, and the keys `idle` have no effect.
+    """A driver's keys: the fields of `config` are supported, and the keys in `idle` have no effect.
 
     Any other key fails a task that is `isolated`, because the key may be a protection: `security_opt`, `runtime`, or a
     misspelt `readonly_rootfs`. Other tasks have no protection to lose, and run without the key.

@@ -1,4 +1,4 @@
-"""Evaluations: the reasons to look at a job again, and what came of it. Times are Unix nanoseconds.
+"""Evaluations: requests to schedule a job, and their results. Times are Unix nanoseconds.
 
 Source: Nomad, `GET /v1/evaluations`; concepts, scheduling.
 """
@@ -14,8 +14,6 @@ from agent.model.job import Job, JobType
 
 
 class EvalStatus(StrEnum):
-    """Where an evaluation is."""
-
     PENDING = "pending"
     BLOCKED = "blocked"
     COMPLETE = "complete"
@@ -43,7 +41,7 @@ class Trigger(StrEnum):
 
 
 class Evaluation(Model, frozen=True):
-    """A request to bring a job's allocations to what is wanted."""
+    """A request to reconcile a job's allocations with its desired state."""
 
     id: EvalID
     job_id: JobID
@@ -85,10 +83,9 @@ class Evaluation(Model, frozen=True):
 
     @property
     def job_key(self) -> JobKey:
-        """The job to look at."""
         return (self.namespace, self.job_id)
 
     @property
     def terminal(self) -> bool:
-        """Whether nothing more will come of it."""
+        """Whether the evaluation has reached a final status."""
         return self.status in {EvalStatus.COMPLETE, EvalStatus.FAILED, EvalStatus.CANCELED}

@@ -1,4 +1,4 @@
-"""What follows from the blocks of a group and its tasks together: its ports, services and identities."""
+"""Derives a group's ports, services and identities from its own blocks and those of its tasks."""
 
 from collections import Counter
 from collections.abc import Iterable
@@ -55,7 +55,7 @@ def _qualified(network: Network, task: str, labels: set[str]) -> Network:
 
 
 def ports_seen_by(name: str, group: TaskGroup | None, ports: Iterable[P]) -> list[P]:
-    """Return *ports*, and again under the labels that the task *name* may use for ports in `resources`.
+    """Return *ports*, plus aliases under the labels that the task *name* may use for ports in `resources`.
 
     As in Nomad, those are LABEL for its own ports, and TASK_LABEL for the ports of other tasks.
     """
@@ -87,6 +87,6 @@ def identities_of(task: Task) -> list[Identity]:
 
 
 def signed_identities(task: Task) -> list[Identity]:
-    """Return those identities, and the one with which the client logs *task* in to Vault."""
+    """Return the task's `identities_of`, plus the identity with which the client logs *task* in to Vault."""
     found = [task.identity, *task.identities] if task.identity else task.identities
     return [each for each in found if each.env or each.file or (task.vault is not None and each.name == VAULT_IDENTITY)]

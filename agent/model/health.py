@@ -16,7 +16,7 @@ def verdict(
     passing_since: int | None,
     now: int,
 ) -> bool | None:
-    """Return whether an allocation that is watched from *began* on is healthy; None while that is open.
+    """Return whether an allocation that is watched from *began* on is healthy; None while undecided.
 
     It is healthy once its tasks have run and its checks have passed for `min_healthy_time` without a break.
     *passing_since* is None while a check does not pass.

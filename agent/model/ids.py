@@ -7,16 +7,16 @@ import hashlib
 import os
 
 _DIGITS = 32
-"""Of an id: 16 bytes."""
+"""The hex digits in an id of 16 bytes."""
 
 _IDS_AT_ONCE = 128
-"""How many are created together: each call to the system releases the interpreter to another thread."""
+"""Ids are generated in batches, because each system call releases the GIL to another thread."""
 
 _drawn: list[str] = []
 
 
 def random_id() -> str:
-    """Return an id that nobody has; from any thread."""
+    """Return a new random id; thread-safe."""
     while True:
         try:
             return _drawn.pop()

@@ -27,8 +27,6 @@ class JobType(StrEnum):
 
 
 class JobStatus(StrEnum):
-    """What has become of a job."""
-
     PENDING = "pending"
     RUNNING = "running"
     DEAD = "dead"
@@ -203,14 +201,14 @@ class Job(Model, frozen=True, dict=True, gc=True):
 
     @property
     def key(self) -> JobKey:
-        """What the job is known by."""
+        """The job's namespace and id."""
         return (self.namespace, self.id)
 
     @property
     def started_by(self) -> str:
         """The job that dispatched or launched this one, or "".
 
-        Older releases stored a caller's `parent_id`, so it counts only with the id that the servers give a child.
+        Older releases stored a caller's `parent_id`, so it counts only if the job's id has the form of a child's id.
         """
         parent = self.parent_id
         return parent if parent and self.id.startswith((f"{parent}/dispatch-", f"{parent}/periodic-")) else ""

@@ -1,6 +1,6 @@
 """Jobs that Nomad refuses and this agent can run as they are written. They get a warning, so that files stay portable.
 
-What has no meaning is refused by `block_problems`. Durations are nanoseconds. Source: the validation of Nomad 1.11.3.
+Invalid values are refused by `block_problems`. Durations are nanoseconds. Source: the validation of Nomad 1.11.3.
 """
 
 from collections import Counter

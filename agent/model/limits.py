@@ -1,7 +1,7 @@
 """Features that a job may ask for and Outrider lacks: refused, or reported as warnings at registration.
 
-Refused are those that a task cannot work without, and requirements for a node that nobody would check. With the others
-the job runs, and a warning says that they have no effect.
+A feature is refused if a task cannot work without it, or if it is a node requirement that would go unchecked. For any
+other feature the job runs, with a warning that the feature has no effect.
 """
 
 from collections.abc import Iterator
@@ -70,7 +70,7 @@ def _lacked_by_task(task: Task) -> Iterator[str]:
 
 
 def warnings(job: Job, *more: str) -> str:
-    """Return what of *job* has no effect here, and *more*, as Nomad lists warnings; an empty text for none."""
+    """Return warnings about ignored parts of *job*, plus *more*, in Nomad's format; "" if there are none."""
     found = [f'group "{group.name}": {text}' for group in job.task_groups for text in _of_group(job, group)]
     found += driver_configs.warnings(job)
     found += template_functions.warnings(job)

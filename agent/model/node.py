@@ -9,7 +9,7 @@ from agent.model.base import Model, NodeID
 
 
 class NodeStatus(StrEnum):
-    """What the servers believe of a client."""
+    """A client's status as the servers see it."""
 
     INITIALIZING = "initializing"
     READY = "ready"
@@ -25,7 +25,7 @@ class Eligibility(StrEnum):
 
 
 class DrainStatus(StrEnum):
-    """What became of the last drain of a node."""
+    """The status of a node's last drain."""
 
     DRAINING = "draining"
     COMPLETE = "complete"
@@ -44,7 +44,7 @@ class DrainSpec(Model, frozen=True):
 
 
 class DrainStrategy(Model, frozen=True):
-    """A drain under way: its specification and two moments, RFC 3339; `force_deadline` is NO_TIME for none.
+    """An active drain: its specification and two RFC 3339 times. `force_deadline` is NO_TIME without a deadline.
 
     Source: Nomad, structs.DrainStrategy.
     """
@@ -106,8 +106,6 @@ class NodeNetwork(Model, frozen=True):
 
 
 class NodeResources(Model, frozen=True):
-    """What a node has."""
-
     cpu: NodeCpu = msgspec.field(name="Cpu", default=NodeCpu())
     memory: NodeMemory = NodeMemory()
     disk: NodeDisk = NodeDisk()
@@ -131,7 +129,7 @@ class ReservedNetworks(Model, frozen=True):
 
 
 class ReservedResources(Model, frozen=True):
-    """What of a node is kept for the host."""
+    """The node's resources that are reserved for the host."""
 
     cpu: ReservedCpu = msgspec.field(name="Cpu", default=ReservedCpu())
     memory: NodeMemory = NodeMemory()
@@ -140,7 +138,7 @@ class ReservedResources(Model, frozen=True):
 
 
 class NodeEvent(Model, frozen=True):
-    """A remarkable moment in a node's life; `timestamp` is RFC 3339."""
+    """An entry in a node's event history; `timestamp` is RFC 3339."""
 
     message: str = ""
     subsystem: str = "Cluster"
@@ -235,7 +233,7 @@ class NodeStub(Model, frozen=True, omit_defaults=True):
 
     @classmethod
     def of(cls, node: Node, *, resources: bool = False, os: bool = False) -> "NodeStub":
-        """Return what a list shows of *node*."""
+        """Return the list stub for *node*."""
         return cls(
             address=node.http_addr.rpartition(":")[0], id=node.id, name=node.name, datacenter=node.datacenter,
             node_class=node.node_class, node_pool=node.node_pool, version=node.version, drain=node.drain,

@@ -1,4 +1,4 @@
-"""Plans: what a scheduler proposes, and what the leader made of it. Source: Nomad concepts, scheduling."""
+"""Plans: what a scheduler proposes, and what the leader commits. Source: Nomad concepts, scheduling."""
 
 from agent.model.alloc import Allocation
 from agent.model.base import EvalID, Model, NodeID
@@ -10,7 +10,7 @@ class Plan(Model, frozen=True):
 
     eval_id: EvalID
     eval_token: str
-    """What the broker gave with the evaluation; a plan with an outdated token is refused."""
+    """The broker's delivery token; a plan with an outdated token is refused."""
     priority: int
     snapshot_index: int
     node_update: dict[NodeID, list[Allocation]] = {}
@@ -18,7 +18,7 @@ class Plan(Model, frozen=True):
     node_allocation: dict[NodeID, list[Allocation]] = {}
     """Allocations to place or update in place, by node."""
     deployment: Deployment | None = None
-    """One that begins with this plan."""
+    """The deployment that begins with this plan."""
 
     @property
     def empty(self) -> bool:
@@ -27,7 +27,7 @@ class Plan(Model, frozen=True):
 
 
 class PlanResult(Model, frozen=True):
-    """The part of a plan that was committed. `refresh_index` > 0 asks the scheduler to look again from there."""
+    """The part of a plan that was committed. `refresh_index` > 0 asks the scheduler to replan from that index."""
 
     node_update: dict[NodeID, list[Allocation]] = {}
     node_allocation: dict[NodeID, list[Allocation]] = {}

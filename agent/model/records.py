@@ -19,11 +19,11 @@ class Record(Model, frozen=True, kw_only=True):
     @property
     @abstractmethod
     def key(self) -> str:
-        """What identifies it in its table."""
+        """The record's unique key in its table."""
 
     @property
     def owner(self) -> str:
-        """What it belongs to; `State.owned` finds records by it."""
+        """The key of the record's owner, by which `State.owned` finds it."""
         return ""
 
 
@@ -45,8 +45,6 @@ class Identified(Record, frozen=True, kw_only=True):
 
 
 class DeploymentStatus(StrEnum):
-    """Where a deployment is."""
-
     RUNNING = "running"
     PAUSED = "paused"
     FAILED = "failed"
@@ -104,7 +102,7 @@ class Deployment(Identified, frozen=True):
 
     @property
     def running_description(self) -> str:
-        """Nomad's description of it while it runs."""
+        """Nomad's status description for a running deployment."""
         waiting = [group for group in self.task_groups.values() if group.awaits_promotion]
         if not waiting:
             return "Deployment is running"
@@ -133,7 +131,7 @@ class ServiceRegistration(Identified, frozen=True):
 
 
 class VolumeState(StrEnum):
-    """Where a dynamic host volume is. Its client moves it on from `PENDING` and `DELETING`."""
+    """The state of a dynamic host volume. Its client advances it from `PENDING` and `DELETING`."""
 
     PENDING = "pending"
     READY = "ready"

@@ -1,4 +1,4 @@
-"""Gives the blocks of a job their types, and leaves the data that is stored for them as it is.
+"""Provides typed access to a job's blocks without changing their stored data.
 
 Release 0.1.0 stored whatever was posted. Every server decides whether a job has a new version by comparing that data,
 so all servers of all releases must hold the same data. A field of type `One`, `Many` or `ByName` therefore has two forms:
@@ -6,8 +6,8 @@ so all servers of all releases must hold the same data. A field of type `One`, `
 - Its attribute has the typed blocks. They are converted at the first access, and then cached.
 - Constructors, `replace`, `==` and all encoders work on the plain data, which `stored` returns. It includes unknown keys.
 
-An empty value counts as no block. A block that does not fit its type has its defaults, and a list or map of blocks that
-is something else is empty. Registration refuses such data, so only old jobs have it.
+An empty value counts as no block. A block that does not fit its type has its defaults, and a list or map of blocks with
+the wrong shape is empty. Registration refuses such data, so only old jobs have it.
 """
 
 from types import NoneType, UnionType

@@ -24,7 +24,8 @@ _NAMES = """
 NAMES = frozenset(_NAMES.split())
 
 SEARCHED_MAX = 128 * 1024
-"""Characters of one job's templates. The search runs on the event loop, where a parser would be too slow."""
+"""How many characters of one job's templates are searched. The search runs on the event loop, where a parser would
+be too slow."""
 
 _NAMED_MAX, _NAME_MAX = 5, 40
 _KEYWORDS = {"if", "else", "end", "with", "range", "define", "block", "template", "break", "continue", "true", "false", "nil"}  # fmt: skip

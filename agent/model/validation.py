@@ -49,7 +49,7 @@ def refusal(job: Job) -> str:
 
 
 def several(problems: list[str]) -> str:
-    """Return *problems* as Nomad lists them: their number, then one a line."""
+    """Return *problems* as Nomad lists them: a count, then one per line."""
     head = "1 error occurred:" if len(problems) == 1 else f"{len(problems)} errors occurred:"
     return head + "".join(f"\n\t* {problem}" for problem in problems) + "\n\n"
 
@@ -96,7 +96,7 @@ def _task_problems(task: Task) -> list[str]:
 
 
 def _repeated(subject: str, kind: str, names: list[str]) -> list[str]:
-    """Return a problem for each name that is missing or was there before, counted from 1."""
+    """Return a problem for each missing or duplicate name. Positions count from 1."""
     first: dict[str, int] = {}
     problems = []
     for place, name in enumerate(names, start=1):
