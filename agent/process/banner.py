@@ -45,7 +45,7 @@ STARTED = "==> Outrider agent started! Log data will stream in below:"
 
 
 def is_exposed(config: AgentConfig) -> bool:
-    """Tell whether any of the agent's listeners can be used from another machine without a certificate."""
+    """Return whether any of the agent's listeners can be used from another machine without a certificate."""
     tls = config.tls
     hosts = [] if tls.http and tls.verify_https_client else [*config.addresses.http]
     if config.server.enabled and not (tls.rpc and tls.verify_server_hostname):

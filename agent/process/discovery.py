@@ -17,7 +17,7 @@ Source = Callable[[], Awaitable[list[str]]]
 
 
 def sources_of(config: AgentConfig, consul: ConsulApi | None) -> list[Source]:
-    """Return what gives a server the gossip addresses of servers, or a client their RPC addresses."""
+    """Return the discovery sources. They yield gossip addresses for a server, and RPC addresses for a client."""
     is_server = config.server.enabled
     found: list[Source] = [
         partial(srv_targets, name) for name in (config.server if is_server else config.client).server_join.srv_names

@@ -104,7 +104,7 @@ class AgentProcess:
         self.failed: asyncio.Future[str] = asyncio.get_running_loop().create_future()
         """Set to the reason when the agent cannot continue."""
 
-    # --- life -----------------------------------------------------------------------------------------------------
+    # --- lifecycle ------------------------------------------------------------------------------------------------
 
     def exit_at_once(self) -> NoReturn:
         """End the process without stopping its parts. The temporary directory of -dev is removed first."""
@@ -129,7 +129,7 @@ class AgentProcess:
         if self._client is not None:
             await self._client.start()
         if self._consul is not None:
-            # After the client has found its tasks: an earlier round would remove their services.
+            # Start only after the client has restored its tasks: an earlier sync would remove their services.
             self._consul.want("agent", own_services(self._config))
             self._tasks.spawn("consul-sync", self._consul.run, restart=True)
         self._registry.register_sampler(self._sample, "agent")
@@ -235,7 +235,7 @@ class AgentProcess:
             self._collection.parts.append(http.emit)
 
     def state_size(self) -> int:
-        """Return how many items the server's state has; from any thread."""
+        """Return how many items the server's state has; thread-safe."""
         return 0 if self._server is None else self._server.replicated.state.size
 
     def _sample(self) -> list[Sampled]:
@@ -247,7 +247,7 @@ class AgentProcess:
         ]
 
     def reload(self, loaded: LoadedConfig, read: certificates.Read) -> Callable[[], object]:
-        """Return what SIGHUP calls. It starts a reload that uses *read*, and returns at once."""
+        """Return the SIGHUP handler. It starts a reload that uses *read*, and returns at once."""
         reload = certificates.CertificateReload(loaded, self._tls, read, self._logger)
         return lambda: self._tasks.spawn("agent-reload", reload.run)
 
@@ -255,14 +255,14 @@ class AgentProcess:
 
     @property
     def caller(self) -> Caller:
-        """What carries requests: this agent's server, or the servers that its client knows."""
+        """The RPC caller: this agent's server, or the servers that its client knows."""
         if self._server is not None:
             return self._server.caller
         assert self._client is not None, "an agent is a server or a client"
         return self._client.caller
 
     async def rights(self, token: str, region: str) -> Rights:
-        """Return what *token* may do in *region*; raises as a call."""
+        """Return what *token* may do in *region*; raises the errors of an RPC."""
         if self._server is not None and region == self.region:
             with suppress(PermissionDenied):  # a follower may not know a new token yet
                 return self._server.context.who(m.Request(auth_token=token)).rights
@@ -302,11 +302,11 @@ class AgentProcess:
         return await self._client.alloc_stats(alloc_id) if self._client is not None else None
 
     async def collect_allocs(self, node_id: str) -> bool:
-        """Remove the directories of ended allocations; return False unless this agent's client is the node or none is named."""
+        """Remove the directories of ended allocations; return False if the request is not for this client."""
         return self._client is not None and await self._client.collect_allocs(node_id)
 
     async def host_stats(self, node_id: str) -> dict[str, Any] | None:
-        """Return the current resource use of the host, if this agent's client is the node or none is named."""
+        """Return the host's current resource usage, if the request names this client's node or no node."""
         return await self._client.host_stats(node_id) if self._client is not None else None
 
     @property
@@ -410,7 +410,7 @@ async def run(loaded: LoadedConfig, read: certificates.Read) -> int:
         print(line, flush=True)  # noqa: T201 - the banner is not a log
     log = logs.GatedLog(config.log_level, as_json=config.log_json)
     logger = logging.getLogger("agent")
-    # Before anything starts that a signal would leave running.
+    # Install the handlers first, so that a signal cannot leave anything running.
     first_signal = _first_signal()
     process = AgentProcess(loaded)
     aside.items = process.state_size

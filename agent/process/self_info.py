@@ -132,7 +132,7 @@ def _server(config: AgentConfig) -> dict[str, Any]:
 def server_stats(
     status: ReplicatorStatus, own: Peer, expect: int, regions: int, serf: Mapping[str, str]
 ) -> dict[str, dict[str, str]]:
-    """Return the statistics of the server *own*, all strings as Nomad's; what Outrider has not is left out."""
+    """Return the statistics of the server *own* as strings, like Nomad; those that do not apply are omitted."""
     contact = status.last_contact_seconds
     peers = (own, *(each.peer for each in status.peers))
     return {
@@ -161,7 +161,7 @@ def server_stats(
 
 
 def runtime_stats(threads: int, cpus: int) -> Mapping[str, str]:
-    """Return what the process runs on."""
+    """Return information about the platform and runtime."""
     return {
         "kernel.name": platform.system().lower(),
         "arch": platform.machine(),
