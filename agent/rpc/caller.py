@@ -25,10 +25,10 @@ class Caller(Protocol):
 
 
 class Dispatcher(Protocol):
-    """The server's side of the wire: answers a decoded request that came from *peer* (host:port)."""
+    """The server side of an RPC: answers a decoded request that came from *peer* (host:port)."""
 
     async def dispatch(self, method: Method[Any, Any], request: Request, peer: str) -> Response:
-        """Return the answer, or raise an OutriderError, which travels to the caller by its kind."""
+        """Return the answer, or raise an OutriderError, which reaches the caller with the same type."""
 
 
 class Remote(Protocol):
@@ -57,5 +57,5 @@ NODE_MARK = "\n"
 
 
 def node_token(node_id: str, secret: str, alloc_id: str = "", task: str = "") -> str:
-    """Return the token with which a client speaks for itself, or for one of its tasks."""
+    """Return the token with which a client authenticates as itself, or as one of its tasks."""
     return NODE_MARK.join(("", node_id, secret, alloc_id, task))

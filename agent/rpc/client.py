@@ -31,7 +31,7 @@ CHANNELS_MAX = 64
 servers."""
 
 CLOSE_GRACE_SECONDS = 30.0
-"""How long running calls may take when their channel is closed for another one."""
+"""How long running calls may take when their channel is evicted."""
 
 RENEW_GRACE_SECONDS = 330.0
 """How long running calls may take when certificates are renewed: the longest blocking query, with its jitter."""
@@ -40,7 +40,7 @@ LOOK_SECONDS = 3.0
 """How long checking a server's certificate may take."""
 
 EXPLAIN_SECONDS = 10.0
-"""How often to check, at most, why there is no connection to a server."""
+"""The minimum interval between diagnoses of a failed connection to a server."""
 
 TRUNK_RETRY_SECONDS = 60.0
 """How long a server that refused a trunk gets single calls. It may have been upgraded by then."""
@@ -80,7 +80,7 @@ _OPTIONS = (
 )
 
 _CHANGES = frozenset({Access.WRITE, Access.LEADER_LOCAL})
-"""Calls that may have changed something although their answer is lost; taking an evaluation does, too."""
+"""Calls that may have changed something although their answer is lost; dequeuing an evaluation counts as a change."""
 
 
 class RpcClient:
@@ -89,7 +89,7 @@ class RpcClient:
     def __init__(
         self, recorder: Recorder, logger: logging.Logger, tls: TlsKeeper | None = None, *, trunks: bool = False
     ) -> None:
-        """Connects to nobody yet. With *tls*, only to servers that prove to be one; without it, in plain text.
+        """Connections open lazily. With *tls*, the peer must have a server certificate; otherwise use plaintext.
 
         With *trunks*, the calls to each server share one stream.
         """
@@ -113,7 +113,7 @@ class RpcClient:
         return {"channels": len(self._channels)}
 
     def is_connected(self, address: str) -> bool:
-        """Return whether a connection to *address* is ready. A silent one is, until its keepalive fails."""
+        """Return whether a connection to *address* is ready. A silent one counts until its keepalive fails."""
         channel = self._channels.get(address)
         return channel is not None and channel.get_state() is grpc.ChannelConnectivity.READY
 

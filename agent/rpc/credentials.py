@@ -60,7 +60,7 @@ def refusal(tls: Tls, names: tuple[str, ...], method: Method[Any, Any]) -> str:
     """
     if not tls.settings.verify_server_hostname or is_server(names, tls.region):
         return ""
-    # Servers of other regions pass on what operators ask. They do not schedule here.
+    # Servers of other regions forward operators' requests. They do not schedule here.
     is_foreign_server = any(re.fullmatch(r"server\.[^*]+\.nomad", name) for name in names)
     if is_foreign_server and (method.name not in SERVER_ONLY or method.name.startswith("Operator.")):
         return ""

@@ -12,9 +12,9 @@ from agent.rpc.methods import Access, Method, Request, Response
 
 
 class Change(Model, frozen=True):
-    """Something that changed, in the field of its type.
+    """One changed object, stored in the field for its type.
 
-    `kind` is Nomad's word for what changed it. A job that was removed also has `removed`; older servers send only that.
+    `kind` is Nomad's event type. A job that was removed also has `removed`; older servers send only that.
     """
 
     index: int
@@ -37,9 +37,9 @@ class EventsRequest(Request, frozen=True, kw_only=True):
 
 
 class EventsResponse(Response, frozen=True, kw_only=True):
-    """Changes after `min_query_index` in the order of the log, and after what to ask next.
+    """The changes after `min_query_index` in log order, and the index for the next request.
 
-    Asked without that index, it says where the stream is now. With `gap`, some changes before these are forgotten.
+    Without `min_query_index`, it gives the stream's current position. `gap` means that earlier changes were dropped.
     """
 
     changes: list[Change] = []

@@ -1,4 +1,4 @@
-"""The remote procedures that change jobs and allocations that are there, or say what a change would do; as in `rpc.methods`."""
+"""The RPCs that change existing jobs and allocations, or preview a change; see `rpc.methods`."""
 
 from typing import Any
 
@@ -17,14 +17,14 @@ from agent.rpc.methods import (
 
 
 class JobPlanRequest(Request, frozen=True, kw_only=True):
-    """A job that is to be registered, maybe; with `diff` the answer says what it changes."""
+    """A job for a dry run. With `diff`, the response lists the changes."""
 
     job: Job
     diff: bool = False
 
 
 class JobPlanResponse(Response, frozen=True, kw_only=True):
-    """What registering a job would do. `job_modify_index` is of the job that is there, 0 for none."""
+    """What registering a job would do. `job_modify_index` is the existing job's, or 0."""
 
     annotations: dict[str, Any] = {}
     failed_tg_allocs: dict[str, AllocMetric] | None = None
@@ -35,14 +35,14 @@ class JobPlanResponse(Response, frozen=True, kw_only=True):
 
 
 class JobRevertRequest(JobSpecificRequest, frozen=True, kw_only=True):
-    """The version of a job to go back to; with `enforce_prior_version` only from that one."""
+    """The version of a job to go back to; with `enforce_prior_version` only if that is the current version."""
 
     job_version: int
     enforce_prior_version: int | None = None
 
 
 class JobScaleRequest(JobSpecificRequest, frozen=True, kw_only=True):
-    """How many allocations a group of a job is to have from now on."""
+    """The new count for one group of a job."""
 
     group: str
     count: int | None
@@ -59,7 +59,7 @@ class JobStableRequest(JobSpecificRequest, frozen=True, kw_only=True):
 
 
 class JobDispatchRequest(JobSpecificRequest, frozen=True, kw_only=True):
-    """What one run of a parameterized job gets."""
+    """The input for one run of a parameterized job."""
 
     payload: bytes = b""
     meta: dict[str, str] = {}

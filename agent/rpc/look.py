@@ -1,7 +1,7 @@
 """Checks a server's certificate with a separate handshake, and finds out why there is no connection.
 
-gRPC cannot accept a certificate whatever its name, which tls.verify_server_hostname = false needs, and does not report
-why a handshake failed. One connection beside it answers both.
+gRPC cannot skip the name check, as tls.verify_server_hostname = false requires, and does not report why a handshake
+failed. One extra connection solves both problems.
 """
 
 import asyncio
@@ -37,7 +37,7 @@ async def look(address: str, tls: Tls, timeout_seconds: float, name: str = "") -
             first = await reader.read(1)
     except ssl.SSLError as error:
         raise TlsRefused(address, reason_of(error)) from error
-    except OSError as error:  # TimeoutError is one, too
+    except OSError as error:  # includes TimeoutError
         raise Unreachable(f"{address}: {reason_of(error)}") from error
     finally:
         if writer is not None:

@@ -23,7 +23,7 @@ from agent.rpc.base import Response as Response  # noqa: PLC0414 - exported
 
 
 class NodeRegisterRequest(Request, frozen=True, kw_only=True):
-    """A client tells who it is and what it has."""
+    """A client's identity and resources."""
 
     node: Node
 
@@ -44,7 +44,7 @@ class NodeUpdateResponse(Response, frozen=True, kw_only=True):
     leader_rpc_addr: str = ""
     eval_ids: list[EvalID] = []
     scheduling_eligibility: str = ""
-    """What the servers hold of the node, by which a client learns it; empty when they do not know the node."""
+    """Tells the client its eligibility as the servers store it; empty for an unknown node."""
 
 
 class NodeUpdateEligibilityRequest(Request, frozen=True, kw_only=True):
@@ -55,7 +55,7 @@ class NodeUpdateEligibilityRequest(Request, frozen=True, kw_only=True):
 
 
 class NodeEligibilityUpdateResponse(Response, frozen=True, kw_only=True):
-    """The evaluations that a client which became eligible got; an index of 0 says that nothing was to change."""
+    """The evaluations created because the client became eligible. Index 0 means that nothing changed."""
 
     eval_ids: list[EvalID] = []
     eval_create_index: int = 0
@@ -79,7 +79,7 @@ class NodeDrainUpdateResponse(Response, frozen=True, kw_only=True):
 
 
 class NodeSpecificRequest(Request, frozen=True, kw_only=True):
-    """A question about one node. With `to_reach`, an allocation's id or "agent", its address is enough."""
+    """A query for one node. If `to_reach` is set (an allocation id or "agent"), only the address is needed."""
 
     node_id: NodeID
     to_reach: str = ""
@@ -92,7 +92,7 @@ class NodeResponse(Response, frozen=True, kw_only=True):
 
 
 class NodeListRequest(Request, frozen=True, kw_only=True):
-    """A list of nodes, with or without what each has."""
+    """A query for the node list, optionally with each node's resources."""
 
     resources: bool = False
     os: bool = False
@@ -112,7 +112,7 @@ class NodeClientAllocsResponse(Response, frozen=True, kw_only=True):
 
 
 class AllocUpdateRequest(Request, frozen=True, kw_only=True):
-    """A client tells what became of its allocations; only the client's fields are read."""
+    """A client reports allocation updates; only the client's fields are read."""
 
     allocs: list[Allocation]
 
@@ -132,14 +132,14 @@ NODE_GET_CLIENT_ALLOCS = Method("Node.GetClientAllocs", NodeSpecificRequest, Nod
 
 
 class AllocSpecificRequest(Request, frozen=True, kw_only=True):
-    """A question about one allocation. With `to_reach`, its namespace and node are enough."""
+    """A query for one allocation. With `to_reach`, only its namespace and node are needed."""
 
     alloc_id: AllocID
     to_reach: bool = False
 
 
 class AllocsGetRequest(Request, frozen=True, kw_only=True):
-    """A question about several allocations."""
+    """A query for several allocations."""
 
     alloc_ids: list[AllocID]
 
@@ -203,7 +203,7 @@ class JobDeregisterRequest(Request, frozen=True, kw_only=True):
 
 
 class JobSpecificRequest(Request, frozen=True, kw_only=True):
-    """A question about one job; with `all` also about what a purged job of its name left."""
+    """A query for one job. `all` includes the leftovers of a purged job with the same name."""
 
     job_id: JobID
     all: bool = False
@@ -247,20 +247,20 @@ class JobVersionsResponse(Response, frozen=True, kw_only=True):
 
 
 class JobValidateRequest(Request, frozen=True, kw_only=True):
-    """A job that is to be looked at, and nothing more."""
+    """A job to validate without registering it."""
 
     job: Job
 
 
 class JobValidateResponse(Response, frozen=True, kw_only=True):
-    """What is wrong with the job; empty when it would be registered. `warnings` say what of it has no effect."""
+    """The validation error, empty for a valid job. `warnings` lists the parts that have no effect."""
 
     problem: str = ""
     warnings: str = ""
 
 
 class TaskGroupScale(Model, frozen=True):
-    """How many allocations a task group is to have, and those that may still run, by what is known of them."""
+    """A task group's desired count, and the counts of its non-terminal allocations by state."""
 
     desired: int
     placed: int = 0
@@ -270,7 +270,7 @@ class TaskGroupScale(Model, frozen=True):
 
 
 class JobScaleStatusResponse(Response, frozen=True, kw_only=True):
-    """A job and its task groups by name; without a job when there is none."""
+    """A job and its task groups by name; the job is None if it does not exist."""
 
     job: Job | None = None
     groups: dict[str, TaskGroupScale] = {}
@@ -291,7 +291,7 @@ JOB_EVALUATIONS = Method("Job.Evaluations", JobSpecificRequest, EvalListResponse
 
 
 class EvalSpecificRequest(Request, frozen=True, kw_only=True):
-    """A question about one evaluation."""
+    """A query for one evaluation."""
 
     eval_id: EvalID
 
@@ -315,7 +315,7 @@ class EvalDequeueResponse(Response, frozen=True, kw_only=True):
     eval: Evaluation | None = None
     token: str = ""
     wait_index: int = 0
-    """The state that the scheduler must have seen before it begins."""
+    """The index that the scheduler's state must reach before it starts."""
     backlog: int = 0
     """How many more evaluations are ready for the same schedulers."""
 
@@ -328,7 +328,7 @@ class EvalAckRequest(Request, frozen=True, kw_only=True):
 
 
 class EvalUpdateRequest(Request, frozen=True, kw_only=True):
-    """Evaluations to write, under the token of the one that the worker holds."""
+    """Evaluations to write, under the token of the evaluation that the worker holds."""
 
     evals: list[Evaluation]
     eval_token: str
@@ -341,14 +341,12 @@ class PlanSubmitRequest(Request, frozen=True, kw_only=True):
 
 
 class PlanSubmitResponse(Response, frozen=True, kw_only=True):
-    """What of a plan was committed."""
+    """The part of a plan that was committed."""
 
     result: PlanResult
 
 
 class CountResponse(Response, frozen=True, kw_only=True):
-    """How many there are."""
-
     count: int = 0
 
 
@@ -431,7 +429,7 @@ class MembersResponse(Response, frozen=True, kw_only=True):
 
 
 class SnapshotSaveRequest(Request, frozen=True, kw_only=True):
-    """Ask for a snapshot of the state, or with `snapshot_id` for more of one: its bytes from `offset` on."""
+    """Requests a new snapshot or, with `snapshot_id`, the bytes of an existing one from `offset` on."""
 
     snapshot_id: str = ""
     offset: int = 0
@@ -447,7 +445,7 @@ class SnapshotSaveResponse(Response, frozen=True, kw_only=True):
 
 
 class SnapshotStageRequest(Request, frozen=True, kw_only=True):
-    """Keep a piece of a packed state that is to be restored: what is at `offset` of its `packed_bytes`."""
+    """Stages one chunk of a compressed state for a restore, at `offset` of `packed_bytes` in total."""
 
     restore_id: str
     packed_bytes: int
@@ -457,20 +455,20 @@ class SnapshotStageRequest(Request, frozen=True, kw_only=True):
 
 
 class SnapshotRestoreRequest(Request, frozen=True, kw_only=True):
-    """Make the state of the pieces that are kept under `restore_id`."""
+    """Restores the state from the chunks staged under `restore_id`."""
 
     restore_id: str
 
 
 class RaftTransferRequest(Request, frozen=True, kw_only=True):
-    """Hand the lead to the server with this id, or at this gRPC address; one of both is empty."""
+    """Transfers leadership to the server with this id or gRPC address. Only one of the two is set."""
 
     peer_id: str = ""
     peer_address: str = ""
 
 
 class RaftTransferResponse(Response, frozen=True, kw_only=True):
-    """Who led and who leads: id and gRPC address each; the same when there was nothing to do."""
+    """The id and gRPC address of the old and the new leader; equal if no transfer was needed."""
 
     from_id: str
     from_address: str
@@ -480,7 +478,8 @@ class RaftTransferResponse(Response, frozen=True, kw_only=True):
 
 STATUS_PING = Method("Status.Ping", Request, Response, Access.LOCAL)
 STATUS_ABSENT = Method("Status.Absent", Request, Response, Access.READ)
-"""How fresh it is that there is none of something that this version has no table for; a blocking query waits in vain."""
+"""Returns only the freshness fields, for resources that this version does not store. A blocking query always times
+out."""
 STATUS_LEADER = Method("Status.Leader", Request, StatusLeaderResponse, Access.READ)
 
 
@@ -498,14 +497,14 @@ class AutopilotConfigResponse(Response, frozen=True, kw_only=True):
 
 
 class AutopilotSetConfigRequest(Request, frozen=True, kw_only=True):
-    """An operator changes autopilot; with `check_index` only if the settings were last modified at it."""
+    """An operator changes autopilot; with `check_index` only if that is the settings' modify index."""
 
     config: AutopilotConfig
     check_index: int | None = None
 
 
 class AutopilotSetConfigResponse(Response, frozen=True, kw_only=True):
-    """`updated` is False when the settings were not those of the index that was asked for."""
+    """`updated` is False if the check index did not match."""
 
     updated: bool = True
 
@@ -530,13 +529,13 @@ OPERATOR_SNAPSHOT_RESTORE = Method("Operator.SnapshotRestore", SnapshotRestoreRe
 
 
 class SearchRequest(Request, frozen=True, kw_only=True):
-    """What begins with `prefix`, of one of `agent.endpoints.search.CONTEXTS`, or of all of them with "all"."""
+    """A prefix search in one of `agent.endpoints.search.CONTEXTS`, or in every context with "all"."""
 
     context: str = "all"
 
 
 class SearchResponse(Response, frozen=True, kw_only=True):
-    """Ids by context, and whether there are more than are named."""
+    """Ids by context, and whether each list was truncated."""
 
     matches: dict[str, list[str]] = {}
     truncations: dict[str, bool] = {}

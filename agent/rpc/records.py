@@ -21,7 +21,7 @@ R = TypeVar("R", bound=Record)
 
 
 class Asked(Request, frozen=True, kw_only=True):
-    """A request about what `key` names: an id, a name or a path. Lists use `prefix`."""
+    """A request for the record `key`: an id, a name or a path. Lists use `prefix`."""
 
     key: str = ""
 
@@ -32,11 +32,11 @@ class Found(Response, Generic[R], frozen=True, kw_only=True):
     records: list[R] = []
     names: list[str] = []
     conflict: bool = False
-    """A conditional write did nothing; `records` has what is there."""
+    """A conditional write did nothing; `records` has the current value."""
 
 
 class Put(Request, Generic[R], frozen=True, kw_only=True):
-    """A record to write; `operation` says how, where there are several ways."""
+    """A record to write; `operation` selects the kind of write, if there are several."""
 
     record: R
     operation: str = ""
@@ -78,7 +78,7 @@ class FuzzyRequest(Request, frozen=True, kw_only=True):
 
 
 class FuzzyResponse(Response, frozen=True, kw_only=True):
-    """By context, each name with what it belongs to; and whether there are more."""
+    """The matching names and their scopes by context, and whether each list was truncated."""
 
     matches: dict[str, list[tuple[str, list[str]]]] = {}
     truncations: dict[str, bool] = {}

@@ -55,7 +55,7 @@ _LISTS = frozenset({
 """Calls that Nomad counts as lists. Source: Nomad, nomad/*_endpoint.go, MeasureRPCRate."""
 
 _COUNTED_AS_WRITES = frozenset({"Alloc.GetAllocs", "Job.Plan"})
-"""They only read, but Nomad counts them as writes: its recorded scrapes have as many writes as calls."""
+"""These calls only read, but Nomad counts them as writes: its recorded scrapes have as many writes as calls."""
 
 _COUNTED_ELSEWHERE = {"Job.ForcePeriodic": "periodic", "Job.GetJobSubmission": "job_submission"}
 
@@ -73,7 +73,7 @@ EVERY_METHOD: dict[str, Method[Any, Any]] = {
     **records.METHODS,
     **acl.METHODS,
 }
-"""What a server answers, by name."""
+"""All methods that a server serves, by name."""
 
 _Handler = Callable[[bytes, Any], Awaitable[bytes]]
 
@@ -121,7 +121,7 @@ class RpcServer:
         logger: logging.Logger,
         tls: TlsKeeper | None = None,
     ) -> None:
-        """Prepare to listen on *bind_host* and *port* (0: one that is free); without *tls* in plain text."""
+        """Prepare to listen on *bind_host* and *port* (0 picks a free port); plaintext without *tls*."""
         self._bind_host = bind_host
         self._port = port
         self._dispatcher = dispatcher
@@ -143,7 +143,7 @@ class RpcServer:
         return {"errors": self._errors}
 
     async def start(self) -> None:
-        """Listen; raises ConfigError when the address cannot be had."""
+        """Listen; raises ConfigError when the address cannot be bound."""
         server = grpc.aio.server(options=_OPTIONS, maximum_concurrent_rpcs=CALLS_MAX)
         server.add_generic_rpc_handlers((_Methods(self._handler, self._serve_trunk),))
         address = join_host_port(self._bind_host, self._port)

@@ -20,11 +20,14 @@ BATCH_BYTES = 256 * 1024
 """A message takes no further call once it is this large. Larger requests get a gRPC call to themselves."""
 
 _FRAME_BYTES = 64
-"""What a frame needs beside its body, at most."""
+"""The maximum overhead of a frame."""
 
 
 class Frame(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """A call or its answer. `what` is the method of a call, or empty to cancel it; of an answer, a word for its body."""
+    """A call or its answer.
+
+    In a call, `what` is the method, or empty to cancel. In an answer, it is the body's kind.
+    """
 
     number: int
     what: str = ""
@@ -36,7 +39,7 @@ class BrokenError(Exception):
 
 
 class UnsupportedError(Exception):
-    """The server is of release 0.1.0, which has no such stream. It has done nothing."""
+    """The server runs release 0.1.0, which has no trunk stream. The call had no effect."""
 
 
 _ENCODER = msgspec.msgpack.Encoder()
@@ -131,7 +134,7 @@ class Trunk:
 
 
 async def serve(stream: Any, answer: Callable[[Frame], Awaitable[Frame]], unread_max: int) -> None:
-    """Answer the calls of one *stream*, all at the same time, until it ends or *unread_max* answers wait for the caller."""
+    """Serve the calls of *stream* concurrently, until it ends or *unread_max* answers are unread."""
     outbox = _Outbox()
     running: dict[int, asyncio.Task[None]] = {}
 

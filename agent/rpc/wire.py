@@ -30,7 +30,7 @@ ERROR_TEXT_MAX = 2048
 ERROR_KEY = "outrider-error-bin"
 
 REFUSAL, BUG = "refusal", "bug"
-"""Marks of an answer on a trunk whose body is an `ErrorBody`, or a text."""
+"""Tags of a trunk answer: a REFUSAL's body is an `ErrorBody`, and a BUG's is text."""
 
 T = TypeVar("T", bound=msgspec.Struct)
 
@@ -85,7 +85,7 @@ def _decoder(kind: type[T]) -> "msgspec.msgpack.Decoder[T]":
 
 
 def encode(value: Request | Response) -> bytes:
-    """Return *value* as bytes; raises RequestRefused (413) when there are more than one message may have."""
+    """Return *value* as bytes; raises RequestRefused (413) if it exceeds the message size limit."""
     data = _ENCODER.encode(value)
     most = ANSWER_SIZE_MAX if isinstance(value, Response) else MESSAGE_SIZE_MAX
     if len(data) > most:
@@ -97,7 +97,7 @@ def encode(value: Request | Response) -> bytes:
 
 
 def decode(kind: type[T], data: bytes) -> T:
-    """Return the *kind* in *data*; raises RequestRefused (400) when the bytes are no such thing."""
+    """Decode *data* as *kind*; raises RequestRefused (400) if it is invalid."""
     try:
         value: T = _decoder(kind).decode(data)
     except (msgspec.MsgspecError, UnicodeDecodeError) as error:
@@ -119,7 +119,7 @@ def encode_error(error: errors.OutriderError) -> tuple[grpc.StatusCode, bytes]:
 
 
 def decode_error(data: bytes) -> errors.OutriderError:
-    """Return the error in *data*, of the class it had; raises ValueError when the bytes hold none."""
+    """Decode the error in *data* to its original class; raises ValueError if *data* is invalid."""
     try:
         body = _ERROR_DECODER.decode(data)
     except (msgspec.MsgspecError, UnicodeDecodeError) as error:
