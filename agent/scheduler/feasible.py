@@ -38,7 +38,7 @@ class GroupNeeds:
     distinct_group: bool
     """No two allocations of the group on one node."""
     distinct_properties: tuple[tuple[str, Constraint], ...] = ()
-    """Each with the group whose allocations count; "" for the whole job."""
+    """Each distinct_property constraint, with the group whose allocations count; "" for the whole job."""
     ports: tuple[blocks.Port, ...] = ()
     volumes: tuple[blocks.Volume, ...] = ()
 
@@ -154,7 +154,7 @@ def _matches(text: str, pattern: str) -> bool:
 
 
 def _sign(left: str, right: str) -> int:
-    """Return -1, 0 or 1. Compares whole numbers if both are, else numbers, else text."""
+    """Return -1, 0 or 1. Compare as integers if possible, else as numbers, else as text."""
     for kind in (int, float):
         try:
             ours, theirs = kind(left), kind(right)

@@ -49,7 +49,7 @@ _BY_KEY = frozenset({"Meta", "Env"})
 """Maps whose members are shown as fields of their owner, as in `Env[HOME]`."""
 
 _PATH_MAX = 200
-"""Each field repeats its path. Below a longer one, the whole value is one field."""
+"""Each field repeats its path, so a value with a longer path is shown as a single field."""
 
 
 def job_diff(old: Job | None, new: Job, updates: Mapping[str, Mapping[str, int]]) -> Body:

@@ -54,7 +54,7 @@ class GroupAsk:
     """The results of `on`; None if no task asks for cores."""
 
     def on(self, node: Node) -> "GroupAsk":
-        """Return what an allocation needs of *node*: a task's cores count with the MHz that they have there."""
+        """Return an allocation's needs on *node*, with reserved cores converted to that node's MHz."""
         if self.by_core_mhz is None:
             return self
         cpu = node.node_resources.cpu
@@ -69,7 +69,7 @@ class GroupAsk:
 
     @cached_property
     def shape(self) -> Hashable:
-        """Equal for groups that fit on the same nodes."""
+        """A cache key that is equal for groups that fit on the same nodes."""
         needs = self.needs if self.needs.distinct_group else replace(self.needs, group="")
         tasks = tuple((name, part.cpu, part.cores, part.memory_mb) for name, part in self.task_resources.items())
         return needs, tasks, self.total.cpu, self.total.memory_mb, self.total.disk_mb
@@ -123,7 +123,7 @@ class _Refusal(msgspec.Struct, frozen=True):
 
 
 class _Search(msgspec.Struct):
-    """The search for one node: what it asks, how many nodes it has judged, and which it refused."""
+    """The state of one node search: the request, the number of nodes evaluated, and the rejected nodes."""
 
     ask: GroupAsk
     wanted: int
@@ -155,7 +155,7 @@ class Placer:
         """By group, or "" for the job, and by property."""
         self._usage: dict[str, Usage] = {}
         self._verdicts: dict[str, Option | _Refusal] = {}
-        """What is known of nodes for `_asked`, until the plan changes what they run."""
+        """Cached results by node for `_asked`, valid until the plan changes the node's allocations."""
         self._asked: object = None
         self._hopeless: dict[Hashable, Found] = {}
         """Failed searches by shape, until the plan frees something. Each has read every node."""
@@ -199,7 +199,8 @@ class Placer:
         """Return the best of a few nodes for *ask*. *wanted* is the group's count, *penalty* has nodes to avoid."""
         if self._hopeless and ask.shape in self._hopeless:
             return self._hopeless[ask.shape]
-        # Dynamic ports hardly ever run out, and counting them reads all allocations of a node: ask the winner alone.
+        # Dynamic ports hardly ever run out, and counting them reads all allocations of a node, so check only the best
+        # node.
         needed = ask.needs.ports
         checks_ports = bool(needed) and (self._ports_ran_out or bool(needed[0].value))
         found = self._search(_Search(ask, wanted, penalty, checks_ports))
@@ -217,14 +218,14 @@ class Placer:
         return self._chosen(search, self._some([node], search))
 
     def evict_for(self, node: Node, ask: GroupAsk) -> list[Allocation]:
-        """Free as few allocations of low priority as make room for *ask* on *node*, and return them; or none."""
+        """Free and return just enough low-priority allocations to fit *ask* on *node*; none if that is impossible."""
         evictable = [
             (alloc.job.priority, alloc)
             for alloc in self._state.allocs_by_node(node.id)
             if not alloc.terminal and alloc.id not in self._evicted and (alloc.namespace, alloc.job_id) != self._job.key
             if alloc.job is not None and alloc.job.priority <= self._job.priority - PREEMPTION_GAP
         ]
-        # Evict all, then spare each one that is not in the way: the most important first, and of those the smallest.
+        # Evict all, then spare each one that still fits: the most important first, and of those the smallest.
         evictable.sort(key=lambda each: (-each[0], alloc_usage(each[1]).memory_mb, each[1].create_index, each[1].id))
         for _, alloc in evictable:
             self._hold(alloc, held=False)
@@ -332,7 +333,8 @@ class Placer:
                 return f"distinct_property: {constraint.l_target}={value} used by {count} allocs"
         if not needs.constraints:
             return needs.obstacle(node, self._state)
-        # Constraints are slow to check. By identity, because an older version of the group has other needs.
+        # Constraints are slow to check, so cache the result. Key by identity, because an older version of the group has
+        # other needs.
         key = (node.id, id(needs))
         if key not in self._obstacles:
             self._obstacles[key] = needs.obstacle(node, self._state)

@@ -20,7 +20,7 @@ def held_by(mappings: Iterable[PortMapping]) -> Taken:
 
 
 def taken_by(allocs: Iterable[Allocation]) -> Taken:
-    """Return the ports of the live ones of *allocs*. For those that are stopping, the client waits."""
+    """Return the ports of the live *allocs*. The client itself waits for ports that stopping allocations hold."""
     return held_by(each for alloc in allocs if alloc.ports and not alloc.terminal for each in alloc.ports)
 
 
@@ -34,7 +34,7 @@ def address_of(node: Node, network: str) -> str:
 
 
 def assign(node: Node, ports: Sequence[Port], taken: Taken, rng: random.Random) -> tuple[PortMapping, ...] | str:
-    """Return a free port for each of *ports*, or in Nomad's words why there is none."""
+    """Return a free port for each of *ports*, or Nomad's message for the failure."""
     found: list[PortMapping] = []
     own: Taken = set()
     low, high = node.node_resources.min_dynamic_port, node.node_resources.max_dynamic_port

@@ -69,9 +69,9 @@ class Outcome:
 
     plan: Plan
     evals: list[Evaluation]
-    """To write once the plan is committed: first the evaluations that follow, then the processed one."""
+    """The evaluations to write once the plan is committed: first the follow-ups, then the processed one."""
     evals_if_refused: list[Evaluation] = field(default_factory=list)
-    """To write instead if the last attempt was refused in part; empty unless requested."""
+    """The evaluations to write instead if the last attempt was refused in part; empty unless requested."""
 
 
 def process(
@@ -87,8 +87,9 @@ def process(
 ) -> Outcome:
     """Return the outcome of *evaluation* on *state* at *now_ns*, Unix nanoseconds.
 
-    Only with *last_attempt* it has the evaluations to write if this plan is refused too. A *dry_run* finds nodes for
-    all allocations, however many, and keeps none. Once *is_wanted* returns False, the plan ends where it is.
+    Only with *last_attempt* does the outcome include the evaluations to write if this plan is refused too. A *dry_run*
+    finds nodes for all allocations, however many, and keeps none. Once *is_wanted* returns False, the plan ends where
+    it is.
     """
     if evaluation.type not in _SCHEDULED:
         refusal = f'no scheduler for evaluations of type "{evaluation.type}"'
@@ -116,7 +117,7 @@ class _Draft:
         return not self.is_cut
 
     def add(self, alloc: Allocation) -> None:
-        """Add an allocation as it shall be."""
+        """Add an allocation in its desired state."""
         if not self._dry_run:
             self._bytes += len(_ENCODER.encode(alloc))
             by_node = self.placed if alloc.desired_status == DesiredStatus.RUN else self.stopped
@@ -124,7 +125,7 @@ class _Draft:
 
 
 class _Scheduling:
-    """Builds the plan and the following evaluations of one evaluation."""
+    """Builds the plan and the follow-up evaluations of one evaluation."""
 
     def __init__(
         self, evaluation: Evaluation, state: State, now_ns: int, rng: random.Random, new_id: NewId, draft: _Draft
@@ -277,7 +278,8 @@ class _Scheduling:
     def _for_evicted(self, planned: Iterable[Allocation]) -> list[Evaluation]:
         """Return the missing evaluations that replace evicted allocations: *planned* ones, and those of earlier plans.
 
-        An earlier plan may have been committed without its evaluations, so each id follows from the evicting allocation.
+        An earlier plan may have been committed without its evaluations, so each id is derived from the evicting
+        allocation.
         """
         if self._evaluation.type not in _ONE_A_NODE:
             return []
@@ -294,7 +296,10 @@ class _Scheduling:
         self._failed.setdefault(name, metric)
 
     def _queue(self, name: str, count: int) -> None:
-        """Count allocations that this plan does not place; after a failure of their group, as further failures."""
+        """Count the allocations that this plan does not place.
+
+        If their group already failed, count them as failures.
+        """
         self._queued[name] = min(self._queued[name] + count, _INT_MAX)
         if (known := self._failed.get(name)) is not None:
             further = min(known.coalesced_failures + count, _INT_MAX)

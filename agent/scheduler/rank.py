@@ -21,7 +21,7 @@ def bin_pack(used: Usage, capacity: Usage) -> float:
 
 
 def anti_affinity(neighbours: int, wanted: int) -> float:
-    """Return 0 without allocations of the same group on the node, and less for *neighbours* of *wanted*."""
+    """Return a penalty that grows with the group's *neighbours* on the node relative to *wanted*; 0 without any."""
     return -(neighbours + 1) / wanted if neighbours and wanted > 0 else 0.0
 
 

@@ -50,12 +50,12 @@ class Place:
     """The only possible node, for a system job."""
     canary: bool = False
     older_job: Job | None = None
-    """The version to run, while the newest may not spread."""
+    """The older job version to run while the newest is not approved for rollout."""
 
 
 @dataclass(frozen=True, slots=True)
 class Missing:
-    """Allocations that replace none. Each is made only when it is read, so a large count costs nothing."""
+    """New allocations that are not replacements. They are generated lazily, so a large count costs nothing."""
 
     count: int
     places: Iterator[Place]
@@ -106,7 +106,7 @@ def by_group(
     job: Job | None,
     changes_of: Callable[[Job, TaskGroup, Sequence[Allocation]], GroupChanges],
 ) -> dict[str, GroupChanges]:
-    """Return what *changes_of* says of each group with its allocations, by name.
+    """Call *changes_of* for each group and its allocations, and return the results by group name.
 
     A group that the job no longer has, and a job that is gone or stopped, have all their live allocations stopped.
     """
@@ -177,7 +177,7 @@ class _Group:
         self._batch = job.type == JobType.BATCH
         self._changes = GroupChanges()
         self._used: set[int] = set()
-        """Numbers of names that are in use."""
+        """The allocation name indexes that are in use."""
 
     def changes(self, allocs: Sequence[Allocation]) -> GroupChanges:
         """Return the changes, given *allocs*, all allocations of this group."""
@@ -189,7 +189,7 @@ class _Group:
                 orphans.append(place)
         kept = self._keep(standing)
         wanted = self._group.count - len(kept)
-        # Replacements come first and keep their names. Allocations above the count only end.
+        # Replacements come first and keep their names. Allocations above the count are stopped without replacement.
         served = 0
         for place in sorted(orphans, key=lambda place: (index_of(place.name), place.name)):
             if served < wanted and index_of(place.name) not in self._used:
@@ -201,14 +201,14 @@ class _Group:
         group, older_job = self._approved(allocs)
         if older_job is not None:
             self._changes.place = [replace(place, group=group, older_job=older_job) for place in self._changes.place]
-        # A higher count belongs to the newest version, and waits with it.
+        # A count increase is part of the newest version, so it waits until that version is approved.
         allowed = min(wanted, group.count - len(kept))
         self._add_missing(allowed - served, self._used, Place(group, "", older_job=older_job))
         self._keep_canaries([alloc for alloc in allocs if alloc.canary])
         return self._changes
 
     def _approved(self, allocs: Sequence[Allocation]) -> tuple[TaskGroup, Job | None]:
-        """Return the group to place. While the newest is not approved, it is the last healthy one, with its job."""
+        """Return the group to place. While the newest is not approved, return the last healthy version and its job."""
         if self._deployment is None or (self._advances and not self._canaries):
             return self._group, None
         older = [
@@ -297,7 +297,7 @@ class _Group:
         return None
 
     def _is_replaced_at_once(self, alloc: Allocation) -> bool:
-        """Return whether *alloc* failed with an older version. The new one may be the remedy, and waits for no delay."""
+        """Return whether *alloc* failed with an older version. The new version may fix it, so no delay applies."""
         if alloc.client_status != ClientStatus.FAILED or not self._older(alloc):
             return False
         if self._deployment is None:
@@ -382,7 +382,7 @@ class _Group:
 
 
 def _precedence(alloc: Allocation) -> tuple[int, bool, int, int, str]:
-    """Sort a group's allocations by number; of the same number, live ones first, then a promoted canary, then the oldest."""
+    """Sort key: by index, then live allocations first, then a promoted canary, then the oldest."""
     return (
         index_of(alloc.name),
         alloc.terminal,

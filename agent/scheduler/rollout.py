@@ -52,7 +52,7 @@ def next_to_replace(
     """Return those of *stale* that may be replaced now.
 
     *unsettled* new allocations are not healthy yet, and the group lacks *missing* healthy ones. Broken allocations go
-    first. A healthy one goes only while the group keeps its count less *max_parallel*.
+    first. A healthy one goes only while the group keeps its count minus *max_parallel*.
     """
     broken = [alloc for alloc in stale if not state.is_healthy(alloc)]
     healthy = [alloc for alloc in stale if state.is_healthy(alloc)]

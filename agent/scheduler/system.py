@@ -112,7 +112,7 @@ def _holds_its_node(alloc: Allocation, evaluation: Evaluation, job: Job, compari
 def _may_stay(state: State, alloc: Allocation, wanted: Mapping[str, Node]) -> bool:
     """Return whether a live allocation stays: on a node that should run it, or on one that accepts no new work.
 
-    The latter may be draining. Then the leader decides when system jobs stop, which is last.
+    A node that accepts no new work may be draining. The leader then stops its system jobs last.
     """
     node = state.node(alloc.node_id)
     return alloc.node_id in wanted or (node is not None and not node.ready)

@@ -95,7 +95,7 @@ class Comparison:
 
     @cached_property
     def _crowded(self) -> set[str]:
-        """The live allocations that exceed a `distinct_` constraint. Of too many, the oldest stay."""
+        """The live allocations that exceed a `distinct_` constraint. The oldest allocations are kept."""
         needs, host = self._needs, Constraint("${node.unique.id}", "1")
         rules = [*needs.distinct_properties, *[("", host)] * needs.distinct_job]
         rules += [(needs.group, host)] * needs.distinct_group
@@ -127,7 +127,7 @@ def is_current(alloc: Allocation, job: Job) -> bool:
 
 
 def _run_alike(old_job: Job, old: TaskGroup, job: Job, group: TaskGroup) -> bool:
-    """Return whether the parts that cannot change under a running task are equal; counts, policies and constraints can."""
+    """Return whether all fields that require a task restart are equal. Counts, policies and constraints do not."""
     if _fixed(old) != _fixed(group):
         return False
     # Merging copies the job's meta for each task, so it is only done where a part differs.
@@ -153,7 +153,7 @@ def _fixed(group: TaskGroup) -> Any:
 
 
 def fixed_part(task: Task) -> Any:
-    """Return what cannot change while *task* runs, except its meta. An empty block counts as none."""
+    """Return the fields that cannot change while *task* runs, except its meta. An empty block counts as none."""
     kept = msgspec.structs.astuple(msgspec.structs.replace(task, meta=None, **LIVE_FIELDS))
     is_quiet = task.log_config is not None and task.log_config.disabled
     renders = task.restart_policy is not None and task.restart_policy.render_templates

@@ -12,7 +12,7 @@ from typing import NamedTuple
 _VERSION = re.compile(r"v?(\d+(?:\.\d+)*)(?:-?([0-9A-Za-z][0-9A-Za-z.~-]*))?(?:\+[0-9A-Za-z.~-]+)?")
 _CONDITION = re.compile(r"\s*(>=|<=|!=|~>|=|>|<|)\s*(\S+)\s*")
 _LENGTH_MAX = 256
-"""Of a version: the time that `_VERSION` takes grows with the square of the length."""
+"""The maximum length of a version, because `_VERSION` takes quadratic time."""
 _NUMBERS = 3
 """Versions are padded to this many numbers: 1.2 is 1.2.0."""
 
