@@ -14,7 +14,7 @@ RETRY_ESTABLISH_SECONDS = 0.2
 
 
 class Phase(Enum):
-    """Where a server stands with the leader's duties."""
+    """The state of a server's leader duties."""
 
     FOLLOWING = auto()
     """No duty runs."""
@@ -29,7 +29,7 @@ class Phase(Enum):
 
 
 class Leadership:
-    """Observes Raft (`consensus.replicator.Observer`). All else belongs to the loop that ran at construction."""
+    """Observes Raft (`consensus.replicator.Observer`). Its other methods belong to the event loop that created it."""
 
     def __init__(self, duties: LeaderDuties, region: str) -> None:
         self._duties, self._region = duties, region
@@ -76,12 +76,12 @@ class Leadership:
             self._enter(Phase.RESTORED)
 
     def state_changed(self, old: RaftState, new: RaftState, term: int, reason: str) -> None:
-        """Take a transition, from the Raft thread."""
+        """Handle a Raft state transition; called on the Raft thread."""
         if not self._loop.is_closed():
             self._loop.call_soon_threadsafe(self._on_state, old, new, term, reason)
 
     def leader_changed(self, leader: Peer | None) -> None:
-        """Take the news of another leader, from the Raft thread."""
+        """Handle a leader change; called on the Raft thread."""
         if not self._loop.is_closed():
             self._loop.call_soon_threadsafe(self._on_leader, leader)
 

@@ -29,13 +29,13 @@ LOOK_SECONDS = 0.2
 """Time between two checks: a leaving server waits until it is removed."""
 
 CHANGE_SECONDS = 5.0
-"""Deadline of a change, as of any write."""
+"""The timeout for a membership change, the same as for any write."""
 
 LEADERLESS_SECONDS = 30.0
 """After this time without a leader, a server stops announcing that it belongs to a cluster. Elections are shorter."""
 
 STRANGERS_MAX = 64
-"""Servers of other clusters that the log mentions, each once."""
+"""The maximum number of other clusters' servers that are logged, once each."""
 
 _WORDS = {Status.ALIVE: Word.ALIVE, Status.LEAVING: Word.ALIVE, Status.LEFT: Word.LEFT, Status.FAILED: Word.FAILED}
 
@@ -92,11 +92,11 @@ class Membership:
                 self._sent_away.clear()
 
     def leave(self) -> None:
-        """Stop announcing anything: the others would take a message from a server that left for its return."""
+        """Stop all announcements: other servers would take one as a sign that this server has rejoined."""
         self._leaving = True
 
     def send_away(self, server_id: str) -> None:
-        """Do not add the removed *server_id* again before it has been away: an operator removed it."""
+        """Keep *server_id*, which an operator removed, from being re-added until it has been away."""
         self._sent_away[server_id] = self._clock.wall()
 
     def _update_gossip_tag(self) -> None:
@@ -207,7 +207,7 @@ class Membership:
 
     def _may_join(self, key: str, view: MemberView) -> bool:
         sent_away_at = self._sent_away.get(key)
-        # A member's incarnation starts at the time of its start, in seconds of the clock.
+        # A member's initial incarnation is its start time in Unix seconds.
         if sent_away_at is not None and view.status is Status.ALIVE and view.incarnation < sent_away_at:
             return False
         self._sent_away.pop(key, None)

@@ -88,7 +88,7 @@ LEAVE_RAFT_SECONDS = 3.0
 LEAVE_LOOK_SECONDS = 0.1
 
 HAND_OVER_SECONDS = 3.0
-"""How long to wait for the chosen server to take over: several elections. After that it will not."""
+"""How long to wait for the chosen server to take over: several elections. After that, the transfer has failed."""
 
 MakeReplicator = Callable[[Fsm, Observer], Replicator]
 
@@ -106,7 +106,7 @@ class Listener(Protocol):
     """Accepts calls from other processes, from `start` to `stop`."""
 
     async def start(self) -> None:
-        """Listen; raises ConfigError when the address cannot be had."""
+        """Listen; raises ConfigError when the address cannot be bound."""
 
     async def stop(self, grace_seconds: float) -> None:
         """Refuse new calls, let running ones finish for *grace_seconds*, then cancel them."""
@@ -184,7 +184,7 @@ class ServerAgent:
         self.own_caller = WithToken(
             self.caller, lambda: (self.replicated.state.get(ServerSecret, "") or ServerSecret()).secret
         )
-        """For what this server asks for itself."""
+        """The caller for the server's own RPCs."""
         self.replication = Replication(self._surroundings(), self.caller, config)
         if config.acl.enabled and config.authoritative_region != config.region:
             self.duties.more["acl-replication"] = self.replication.run
@@ -192,7 +192,7 @@ class ServerAgent:
         self._pool = ThreadPoolExecutor(max_workers=1, thread_name_prefix="scheduler")
         self.workers = self._make_workers()
 
-    # --- life -----------------------------------------------------------------------------------------------------
+    # --- lifecycle ------------------------------------------------------------------------------------------------
 
     async def start(self) -> None:
         """Listen, join the cluster and start working; raises ConfigError if a port or the data cannot be used."""
@@ -243,7 +243,7 @@ class ServerAgent:
                 await leaving
 
     async def _give_up_vote(self) -> None:
-        """Ask the leader to remove this server. It does not act on gossip alone while Raft still hears the server."""
+        """Ask the leader to remove this server. Gossip alone is not enough while the server still answers Raft."""
         request = m.RaftPeerRequest(region=self._config.region, id=self._identity.peer.server_id)
         with suppress(TimeoutError):
             async with asyncio.timeout(LEAVE_RAFT_SECONDS):
@@ -353,7 +353,7 @@ class ServerAgent:
         )
 
     def _all_have(self, accepts: Callable[[str | None], bool]) -> bool:
-        """Return whether gossip shows every other server with a `STATE_TAG` that *accepts* takes."""
+        """Return whether gossip shows every other server with a `STATE_TAG` that satisfies *accepts*."""
         if self.gossip is None:
             return True
         current = {view.tags.get("id") for view in self.gossip.members() if accepts(view.tags.get(STATE_TAG))}

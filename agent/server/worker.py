@@ -77,7 +77,7 @@ class WorkerSurroundings:
 
 @dataclass(slots=True)
 class _Held:
-    """An evaluation that the worker holds, and what has come of it so far."""
+    """An evaluation that the worker holds, and its outcome so far."""
 
     evaluation: Evaluation
     token: str
@@ -141,7 +141,7 @@ class Worker:
                 finished.cancel()
 
     async def _take(self, count: int) -> list[_Held]:
-        """Return up to *count* evaluations. Of several requests none waits, because it would delay the others."""
+        """Dequeue up to *count* evaluations. Batched requests do not block, because one would delay the others."""
         calls = [self._dequeue(DEQUEUE_SECONDS if count == 1 else 0.0) for _ in range(count)]
         answers = await asyncio.gather(*calls, return_exceptions=True)
         held = [
@@ -225,7 +225,7 @@ class Worker:
         return answer.result
 
     async def _write(self, held: _Held) -> None:
-        """Write the evaluation's result; evaluations that follow from it first, so that a failure loses none."""
+        """Write the evaluation's result; write follow-up evaluations first, so that a failure loses none."""
         own = [entry for entry in held.results if entry.id == held.evaluation.id]
         following = [entry for entry in held.results if entry.id != held.evaluation.id]
         with held.keeping_error():
@@ -251,7 +251,7 @@ class Worker:
         try:
             await self._around.caller.call(m.EVAL_NACK if held.error else m.EVAL_ACK, request, RPC_SECONDS)
         except OutriderError as error:
-            if held.error is None:  # or else the first error is the one that matters
+            if held.error is None:  # otherwise only the earlier error matters
                 self._around.logger.warning("evaluation not acknowledged: eval=%s reason=%s", request.eval_id, error)
         else:
             self._took(metrics.SEND_ACK, started)
