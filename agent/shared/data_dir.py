@@ -28,7 +28,8 @@ MODES = MappingProxyType({".": 0o755, "alloc": 0o711, "client": 0o700, "host_vol
 """The widest modes in data_dir, as measured on Nomad 1.11.3. Tasks of any user must pass through `alloc`."""
 
 SERVER_MODES = MappingProxyType({".": 0o755, "raft": 0o700, "serf": 0o700, "serf.keyring": 0o600, ID_NAME: 0o600})
-"""The same in the server's directory. Nomad closes each file in `raft`; here the directory is closed too."""
+"""The widest modes in the server's directory. Nomad restricts each file in `raft`; here the directory is restricted
+too."""
 
 
 class DataDir:
@@ -108,7 +109,7 @@ class DataDir:
             folder.mkdir(parents=True, exist_ok=True)
             for name, mode in modes.items():
                 _restrict(folder / name, mode)
-            # Tasks do not inherit it: they outlive the agent and would keep the next one from starting.
+            # Tasks do not inherit the lock: they outlive the agent and would keep the next one from starting.
             lock = os.open(folder / LOCK_NAME, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
         except OSError as error:
             raise ConfigError(

@@ -1,4 +1,4 @@
-"""The parameter `filter` of lists: which items an expression keeps; pure.
+"""Evaluates the `filter` parameter of list endpoints. Pure.
 
     Status == "running" and ("dc1" in Datacenters or Meta.team != ops) and not Stop
 
@@ -17,10 +17,10 @@ from agent.shared.patterns import Matcher, PatternError
 TEXT_MAX = 2000
 DEPTH_MAX = 50
 _WORK_PER_ITEM = 3000
-"""What each item adds to the work that patterns may do, so that a long list can be searched with a simple pattern."""
+"""The pattern work budget that each item adds, so that a long list can be searched with a simple pattern."""
 
 Keeps = Callable[[Mapping[str, Any]], bool]
-"""Tells whether an item, as plain data, is kept."""
+"""A predicate on an item's plain data."""
 
 _TOKEN = re.compile(
     r"""\s*(?:
@@ -35,7 +35,7 @@ _STEP = re.compile(r'\["([^"]*)"\]|\.?([^.\[]+)')
 
 
 def keeps(text: str) -> Keeps:
-    """Return what the expression *text* keeps; raises RequestRefused with the place where it cannot be read."""
+    """Compile the expression *text* to a predicate; raises RequestRefused with the position of a syntax error."""
     if len(text) > TEXT_MAX:
         raise RequestRefused(f"the filter is longer than {TEXT_MAX} characters", 400)
     matcher = Matcher()
@@ -52,7 +52,7 @@ def keeps(text: str) -> Keeps:
 
 
 class _Parser:
-    """Reads from left to right; `or` binds less than `and`, and `not` most."""
+    """Parses from left to right. `not` binds tightest, then `and`, then `or`."""
 
     def __init__(self, text: str, matcher: Matcher) -> None:
         self._matcher = matcher
@@ -153,7 +153,7 @@ def _tokens(text: str) -> Sequence[str]:
 
 
 def _plain(token: str) -> str:
-    """Return the value that a token stands for: quotes are taken off."""
+    """Return a token's value, without quotes."""
     if token[0] == '"':
         return re.sub(r"\\(.)", r"\1", token[1:-1])
     return token[1:-1] if token[0] == "`" else token
@@ -179,7 +179,7 @@ def _value(item: Mapping[str, Any], selector: str) -> Any:
 
 
 def _holds(value: Any, wanted: str) -> bool:
-    """Tell whether a list has a member, a map a key, or a text a part."""
+    """Return whether a list contains an item, a map contains a key, or a string contains a substring."""
     if isinstance(value, str):
         return wanted in value
     return wanted in {_text(member) for member in value} if isinstance(value, list | dict) else False

@@ -19,7 +19,7 @@ LEVELS = {
     "WARN": logging.WARNING,
     "ERROR": logging.ERROR,
 }
-"""Nomad's words for levels. Python knows nothing below DEBUG."""
+"""Nomad's level names. Python has no level below DEBUG."""
 
 _NAMES = {logging.DEBUG: "[DEBUG]", logging.INFO: "[INFO] ", logging.WARNING: "[WARN] ", logging.ERROR: "[ERROR]"}
 
@@ -54,7 +54,6 @@ class _JsonFormatter(logging.Formatter):
 
 
 def formatter(*, as_json: bool) -> logging.Formatter:
-    """Return what makes a line of a record."""
     return _JsonFormatter() if as_json else _TextFormatter()
 
 

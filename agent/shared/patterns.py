@@ -19,7 +19,8 @@ WORK_MAX = 30_000_000
 """A unit of work takes at most 10 ns."""
 
 _MEMORY_BYTES, _UNLIMITED_MEMORY_BYTES = 128 << 10, 8 << 20
-"""For one pattern. The first allows up to 10,000 instructions, which compile within 70 ms; the second is RE2's default."""
+"""Memory limits for one pattern. The first allows up to 10,000 instructions, which compile within 70 ms; the second
+is RE2's default."""
 _SEARCH_WORK, _CLASS_WORK, _REFUSAL_WORK = 300, 20_000, 7_000_000
 _COUNT = re.compile(r"[{,](\d{1,4}),?\}")
 _TOO_LARGE = "is too large once compiled; use smaller counts in {}"
@@ -35,7 +36,7 @@ class PatternError(ValueError):
 
 
 class Matcher:
-    """Searches until its `work` is used up. Methods raise PatternError.
+    """Searches until its `work` budget is used up. Methods raise PatternError.
 
     Infinite work also lifts the limits on a pattern's size; it is for a process whose time and memory are limited.
     """
@@ -135,7 +136,7 @@ def wildcard_matches(pattern: str, name: str) -> bool:
 
 @lru_cache(maxsize=128)
 def _compiled(pattern: str, memory_bytes: int) -> Any:
-    """Return RE2's object, or as a text why it refuses *pattern*."""
+    """Return the compiled RE2 pattern, or RE2's error message."""
     import re2  # noqa: PLC0415 - commands that read job files work without the agent's packages
 
     options = re2.Options()

@@ -2,8 +2,8 @@
 
 No thread runs while the collector looks for cycles. Checking everything takes half a second on a server with 50,000
 jobs, and a leader would lose its lease. The state has no cycles, so each object is checked once while it is young, and
-then set aside. An object that becomes part of a cycle later, such as one of a refused request, stays in memory until
-the process is much larger than its state explains. Only then is everything checked again.
+then frozen. An object that becomes part of a cycle later, such as one of a refused request, stays in memory until the
+process is much larger than its state explains. Only then is everything checked again.
 
 Source: Python's documentation of `gc`, `set_threshold` and `freeze`.
 """
@@ -21,7 +21,7 @@ _THRESHOLDS = (2500, 0, 0)
 between: every write copies parts of the tables, and most of these copies are gone after a few more writes."""
 
 _GROWTH, _GROWTH_BYTES = 1.25, 64 * 1024 * 1024
-"""How much the process must grow, as a share and at least in bytes, before everything is checked again."""
+"""How much the process must grow, as a factor and as a minimum in bytes, before everything is checked again."""
 
 _ITEM_BYTES = 32 * 1024
 """Memory allowed for each item of the state. A small job needs about 10 kB, and a simulated client 13 kB."""
@@ -31,7 +31,7 @@ _WORK_SECONDS, _REST_SECONDS = 0.0003, 0.001
 
 
 class Aside:
-    """Sets aside what survives a full collection, and takes everything back when the process has grown without reason.
+    """Freezes objects that survive a full collection, and unfreezes all of them after unexplained memory growth.
 
     `items` says how large the server's state is.
     """
@@ -50,7 +50,7 @@ class Aside:
             resident, items = memory_bytes()[1], self.items()
         except RecursionError:
             return  # The collection interrupted a parser deep in nested input. The next one makes up for it.
-        # The most, because a process keeps its memory when its state shrinks.
+        # Use the peak, because a process keeps its memory when its state shrinks.
         self._most_items = max(self._most_items, items)
         if self._looks_at_all:
             self._limit = _GROWTH * resident + _GROWTH_BYTES
@@ -64,7 +64,7 @@ class Aside:
 
 
 def keep_short() -> Aside:
-    """Set aside all objects of this process, and from now on those that survive a full collection."""
+    """Freeze all objects of this process, and from now on those that survive a full collection."""
     aside = Aside()
     gc.callbacks.append(aside)
     gc.set_threshold(*_THRESHOLDS)
@@ -74,7 +74,7 @@ def keep_short() -> Aside:
 
 @contextmanager
 def unchecked() -> Iterator[None]:
-    """Set aside what the block builds, without a check: a loaded state, or modules. Does nothing before `keep_short`."""
+    """Freeze the block's new objects (a loaded state, modules) without collecting. Does nothing before `keep_short`."""
     if not any(isinstance(callback, Aside) for callback in gc.callbacks):
         yield
         return
@@ -105,7 +105,7 @@ def forget_frames(error: BaseException) -> None:
     """Free the local variables of the functions that *error* passed through. Log it first: its traceback is lost.
 
     An error that one of those variables refers to is a cycle, and can keep megabytes of a refused request in memory.
-    Errors may be causes of each other: one that is kept and raised again `from` a later one.
+    Causes can form a cycle too, if a stored error is raised again `from` a later one.
     """
     cause: BaseException | None = error
     seen: set[int] = set()

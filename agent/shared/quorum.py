@@ -16,7 +16,8 @@ def majority(voters: int) -> int:
 def failures_tolerated(voters: int, healthy: int) -> int:
     """Return how many of the *healthy* voters may fail before the group can commit nothing.
 
-    Dead voters count until they are removed: 2 healthy of 3 tolerate 0, and so does 1. Source: nomad/autopilot.go.
+    Dead voters count until they are removed: with 1 or 2 of 3 voters healthy, the result is 0. Source:
+    nomad/autopilot.go.
     """
     if not 0 <= healthy <= voters:
         raise ValueError(f"healthy={healthy} is not between 0 and voters={voters}")

@@ -23,7 +23,7 @@ def rfc3339_nanoseconds(nanoseconds: int) -> str:
 
 
 def unix_nanoseconds(text: str) -> int:
-    """Return what `rfc3339_nanoseconds` wrote as Unix nanoseconds, exactly; 0 for Go's zero time and for no time."""
+    """Parse the output of `rfc3339_nanoseconds` to exact Unix nanoseconds; 0 for Go's zero time or no time."""
     whole, _, decimals = text.removesuffix("Z").partition(".")
     try:
         moment = datetime.fromisoformat(whole).replace(tzinfo=UTC)

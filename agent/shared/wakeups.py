@@ -19,7 +19,7 @@ class Wakeups:
         self._pending = False
 
     def post(self, call: Callable[[], None]) -> None:
-        """Have the loop run *call* soon, unless it is closed; from any thread."""
+        """Have the loop run *call* soon, unless it is closed; thread-safe."""
         self._calls.append(call)
         loop = self._loop()
         if not self._pending and loop is not None and not loop.is_closed():
