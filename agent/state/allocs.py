@@ -37,7 +37,7 @@ def apply_plan(draft: Draft, command: ApplyPlanResults) -> None:
 def update_from_client(draft: Draft, command: UpdateAllocsFromClient) -> None:
     """Copy the client's half of known allocations, and insert the evaluations that come with them.
 
-    An end is final: a late report does not restart an ended allocation.
+    A terminal status is final: a late report does not restart an ended allocation.
     """
     touched: dict[str, None] = {}
     for update in command.allocs:

@@ -1,7 +1,7 @@
-"""The file of `outrider operator snapshot`: a gzipped tar as Nomad's, with the state in our own encoding. Pure.
+"""The archive of `outrider operator snapshot`: a gzipped tar like Nomad's, with our own state encoding. Pure.
 
-Members: `meta.json` (what and when), `state.bin` (`agent.state.snapshot`), `SHA256SUMS` over both. Reading bounds what
-it unpacks before it unpacks it, takes nothing but these three plain files, and checks everything that it hands out.
+Members: `meta.json` (what and when), `state.bin` (`agent.state.snapshot`), `SHA256SUMS` over both. The reader checks
+size limits before unpacking, accepts only these three regular files, and validates all that it returns.
 
 Source: Nomad, helper/snapshot/archive.go, for names and order; POSIX ustar for the tar.
 """
@@ -22,7 +22,7 @@ from agent.state.store import State
 from telemetry.shared.compiled import compiled
 
 ARCHIVE_BYTES_MAX = 128 * 1024 * 1024
-"""Of the file; one of a state of 20,000 allocations has 2 MB."""
+"""The maximum file size. A snapshot of 20,000 allocations takes 2 MB."""
 
 _META, _STATE, _SUMS = "meta.json", "state.bin", "SHA256SUMS"
 _SMALL_BYTES_MAX = 64 * 1024
@@ -37,11 +37,11 @@ _MEMBER_MODE = 0o600
 
 
 class ArchiveError(ValueError):
-    """Bytes that are not an undamaged snapshot of ours; the message says which damage it is."""
+    """The data is not a valid Outrider snapshot; the message says why."""
 
 
 class Meta(msgspec.Struct, frozen=True, rename="pascal"):
-    """What a snapshot is of; the fields are a Nomad's. `size` is the length of the state in bytes."""
+    """A snapshot's metadata, with Nomad's fields. `size` is the length of the state in bytes."""
 
     version: int = 1
     id: str = msgspec.field(name="ID", default="")
@@ -52,7 +52,7 @@ class Meta(msgspec.Struct, frozen=True, rename="pascal"):
 
 @dataclass(frozen=True, slots=True)
 class Archive:
-    """An undamaged snapshot; `dumped` is the state as `agent.state.snapshot` has it."""
+    """A validated snapshot. `dumped` is the state in the encoding of `agent.state.snapshot`."""
 
     meta: Meta
     state: State
@@ -77,7 +77,7 @@ def write_archive(state: State, term: int, at_seconds: float) -> bytes:
 
 
 def read_archive(data: bytes) -> Archive:
-    """Return what the file *data* holds; raises ArchiveError unless all of it is whole and can be loaded."""
+    """Parse the archive *data*; raises ArchiveError unless it is intact and loadable."""
     if len(data) > ARCHIVE_BYTES_MAX:
         raise ArchiveError(f"it is larger than {ARCHIVE_BYTES_MAX} bytes")
     members = dict(_members(data))
@@ -137,13 +137,13 @@ def _header(header: bytes, at: int) -> tuple[str, int]:
 
 
 def _unpack(data: bytes) -> bytearray:
-    """Return what *data* unpacks to, in steps that end at the limit; raises ArchiveError."""
+    """Decompress *data* incrementally, up to the size limit; raises ArchiveError."""
     if not data:
         raise ArchiveError("it is empty")
     unpacker = zlib.decompressobj(_GZIP_WINDOW)
     out, fed = bytearray(), 0
     while fed < len(data) and not unpacker.eof:
-        # In small helpings: zlib hands back what it has not taken as a copy.
+        # Feed small chunks, because zlib copies the input that it has not consumed.
         rest = data[fed : fed + _HELPING]
         fed += len(rest)
         while rest and not unpacker.eof:

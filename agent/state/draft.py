@@ -36,7 +36,7 @@ LIVE_FIELDS = frozenset({"starting", "running", "unknown"})
 
 
 def summary_field(client_status: str) -> str:
-    """Return the name of the count in a GroupSummary for a client status; an unheard-of status counts as unknown."""
+    """Return the name of the count in a GroupSummary for a client status; an unrecognized status counts as unknown."""
     return _SUMMARY_FIELD.get(client_status, "unknown")
 
 
@@ -66,7 +66,7 @@ class Draft:
         self._owners = state.owners.mutate()
         self._changed_records: dict[tuple[str, str], Record] = {}
         self._tables: set[Table] = set()
-        # Dictionaries, for they keep the order of the changes.
+        # Dicts, because they preserve the order of the changes.
         self._nodes: dict[NodeID, None] = {}
         self._jobs: dict[JobKey, None] = {}
         self._evals: dict[EvalID, None] = {}
@@ -128,7 +128,7 @@ class Draft:
         self._see_summary(job)
 
     def set_stable(self, key: JobKey, version: int, *, stable: bool) -> None:
-        """Mark a kept version of a job."""
+        """Set the stable flag of a retained job version."""
         self.versions[key] = kept = tuple(
             msgspec.structs.replace(job, stable=stable, modify_index=self.index) if job.version == version else job
             for job in self.versions[key]
@@ -190,9 +190,9 @@ class Draft:
     # --- the end
 
     def finish(self, command: Command, result: bytes) -> tuple[State, Changes]:
-        """Update the affected jobs' statuses; return the new state and the changes. The draft is then spent.
+        """Update the affected jobs' statuses; return the new state and the changes. Do not reuse the draft.
 
-        *result* is the encoded answer to *command*, kept in case it comes again.
+        *result* is the encoded answer to *command*, kept in case the request is repeated.
         """
         for key, collected in self._to_settle.items():
             self._settle_status(key, collected=collected)
@@ -355,7 +355,7 @@ class Draft:
             self._put_summary(key, summary, groups)
 
     def _see_summary(self, job: Job) -> None:
-        """Create the summary of a new job with what still runs of a purged one; add new groups."""
+        """Create a new job's summary, counting a purged predecessor's live allocations; add any new groups."""
         summary = self.summaries.get(job.key)
         if summary is None:
             blank = JobSummary(job_id=job.id, namespace=job.namespace, create_index=self.index)
@@ -424,7 +424,7 @@ class Draft:
 
 
 def remember(state: State, request_id: str, result: bytes) -> tuple[Map[str, bytes], Map[int, str], int]:
-    """Return the results, their order and their number with one more; the oldest falls out when they are too many."""
+    """Add a result to the request cache, evicting the oldest if full; return the results, their order and count."""
     results, order, seen = state.results, state.request_order, state.requests_seen
     if not request_id:
         return results, order, seen
@@ -452,7 +452,7 @@ def _job_key(alloc: Allocation | None) -> JobKey | None:
 
 
 def _move(index: MapMutation[K, Ids], old: K | None, new: K | None, id_: str) -> None:
-    """Move *id_* from the entry *old* of an index to the entry *new*; None stands for nowhere."""
+    """Move *id_* from the entry *old* of an index to the entry *new*; None means no entry."""
     if old == new:
         return
     if old is not None:

@@ -24,7 +24,7 @@ DRAIN_UPDATED = "Node drain strategy updated"
 DRAIN_DISABLED = "Node drain disabled"
 DRAIN_COMPLETE = "Node drain complete"
 DEADLINE_REACHED = "deadline_reached"
-"""The detail of a completion that the deadline brought about; Nomad's word."""
+"""Nomad's event detail for a drain that completed because of its deadline."""
 
 _SECOND_NS = 1_000_000_000
 
@@ -44,7 +44,7 @@ def update(draft: Draft, command: UpdateNodeDrain) -> Result:
 
 
 def complete(draft: Draft, command: CompleteNodeDrains) -> None:
-    """End each drain that is still the one the leader saw; its node stays ineligible."""
+    """Complete each drain that is unchanged since the leader saw it. Its node stays ineligible."""
     for node_id, seen in sorted(command.drains.items()):
         old = draft.nodes.get(node_id)
         if old is None or old.drain_strategy != seen:
@@ -55,12 +55,12 @@ def complete(draft: Draft, command: CompleteNodeDrains) -> None:
 
 
 def deadline_passed(strategy: DrainStrategy, now_ns: int) -> bool:
-    """Tell whether whatever is left must go now: the drain is forced, or its deadline is over."""
+    """Return whether the remaining allocations must stop now: the drain is forced or past its deadline."""
     return strategy.deadline < 0 or (strategy.force_deadline != NO_TIME and force_deadline_ns(strategy) <= now_ns)
 
 
 def force_deadline_ns(strategy: DrainStrategy) -> int:
-    """Return when whatever is left must go, Unix nanoseconds; 0 when there is no such moment."""
+    """Return when the remaining allocations must stop, in Unix nanoseconds; 0 without a deadline."""
     return unix_nanoseconds(strategy.force_deadline)
 
 

@@ -67,8 +67,8 @@ class Applied(msgspec.Struct, frozen=True, gc=False):
 def apply(state: State, index: int, command: AnyCommand, prepared: State | None = None) -> Applied:
     """Return the result of *command* on *state* at *index* of the log, which must be above `state.index`.
 
-    *prepared* is the decoded form of a staged snapshot, if it was decoded before `RestoreSnapshot` came. An index that
-    is not above changes nothing: the entry was already applied.
+    *prepared* is the decoded form of a staged snapshot, if it was decoded before `RestoreSnapshot` came. An index at or
+    below `state.index` changes nothing: the entry was already applied.
     """
     if index <= state.index:
         error = f"index {index} is not after {state.index}: the entry was applied before"
@@ -89,7 +89,7 @@ def apply(state: State, index: int, command: AnyCommand, prepared: State | None 
 
 
 def apply_bytes(state: State, index: int, data: bytes) -> Applied:
-    """Return what the encoded command in *data* makes of *state*; what cannot be decoded is a refusal."""
+    """Apply the encoded command *data* to *state*. An undecodable command is refused."""
     try:
         command = decode(data)
     except ValueError as error:
@@ -186,6 +186,6 @@ def _update_autopilot(draft: Draft, command: UpdateAutopilot) -> Result:
 
 
 def _moved(state: State, index: int, request_id: str, result: bytes) -> State:
-    """Return *state* at *index* with nothing changed but the memory of requests."""
+    """Return *state* at *index* with nothing changed but the request cache."""
     results, order, seen = remember(state, request_id, result)
     return msgspec.structs.replace(state, index=index, results=results, request_order=order, requests_seen=seen)

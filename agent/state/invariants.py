@@ -1,4 +1,4 @@
-"""What must always be true of a state: for tests, and for anyone who doubts a snapshot."""
+"""State invariants, for tests and for verifying a snapshot."""
 
 from collections import Counter
 from collections.abc import Iterable, Mapping

@@ -44,11 +44,11 @@ def register(draft: Draft, command: RegisterJob) -> Result:
 
 
 def deregister(draft: Draft, command: DeregisterJob) -> Result:
-    """Stop a job, which is a new version of it, or remove it; a job that is not there is no error, as on Nomad."""
+    """Stop a job, which creates a new version, or remove it. An unknown job is not an error, as in Nomad."""
     key = (command.namespace, command.job_id)
     old = draft.jobs.get(key)
     if command.if_dead and (old is None or old.status != JobStatus.DEAD or draft.open_evals.get(key)):
-        # It was run again since the leader looked.
+        # The job was run again after the leader checked it.
         return Result(index=draft.index)
     _cancel_deployment(draft, old, "Cancelled because job is stopped")
     if old is not None and command.purge:
@@ -72,7 +72,7 @@ def deregister(draft: Draft, command: DeregisterJob) -> Result:
 
 
 def mark_stable(draft: Draft, command: MarkJobStable) -> Result:
-    """Mark a kept version of a job as stable, or as not."""
+    """Mark a kept version of a job as stable or unstable."""
     if draft.state.job_version(command.namespace, command.job_id, command.version) is None:
         return Result(index=draft.index, error=f'job "{command.job_id}" has no version {command.version}', status=404)
     draft.set_stable((command.namespace, command.job_id), command.version, stable=command.stable)
@@ -100,7 +100,7 @@ def _cancel_deployment(draft: Draft, job: Job | None, description: str) -> None:
 
 
 def spec_changed(old: Job, new: Job) -> bool:
-    """Tell whether *new* asks for something else than *old*: what the servers keep beside the request is ignored."""
+    """Return whether the specifications of *new* and *old* differ. Ignore fields that the servers manage."""
     return old != msgspec.structs.replace(
         new,
         status=old.status,
@@ -117,7 +117,7 @@ def spec_changed(old: Job, new: Job) -> bool:
 
 
 def _conflict(old: Job | None, command: RegisterJob) -> str:
-    """Return Nomad's words for a job whose modify index is not the one asked for, empty when it is."""
+    """Return Nomad's error message if the job's modify index does not match the requested one, else ""."""
     wanted = command.job_modify_index
     if old is None:
         return f"Enforcing job modify index {wanted}: job does not exist" if wanted else ""

@@ -23,9 +23,9 @@ _SECOND_NS = 1_000_000_000
 
 
 def register(draft: Draft, command: RegisterNode) -> Result:
-    """Insert a node, or take over what changed of it.
+    """Insert or update a node.
 
-    What operators and servers decided about a known node stays: eligibility, drain and its events.
+    A known node keeps the fields that operators and servers manage: eligibility, drain and events.
     """
     old, new = draft.nodes.get(command.node.id), command.node
     at_seconds = command.at // _SECOND_NS
@@ -91,7 +91,7 @@ def update_status(draft: Draft, command: UpdateNodeStatus) -> Result:
 
 
 def update_eligibility(draft: Draft, command: UpdateNodeEligibility) -> Result:
-    """Let new work onto a known node or keep it off, remember why, and insert the evaluations that come with it.
+    """Set a known node's eligibility, record the reason, and insert the command's evaluations.
 
     Source: Nomad, state store, updateNodeEligibilityImpl.
     """
@@ -135,7 +135,7 @@ def _event(draft: Draft, message: str) -> NodeEvent:
 
 
 def with_event(node: Node, event: NodeEvent) -> list[NodeEvent]:
-    """Return the events of *node* with one more; the oldest fall out."""
+    """Return the events of *node* with one appended, dropping the oldest beyond the limit."""
     return [*node.events, event][-NODE_EVENTS_MAX:]
 
 

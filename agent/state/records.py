@@ -1,4 +1,4 @@
-"""Commands about records, and the upgrade of a state that release 0.1.0 began."""
+"""Commands about records, and the upgrade of a state that release 0.1.0 created."""
 
 import msgspec
 
@@ -28,7 +28,7 @@ def put(draft: Draft, command: PutRecord) -> Result:
 
 
 def delete(draft: Draft, command: DeleteRecord) -> Result:
-    """Remove a record that nothing uses; one that is not there is no error."""
+    """Remove an unused record. A missing record is not an error."""
     old = draft.get(KINDS[command.table], command.key) if command.table in KINDS else None
     if problem := _conflict(old, command.check_index):
         return Result(index=draft.index, error=problem, status=CONFLICT_STATUS)
@@ -40,14 +40,14 @@ def delete(draft: Draft, command: DeleteRecord) -> Result:
 
 
 def change(draft: Draft, command: ChangeRecords) -> Result:
-    """Write and remove several records; one refusal refuses all."""
+    """Write and remove several records atomically: if one change is refused, all are."""
     results = [put(draft, PutRecord("", command.at, each)) for each in command.put]
     results += [delete(draft, DeleteRecord("", command.at, *each)) for each in command.remove]
     return next((each for each in results if each.error), Result(index=draft.index))
 
 
 def upgrade(draft: Draft) -> None:
-    """Switch on what release 0.1.0 does not know, and create the namespaces and node pools that are in use."""
+    """Enable the features added after release 0.1.0, and create the namespaces and node pools that are in use."""
     draft.upgraded = True
     for record in implied(draft.state):
         if draft.get(type(record), record.key) is None:

@@ -20,7 +20,7 @@ from agent.state.snapshot import load
 from agent.state.store import Staged, State, Table
 
 PIECE_BYTES_MAX = 256 * 1024
-"""Of one log entry: a longer one would delay heartbeats."""
+"""The maximum chunk size per log entry. A larger one would delay heartbeats."""
 
 PACKED_BYTES_MAX = 64 * 1024 * 1024
 """The limit of a packed state. Every server holds it in memory, in its log and staged, until its next snapshot."""
@@ -48,14 +48,14 @@ def pack(dumped: bytes) -> bytes:
 
 
 def without_abandoned(state: State, at: int) -> State:
-    """Return *state* without staged pieces that nobody has added to for long before *at*, in Unix nanoseconds."""
+    """Return *state* without staged chunks whose upload has timed out by *at*, in Unix nanoseconds."""
     if state.staged is None or at - state.staged.at <= ABANDONED_NS:
         return state
     return msgspec.structs.replace(state, staged=None)
 
 
 def stage(state: State, command: StageSnapshot) -> State:
-    """Return *state* with one more piece; raises RestoreError when it does not follow what is there."""
+    """Return *state* with one more piece; raises RestoreError if it does not follow the staged pieces."""
     size, allowed = len(command.data), min(PIECE_BYTES_MAX, command.packed_bytes - command.offset)
     if command.packed_bytes > PACKED_BYTES_MAX or command.state_bytes > STATE_BYTES_MAX:
         raise RestoreError(f"the snapshot is larger than {STATE_BYTES_MAX} bytes, or {PACKED_BYTES_MAX} packed", 413)
@@ -75,16 +75,15 @@ def stage(state: State, command: StageSnapshot) -> State:
 
 
 def decode(staged: Staged) -> State:
-    """Return the state in *staged*; raises ValueError when it is damaged, or is not what it says to be."""
+    """Return the state in *staged*; raises ValueError when it is damaged, or does not match its declared size."""
     return load(_unpack(b"".join(staged.pieces), staged.state_bytes))
 
 
 def restored(state: State, index: int, command: RestoreSnapshot, prepared: State | None = None) -> State:
     """Return the staged state in place of *state*, at *index* or later; raises RestoreError.
 
-    *prepared* is the decoded state, if it was decoded before. All tables count as changed, so that everyone who waits
-    for a change looks again. Allocations count as changed too, so that clients fetch them. The memory of requests
-    stays.
+    *prepared* is the decoded state, if it was decoded before. All tables count as changed, so that all blocking queries
+    wake. Allocations count as changed too, so that clients fetch them. The request cache is kept.
     """
     staged = state.staged
     if staged is None or staged.restore_id != command.restore_id:
@@ -117,7 +116,7 @@ def _touched(alloc: Allocation, index: int) -> Allocation:
 
 
 def _unpack(packed: bytes, size: int) -> bytes:
-    """Return the *size* bytes in *packed*; raises ValueError. Never unpacks more than that and one byte."""
+    """Return the *size* bytes in *packed*; raises ValueError. Never unpacks more than *size* + 1 bytes."""
     if not 0 < size <= STATE_BYTES_MAX:
         raise ValueError(f"a state of {size} bytes is not between 1 and {STATE_BYTES_MAX}")
     unpacker = zlib.decompressobj()

@@ -1,4 +1,4 @@
-"""A state as bytes and back: what a server writes to disk and sends to one that lags behind.
+"""Encodes and decodes the state, for snapshots on disk and for followers that lag behind.
 
 Layout: 4 bytes of magic, 1 of version, 4 of CRC-32 of the rest (big-endian), then MessagePack. Equal states give equal
 bytes. Indexes and counters are rebuilt. A job that many allocations share is written once and shared again after
@@ -56,7 +56,7 @@ class _Part(Model, frozen=True):
 
 
 class _Image(_Part, frozen=True, kw_only=True):
-    """A state without what can be rebuilt. Each of `chunks` is a compressed `_Part`."""
+    """A state without its derived data. Each of `chunks` is a compressed `_Part`."""
 
     index: int
     table_indexes: dict[str, int]
@@ -82,7 +82,7 @@ class _Objects:
 
 
 Chunks = dict[int, tuple[_Objects, bytes]]
-"""What one `dump` leaves for the next."""
+"""The cache of encoded chunks that one `dump` passes to the next."""
 
 _ENCODER = msgspec.msgpack.Encoder(order="deterministic")
 _DECODER, _PART_DECODER = msgspec.msgpack.Decoder(_Image), msgspec.msgpack.Decoder(_Part)
@@ -175,7 +175,10 @@ def _with_pauses(items: Iterable[T], rest: Rest, steps: int = _ENCODED_AT_ONCE) 
 
 
 def _head(count: int, short: int, long: int) -> bytes:
-    """Return how MessagePack begins a list or map of *count* items; *short* and *long* are its type's first two codes."""
+    """Return the MessagePack header of a list or map of *count* items.
+
+    *short* and *long* are the type's first two codes.
+    """
     if count < 16:
         return bytes((short | count,))
     return struct.pack(">BH", long, count) if count < 1 << 16 else struct.pack(">BI", long + 1, count)

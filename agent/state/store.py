@@ -72,7 +72,7 @@ class Table(StrEnum):
 
 
 class Staged(msgspec.Struct, frozen=True, gc=False):
-    """The part of a snapshot that has come in, before it becomes the state. `at` is when the last piece was proposed.
+    """The chunks of a snapshot received so far for a restore. `at` is when the last one was proposed.
 
     All pieces together will be `packed_bytes`, and unpack to `state_bytes`.
     """
@@ -132,7 +132,7 @@ class State(msgspec.Struct, frozen=True, gc=False):
     open_evals: Map[JobKey, int] = msgspec.field(default_factory=Map)
     """How many evaluations of a job are not terminal; absent for none."""
     node_usage: Map[str, Usage] = msgspec.field(default_factory=Map)
-    """What the non-terminal allocations of a node take; absent for nothing. Keeps a fit O(1)."""
+    """The resources of each node's non-terminal allocations; absent if zero. Keeps a fit check O(1)."""
     job_statuses: Map[str, int] = msgspec.field(default_factory=Map)
     """How many jobs have each status; absent for none."""
     system_keys: Map[JobKey, int] = msgspec.field(default_factory=Map)
@@ -315,7 +315,7 @@ class State(msgspec.Struct, frozen=True, gc=False):
 
 
 class Changes(msgspec.Struct, frozen=True, gc=False):
-    """What one command changed, each id once, in the order of the changes; what was removed is named too."""
+    """The ids that one command changed or removed, each once, in order."""
 
     index: int
     tables: frozenset[Table] = frozenset()
@@ -324,17 +324,17 @@ class Changes(msgspec.Struct, frozen=True, gc=False):
     evals: tuple[EvalID, ...] = ()
     allocs: tuple[AllocID, ...] = ()
     kind: str = ""
-    """The `Command.kind` of what changed them."""
+    """The `Command.kind` of the command."""
     replaced: bool = False
-    """Another state came in the place of all there was; the other fields name none of it."""
+    """Whether the whole state was replaced. The other fields then do not list the changes."""
     restored: bool = False
-    """It is an older one, which an operator chose."""
+    """Whether the new state is a snapshot that an operator restored."""
     records: tuple[Record, ...] = ()
-    """As they were written, or before they were removed."""
+    """The changed records: as written, or as they were before their removal."""
     written: tuple[Job | Evaluation | Allocation | Node, ...] | None = None
     """The jobs, evaluations, allocations and nodes that remain, as they were written; None if they are not kept."""
     removed: tuple[Job | Node, ...] = ()
-    """As they were before."""
+    """The removed jobs and nodes, as they were before their removal."""
 
 
 def in_order(keys: Iterable[K]) -> Iterator[K]:

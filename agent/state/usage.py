@@ -1,4 +1,4 @@
-"""How much of a node its allocations take, and how much there is to take."""
+"""A node's resource usage and capacity."""
 
 import msgspec
 
@@ -7,7 +7,7 @@ from agent.model.node import Node
 
 
 class Usage(msgspec.Struct, frozen=True, gc=False):
-    """Resources taken or there to take: MHz, MB, MB."""
+    """Used or available resources: CPU in MHz, memory and disk in MB."""
 
     cpu: int = 0
     memory_mb: int = 0
@@ -36,7 +36,7 @@ NOTHING = Usage()
 
 
 def alloc_usage(alloc: Allocation) -> Usage:
-    """Return what *alloc* takes of its node while it is not terminal: its totals, or the sum of its parts."""
+    """Return the resources that *alloc* uses while it is not terminal: its totals, or the sum of its parts."""
     total = alloc.resources
     if total is not None:
         return Usage(total.cpu, total.memory_mb, total.disk_mb)
@@ -50,7 +50,7 @@ def alloc_usage(alloc: Allocation) -> Usage:
 
 
 def node_capacity(node: Node) -> Usage:
-    """Return what allocations may take of *node* together: what it has, less what is kept for the host."""
+    """Return the allocatable resources of *node*: its total minus the host's reservation."""
     has, kept = node.node_resources, node.reserved_resources
     return Usage(
         has.cpu.cpu_shares - kept.cpu.cpu_shares,
