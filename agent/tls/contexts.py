@@ -17,7 +17,7 @@ _SUITES = "ECDHE+AESGCM:ECDHE+CHACHA20"
 
 
 class Tls:
-    """One reading of the tls block: settings, files and contexts. Never changes."""
+    """One loaded version of the tls block: settings, files and contexts. Never changes."""
 
     def __init__(self, settings: TlsSettings, region: str, material: TlsMaterial) -> None:
         self.settings = settings
@@ -56,7 +56,7 @@ class Tls:
 
     @cached_property
     def raft_server(self) -> ssl.SSLContext:
-        """The context of the Raft listener, without tickets: with one, a peer need not show its certificate."""
+        """The context of the Raft listener, without session tickets: a resuming peer would not show its certificate."""
         context = self._context(ssl.PROTOCOL_TLS_SERVER, mutual=True)
         context.num_tickets = 0
         context.options |= ssl.OP_NO_TICKET
@@ -112,7 +112,7 @@ class TlsKeeper:
 
     @property
     def current(self) -> Tls:
-        """The newest reading; from any thread."""
+        """The most recently loaded version; thread-safe."""
         return self._current
 
     def on_change(self, listener: Callable[[], None]) -> None:

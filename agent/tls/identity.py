@@ -19,8 +19,8 @@ class TlsRole(Enum):
 def name_of(role: TlsRole, region: str, domain: str = "nomad") -> str:
     """Return the name of *role* in *region*: `server.global.nomad`.
 
-    Certificates of other regions do not get the name for `global`, which Nomad adds: their servers could act as servers
-    of it.
+    Certificates of other regions do not get the name for `global`, which Nomad adds: it would let their servers
+    impersonate those of `global`.
     """
     return f"{role.value}.{region}.{domain}"
 

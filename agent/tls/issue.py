@@ -1,7 +1,7 @@
 """Makes a certificate authority, and certificates of servers, clients and command lines, as `nomad tls` does.
 
-Keys are P-256, as Nomad's, unencrypted PEM. What is made here is bytes; who writes them to disk is `agent.cli`.
-Source: Nomad's reference of `tls ca create` and `tls cert create`; RFC 5280.
+Keys are P-256, as Nomad's, unencrypted PEM. This module returns bytes; `agent.cli` writes them to disk. Source: Nomad's
+reference of `tls ca create` and `tls cert create`; RFC 5280.
 """
 
 from collections.abc import Collection, Mapping
@@ -18,10 +18,10 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 from agent.tls.identity import TlsRole, name_of
 
 CA_NAME = "Outrider Agent CA"
-"""The common name of an authority that is given none; its serial number stands behind, as two of one name confuse."""
+"""The default common name of a CA. The serial number is appended, because two CAs with one name are ambiguous."""
 
 BACKDATED = timedelta(minutes=5)
-"""How long before it is made a certificate begins: a machine whose clock is behind must not refuse a new one."""
+"""How far a certificate's validity is backdated, so that a machine with a slow clock accepts a new one."""
 
 _SERIAL_BITS = 127
 """RFC 5280 allows 20 bytes and no negative ones; Nomad draws 128 bits."""
@@ -41,7 +41,7 @@ _SigningKey = ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey
 
 
 class IssueError(Exception):
-    """What was asked for cannot be made; the message is a sentence for the operator."""
+    """The certificate cannot be issued; the message is a sentence for the operator."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,7 +54,7 @@ class Issued:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CertificateRequest:
-    """What a certificate shall be for. *addresses* are IP addresses; `localhost` is always among the names."""
+    """The names to certify. *addresses* are IP addresses; `localhost` is always among the names."""
 
     role: TlsRole
     region: str = "global"
@@ -69,7 +69,7 @@ class CertificateRequest:
 
     @property
     def dns_names(self) -> tuple[str, ...]:
-        """All names it is valid for: those asked for first, then its own; the one with `.nomad` is what peers check."""
+        """All DNS names: the requested ones first, then the defaults. Peers check the name that ends in `.nomad`."""
         own = (self.common_name, name_of(self.role, self.region), "localhost")
         return tuple(dict.fromkeys((*self.names, *own)))
 
@@ -109,8 +109,8 @@ def issue_authority(
 def issue_certificate(now: float, days: int, request: CertificateRequest, authority: Issued) -> Issued:
     """Return a certificate for *request*, valid for *days* from *now* (Unix seconds), signed by *authority*.
 
-    It may be shown by either side of a connection, as agents are both. Raises IssueError, also when *authority* is
-    none, or its key another's.
+    It is valid for both client and server authentication, because agents need both. Raises IssueError, including when
+    *authority* is not a CA or its key does not match.
     """
     parent, signer = _authority(authority)
     key = ec.generate_private_key(ec.SECP256R1())
@@ -160,7 +160,7 @@ def _authority(authority: Issued) -> tuple[x509.Certificate, _SigningKey]:
 
 
 def _issuer_identifier(parent: x509.Certificate) -> x509.AuthorityKeyIdentifier:
-    """Return what says which key signed; an authority of Nomad's has an identifier of its own making."""
+    """Return the authority key identifier. A CA that Nomad created derives its identifier differently."""
     try:
         own = parent.extensions.get_extension_for_class(x509.SubjectKeyIdentifier).value
     except x509.ExtensionNotFound:
@@ -173,7 +173,7 @@ def _issuer_identifier(parent: x509.Certificate) -> x509.AuthorityKeyIdentifier:
 def _begin(
     subject: x509.Name, issuer: x509.Name, public: ec.EllipticCurvePublicKey, serial: int, now: float, days: int
 ) -> x509.CertificateBuilder:
-    """Return a builder with what every certificate has."""
+    """Return a builder with the fields that all certificates share."""
     made = datetime.fromtimestamp(int(now), UTC)
     try:
         ends = made + timedelta(days=days)
@@ -218,13 +218,13 @@ def _usage(*allowed: str) -> x509.KeyUsage:
 
 
 def outlives(issued: Issued, authority: Issued) -> bool:
-    """Tell whether a certificate is valid for longer than the authority that signed it, which is of no use."""
+    """Return whether a certificate expires after its CA, which makes the extra time useless."""
     certificate, parent = (x509.load_pem_x509_certificate(pair.certificate) for pair in (issued, authority))
     return certificate.not_valid_after_utc > parent.not_valid_after_utc
 
 
 def signed_by(certificate: x509.Certificate, issuer: x509.Certificate) -> bool:
-    """Tell whether *issuer* signed *certificate*."""
+    """Return whether *issuer* signed *certificate*."""
     try:
         certificate.verify_directly_issued_by(issuer)
     except (ValueError, TypeError, InvalidSignature):

@@ -1,4 +1,4 @@
-"""One line in the log for each kind of peer that is turned away, however often it comes back."""
+"""Rate-limited logging of refused connections: one line per host and reason."""
 
 import logging
 from collections import OrderedDict
@@ -7,11 +7,11 @@ REPEAT_SECONDS = 60.0
 """After this time, the same host and reason are logged again."""
 
 KINDS_MAX = 256
-"""Hosts with reasons that are remembered; strangers of many addresses cost no memory beyond."""
+"""The maximum number of (host, reason) pairs remembered, so that peers with many addresses cannot exhaust memory."""
 
 
 class Refusals:
-    """Tells of connections that came to nothing; belongs to one thread.
+    """Logs failed connections; belongs to one thread.
 
     *event* stands before the address in each line, such as "http: refused a connection from".
     """
@@ -22,7 +22,7 @@ class Refusals:
         self._logged_at: OrderedDict[tuple[str, str], float] = OrderedDict()
 
     def tell(self, now: float, address: str, reason: str) -> None:
-        """Log *address* (host:port) and *reason*, unless its host was told of for the same a moment ago."""
+        """Log *address* (host:port) and *reason*, unless the same host and reason were logged recently."""
         kind = (address.rpartition(":")[0], reason)
         last = self._logged_at.get(kind)
         if last is not None and now - last < REPEAT_SECONDS:

@@ -38,10 +38,10 @@ class TlsSettings:
 
 @dataclass(frozen=True, slots=True)
 class TlsMaterial:
-    """The files as they were read, PEM, and what they say. The times are Unix seconds.
+    """The PEM files as read, and their parsed details. Times are Unix seconds.
 
-    `authority` is empty and `authority_expires` None when no ca_file was given; it may hold several authorities, and
-    the time is the first one's, as a Nomad's metric says it.
+    `authority` is empty and `authority_expires` None when no ca_file was given. If the file has several CAs, the expiry
+    is that of the first, as in Nomad's metric.
     """
 
     certificate: bytes
