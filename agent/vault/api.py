@@ -35,7 +35,7 @@ class VaultError(OutriderError):
 
     @property
     def is_refusal(self) -> bool:
-        """Whether Vault works and said no. With 412 and 429 it asks for another attempt, and so does a standby."""
+        """Whether Vault is up and rejected the request. A 412, a 429 or a standby's response means retry instead."""
         return self.status in {400, 401, 403, 404, 405}
 
 
@@ -51,7 +51,7 @@ class Auth(msgspec.Struct, frozen=True):
 
 
 class Secret(msgspec.Struct, frozen=True):
-    """What Vault answers."""
+    """A response from Vault."""
 
     lease_id: str = ""
     lease_duration: int = 0
@@ -70,14 +70,14 @@ class _Status(msgspec.Struct, frozen=True):
 
 @dataclass(frozen=True, slots=True, repr=False)
 class Access:
-    """Who asks: a token, and its namespace in Vault."""
+    """A caller's credentials: a token, and its namespace in Vault."""
 
     token: str = ""
     namespace: str = ""
 
 
 def pauses() -> Iterator[float]:
-    """Yield the seconds to wait after each of several failures in a row."""
+    """Yield the seconds to wait after each consecutive failure."""
     seconds = 0.5
     while True:
         yield seconds
@@ -107,7 +107,7 @@ class VaultApi:
         await self._session.close()
 
     async def watch(self, on_attributes: Callable[[dict[str, str]], None]) -> None:
-        """Probe Vault until cancelled. *on_attributes* gets what a node says about Vault, whenever that changes."""
+        """Probe Vault until cancelled. *on_attributes* gets the node's Vault attributes whenever they change."""
         logger, last_trouble, known = logging.getLogger("client.vault"), "", _Status()
         while True:
             try:
@@ -142,7 +142,8 @@ class VaultApi:
         try:
             async with asyncio.timeout(ANSWER_SECONDS):
                 status, location, data = await self._once(method, url, headers, body)
-                # A standby that does not forward requests names the active server. A token must not leave TLS.
+                # A standby that does not forward requests names the active server. Never follow a redirect from TLS to
+                # plaintext with a token.
                 if status == 307 and (active := url.join(URL(location))).scheme in {"https", url.scheme}:
                     status, _, data = await self._once(method, active, headers, body)
         except (aiohttp.ClientError, OSError, ValueError) as error:

@@ -1,4 +1,4 @@
-"""A template's question to Vault. The process that renders imports this, and needs no HTTP client."""
+"""A template's Vault query. This is a separate module so that the renderer need not import an HTTP client."""
 
 import msgspec
 

@@ -14,14 +14,17 @@ from agent.vault.query import VaultQuery
 from telemetry.shared.clock import Clock
 
 READ_AGAIN_SECONDS = 300.0
-"""For a secret without a lease, as in Nomad."""
+"""The refresh interval for a secret without a lease, as in Nomad."""
 _USED_SHARE = 0.85
-"""Of a lease that cannot be renewed, before the secret is read again."""
+"""The fraction of a non-renewable lease that passes before the secret is read again."""
 _LAST_SECONDS = 60
 
 
 def is_running_out(seconds: int, granted: int) -> bool:
-    """Return whether a renewal for *seconds* shows that a lease of at first *granted* seconds has reached its maximum."""
+    """Return whether a renewal for only *seconds* shows that a lease is near its maximum TTL.
+
+    *granted* is the lease's original duration in seconds.
+    """
     return seconds < min(granted / 3, _LAST_SECONDS)
 
 
@@ -92,7 +95,7 @@ class Session:
         return f"{prefix}{'metadata' if question.verb == 'list' else 'data'}/{rest}"
 
     async def _until_due(self, secret: Secret, question: VaultQuery, replaced: asyncio.Event) -> None:
-        """Return when *secret* has to be read again."""
+        """Wait until *secret* has to be read again."""
         lease = secret.auth or secret
         if not (lease.renewable and lease.lease_duration and (secret.auth or secret.lease_id)):
             await _stays(replaced, seconds_until_read(secret, question, self._clock.wall()))
@@ -122,7 +125,7 @@ class Session:
 
 
 def seconds_until_read(secret: Secret, question: VaultQuery, now: float) -> float:
-    """Return after how long a secret that cannot be renewed is read again; *now* is Unix seconds."""
+    """Return the seconds until a non-renewable secret is read again; *now* is Unix seconds."""
     data, lease = secret.data or {}, (secret.auth or secret).lease_duration
 
     def number(key: str) -> float:
