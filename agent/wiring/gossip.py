@@ -1,4 +1,4 @@
-"""From an agent's configuration to its gossip. Shell."""
+"""Builds an agent's gossip service from its configuration. Shell."""
 
 import os
 import random
@@ -69,8 +69,8 @@ def gossip_settings(config: AgentConfig, peer: Peer, version: str, folder: Path 
 def _cluster_tag(folder: Path | None) -> dict[str, str]:
     """Return the tag with the id of the cluster that the log belongs to.
 
-    It is sent from the first message on. Otherwise the leader could add a server of another cluster in the moment
-    before.
+    It is sent from the first message on. Otherwise the leader could add a server of another cluster before its tag
+    arrives.
     """
     cluster_id = "" if folder is None else read_vote(folder / "raft").cluster_id
     return {CLUSTER_TAG: cluster_id} if cluster_id else {}
