@@ -117,7 +117,10 @@ class Replicator(Protocol):
         """Load what is on disk and begin; raises ConfigError when the log or snapshot is damaged."""
 
     def form(self, peers: Mapping[str, str] | None) -> None:
-        """Begin a deferred start with *peers*, ids by Raft address; None waits to be added. Raises as `start`."""
+        """Run a deferred start; raises the same errors as `start`.
+
+        *peers* maps Raft addresses to server ids. With None, this server waits to be added to an existing group.
+        """
 
     def stop(self) -> None:
         """Stop the Raft thread and close the files; idempotent, waits at most two seconds."""

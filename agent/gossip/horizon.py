@@ -46,7 +46,7 @@ class Horizon:
                 return True
 
     def trim(self, state: MemberState, now: float) -> MemberState | None:
-        """Return *state* without an intent above the limit, or None if its incarnation is above it."""
+        """Return *state*, dropping an intent that exceeds the limit; None if its incarnation exceeds the limit."""
         is_own = state.name == self._name
         if state.incarnation > self.latest(now, room=is_own or state.state == Liveness.ALIVE):
             return None

@@ -20,7 +20,7 @@ Packed = tuple[str, bytes]
 
 
 def pack(record: Record) -> Packed:
-    """Return *record* for the log or a snapshot."""
+    """Encode *record* for the log or a snapshot."""
     return record.table, msgspec.msgpack.encode(record, order="deterministic")
 
 

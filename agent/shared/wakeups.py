@@ -11,7 +11,7 @@ from weakref import WeakKeyDictionary, ref
 
 
 class Wakeups:
-    """Calls that wait for one event loop; it runs them in order."""
+    """A queue of calls that one event loop runs in order."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self._loop = ref(loop)  # a dictionary with weak keys must be able to drop a closed loop

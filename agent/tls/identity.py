@@ -19,8 +19,8 @@ class TlsRole(Enum):
 def name_of(role: TlsRole, region: str, domain: str = "nomad") -> str:
     """Return the name of *role* in *region*: `server.global.nomad`.
 
-    Certificates of other regions do not get the name for `global`, which Nomad adds: it would let their servers
-    impersonate those of `global`.
+    Nomad also adds the `global` name to certificates of other regions. This agent does not, because their servers could
+    then impersonate the servers of `global`.
     """
     return f"{role.value}.{region}.{domain}"
 
