@@ -30,7 +30,7 @@ _SUITE_COMMANDS: dict[str, tuple[str, str]] = {
     "recovery-plan": ("compose.commands.servers:recovery_plan_command", "Print the steps that recover a lost quorum."),
     "report": ("compose.commands.report:report_command", "Report incidents, availability and failed runs."),
     "runbook": ("compose.commands.runbook:runbook_command", "Show what to do about an alert."),
-    "serve": ("compose.commands.serve:serve_command", "Run the exporter, the discovery and the runbook pages."),
+    "serve": ("compose.commands.serve:serve_command", "Detect faults, and serve incidents and runbooks."),
     "silence": ("compose.commands.silence:silence_group", "Silence alerts during maintenance."),
     "top": ("compose.commands.top:top_command", "Show the state of a region: leader, servers, nodes, alerts."),
     "why": ("compose.commands.why:why_command", "Explain why a job, or the cluster, is in trouble."),

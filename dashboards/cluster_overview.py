@@ -264,7 +264,7 @@ _OURS = Row(
                 Series(f"max by (status, eligibility) (outrider_nodes{{{WHERE}}}) > 0", "{{status}}, {{eligibility}}"),
             ),
             stacks=True,
-            when_empty="needs Outrider's agent or exporter",
+            when_empty="needs Outrider's agent or serve",
             width=24,
         ),
     ),

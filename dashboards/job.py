@@ -125,7 +125,7 @@ _SUMS = Row(
         stat(
             title="Last deployment",
             description=(
-                "State of the last deployment. `nomad deployment status` says what it waits for; only Outrider's exporter "
+                "State of the last deployment. `nomad deployment status` says what it waits for; only `serve` "
                 "knows this."
             ),
             unit=Unit.NONE,
@@ -138,7 +138,7 @@ _SUMS = Row(
             title="Last run",
             description=(
                 "When a batch job last started. If it is overdue, start it with `nomad job periodic force`; only "
-                "Outrider's exporter knows this."
+                "`serve` knows this."
             ),
             series=(Series(f"max(outrider_job_run_start_seconds{{{_OF}}})", "last run"),),
             when_empty="no batch job",
@@ -154,13 +154,13 @@ _GROUPS = Row(
             title="Groups that do not serve",
             description=(
                 "Service groups that do not serve steadily, with their state, the cause and for how long. Fix the cause "
-                "of those that are down; only Outrider's exporter knows this."
+                "of those that are down; only `serve` knows this."
             ),
             kind=PanelKind.TABLE,
             columns=("task_group", "state", "cause"),
             series=(Series(f"max by (task_group, state, cause) (outrider_job_state_seconds{{{_OF}}})", "for"),),
             highest_first=("for",),
-            when_empty="none or no exporter",
+            when_empty="none, or needs serve",
             height=7,
         ),
         Panel(
@@ -198,7 +198,7 @@ _GROUPS = Row(
             title="Last failures",
             description=(
                 "Why tasks failed last, and how often in a row; a task that runs for 5 minutes is well again. Only "
-                "Outrider's exporter knows this."
+                "`serve` knows this."
             ),
             kind=PanelKind.TABLE,
             columns=("task_group", "task", "reason"),
@@ -210,7 +210,7 @@ _GROUPS = Row(
                 ),
             ),
             highest_first=("failures",),
-            when_empty="none or no exporter",
+            when_empty="none, or needs serve",
             width=7,
             height=7,
         ),
@@ -239,7 +239,7 @@ _TIME = Row(
             title="Run duration",
             description=(
                 "Duration of a batch job's last and current run, and the longest of its last ten successful ones. Only "
-                "Outrider's exporter knows this."
+                "`serve` knows this."
             ),
             series=tuple(
                 Series(f"max(outrider_job_run_{name}seconds{{{_OF}}})", legend)
@@ -261,7 +261,7 @@ _DETAILS = Row(
             title="Sidecars, checks and placement",
             description=(
                 "Allocations with a dead sidecar, with checks that never passed, on disconnected clients, or without a "
-                "client. Look at them with `nomad job status`; only Outrider's exporter knows this."
+                "client. Look at them with `nomad job status`; only `serve` knows this."
             ),
             series=tuple(
                 Series(f"max by (task_group{by}) (outrider_job_{name}{{{_OF}}})", f"{{{{task_group}}}}: {legend}")
@@ -272,7 +272,7 @@ _DETAILS = Row(
                     ("unplaced", ", reason", "not placed, {{reason}}"),
                 )
             ),
-            when_empty="none or no exporter",
+            when_empty="none, or needs serve",
             width=24,
             height=6,
         ),

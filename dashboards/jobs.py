@@ -105,13 +105,11 @@ _SUMS = Row(
         ),
         stat(
             title="Failed deployments",
-            description=(
-                "Jobs whose last deployment failed; the table below names them. Only Outrider's exporter knows this."
-            ),
+            description=("Jobs whose last deployment failed; the table below names them. Only `serve` knows this."),
             unit=Unit.COUNT,
             series=(Series(f"count({_FAILED}) or 0 * max(outrider_jobs_left_out{{{WHERE}}})", "jobs"),),
             steps=none_is_good(Color.BAD),
-            when_empty="needs the exporter",
+            when_empty="needs serve",
             width=6,
         ),
         stat(
@@ -135,7 +133,7 @@ _TABLE = Row(
             description=(
                 "Allocations, restarts within the last hour, and the share of the reserved CPU and memory that each job "
                 "uses; a dash means unknown. Memory is that of each task's fullest allocation; deployments need "
-                "Outrider's exporter."
+                "`serve`."
             ),
             unit=Unit.COUNT,
             kind=PanelKind.TABLE,
@@ -209,7 +207,7 @@ _CAUSES = Row(
             title="Groups that do not serve",
             description=(
                 "Service groups that do not serve steadily, with their state, the cause and for how long. Look for a "
-                "cause that they share; only Outrider's exporter knows this."
+                "cause that they share; only `serve` knows this."
             ),
             kind=PanelKind.TABLE,
             columns=(*_JOB, "task_group", "state", "cause"),
@@ -218,7 +216,7 @@ _CAUSES = Row(
             ),
             highest_first=("for",),
             leads=(TO_JOB,),
-            when_empty="none or no exporter",
+            when_empty="none, or needs serve",
             width=24,
         ),
     ),

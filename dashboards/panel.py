@@ -252,7 +252,7 @@ class Row:
     """Panels under a heading, placed from the left and wrapped at the grid's width.
 
     *is_ours* marks a row whose series come only from Outrider's agent or exporter, and adds that to the heading. Raises
-    PanelError for such a panel in an unmarked row, unless its description names the exporter.
+    PanelError for such a panel in an unmarked row, unless its description names `serve` or the exporter.
     """
 
     title: str
@@ -262,16 +262,16 @@ class Row:
     def __post_init__(self) -> None:
         for panel in self.panels:
             for series in panel.series:
-                is_documented = self.is_ours or "exporter" in panel.description
+                is_documented = self.is_ours or any(name in panel.description for name in ("`serve`", "exporter"))
                 if not is_documented and _needs_ours(parse(substituted(series.expr))):
                     raise PanelError(
-                        f"panel {panel.title!r}: {series.expr} is of no Nomad: mark the row as ours, or name the exporter"
+                        f"panel {panel.title!r}: {series.expr} is of no Nomad: mark the row as ours, or name `serve`"
                     )
 
     @property
     def heading(self) -> str:
         """The title, with a note if the row needs Outrider's agent or exporter."""
-        return f"{self.title} (only with Outrider's agent or exporter)" if self.is_ours else self.title
+        return f"{self.title} (only with Outrider's agent or serve)" if self.is_ours else self.title
 
 
 @dataclass(frozen=True, slots=True)

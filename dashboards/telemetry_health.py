@@ -153,7 +153,7 @@ _TRUST = Row(
         Panel(
             title="Certificate expiry",
             description=(
-                "Time until the certificates of agents and CAs expire, and the exporter's certificate and token. Renew them "
+                "Time until the certificates of agents and CAs expire, and the certificate and token of `serve`. Renew them "
                 "before they reach the lower line, unless a program does that."
             ),
             series=(
@@ -316,22 +316,22 @@ _OURS = Row(
     "Reachability",
     (
         Panel(
-            title="Jobs seen by the exporter",
+            title="Jobs seen by serve",
             description=(
-                "Whether each exporter sees the jobs of its region. While it is blind or down, a job that goes down "
+                "Whether each `serve` sees the jobs of its region. While it is blind or down, a job that goes down "
                 "pages nobody: look up the reason in the next panel."
             ),
             unit=Unit.NONE,
             kind=PanelKind.STATE_TIMELINE,
             series=(Series(_SIGHT, "{{instance}} {{region}}"),),
             words=((0, "none", Color.BAD), (1, "some", Color.CAUTION), (2, "all", Color.GOOD)),
-            when_empty="no exporter",
+            when_empty="needs serve",
             width=12,
         ),
         Panel(
             title="Reasons for blindness",
             description=(
-                "Why an exporter cannot see, and the sources that its token may not read. `outrider runbook "
+                "Why `serve` cannot see, and the sources that its token may not read. `outrider runbook "
                 "OutriderJobsUnwatched` has the remedy for each reason."
             ),
             kind=PanelKind.STATE_TIMELINE,
@@ -348,15 +348,15 @@ _OURS = Row(
             width=12,
         ),
         Panel(
-            title="Servers reached by the exporter",
+            title="Servers reached by serve",
             description=(
-                "Whether the exporter reaches each server. If Prometheus reaches a server and the exporter does "
+                "Whether `serve` reaches each server. If Prometheus reaches a server and `serve` does "
                 "not, check the firewall between them."
             ),
             kind=PanelKind.STATE_TIMELINE,
             series=(Series(f"outrider_exporter_server_reachable{{{_WHERE}}}", "{{server}}"),),
             words=((0, "down", Color.BAD), (1, "up", Color.GOOD)),
-            when_empty="no exporter",
+            when_empty="needs serve",
             width=24,
         ),
     ),

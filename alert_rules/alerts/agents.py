@@ -225,7 +225,7 @@ _CERTIFICATE = Part(
       or {own("outrider_tls_ca_expiration_seconds")}
     )
     """,
-    "Time until an agent's certificate or its authority expires. The exporter reports it where Nomad does not.",
+    "Time until an agent's certificate or its authority expires. `serve` reports it where Nomad does not.",
 )
 _EXPIRES = f"""
 $certificate_seconds < $left
@@ -335,7 +335,7 @@ DESCRIPTORS = AlertSpec(
 VERSION_SKEW = AlertSpec(
     alert="NomadVersionSkew",
     group=Group.AGENTS,
-    why="Nomad does not export its version, but the exporter does. Without an exporter, the rule compares the Go"
+    why="Nomad does not export its version, but `serve` does. Without `serve`, the rule compares the Go"
     " version, which differs between most releases.",
     expr="$server_versions > 1",
     parts=(

@@ -24,8 +24,9 @@ RESTART_SECONDS = 60.0
 _NOTICED = Onset(scrapes=1, seconds=STALE_SECONDS)
 _EXPORTER = "cluster, region, instance"
 _NAMED = "{{ $labels.instance }} of Nomad cluster {{ $labels.cluster }}"
-_SIGHT = "Jobs seen by the exporter"
-_NEEDS_ACLS = "Needs ACLs, which the drill's cluster with an exporter does not have."
+_SERVE = "Outrider serve (instance {{ $labels.instance }}) of Nomad cluster {{ $labels.cluster }}"
+_SIGHT = "Jobs seen by serve"
+_NEEDS_ACLS = "Needs ACLs, which the drill's cluster with `serve` does not have."
 
 SEES_NO_JOB = "starting|denied|unreachable|no leader|unreadable"
 """The `reason` values of `outrider_jobs_blind` that mean that the exporter has no current data on any job."""
@@ -43,7 +44,7 @@ _MEMORY = Number(
     unit=Unit.SECONDS,
     least=3_600.0,
     is_window=True,
-    why="How long the alert keeps firing after service discovery has dropped the exporter's target.",
+    why="How long the alert keeps firing after service discovery has dropped the target of `serve`.",
 )
 
 _LIST_AGE = Number(
@@ -57,7 +58,7 @@ _LIST_AGE = Number(
 EXPORTER_DOWN = AlertSpec(
     alert="OutriderExporterDown",
     group=Group.EXPORTER,
-    why="The alert also fires when the exporter's target disappears, unless the region has another exporter.",
+    why="The alert also fires when the target of `serve` disappears, unless the region has another `serve`.",
     expr="""
     up{role="exporter"} == 0
     or (
@@ -71,14 +72,14 @@ EXPORTER_DOWN = AlertSpec(
     unit=UP.unit,
     numbers=(_MEMORY,),
     severity=Severity.WARNING,
-    summary=f"The exporter {_NAMED} is down.",
+    summary=f"{_SERVE} is down.",
     description="""
-    Start the exporter. Either Prometheus cannot scrape the exporter (`up` is {{ $value }}), or the exporter is missing
-    from Prometheus's targets. Without a working exporter, you are not paged when a job in region {{ $labels.region }}
+    Start `outrider serve`. Either Prometheus cannot scrape it (`up` is {{ $value }}), or it is missing
+    from Prometheus's targets. Without a working serve process, you are not paged when a job in region {{ $labels.region }}
     goes down. Job alerts that are already firing do not resolve.
     """,
     dashboard=TELEMETRY,
-    panels=("Target availability", _SIGHT, "Servers reached by the exporter"),
+    panels=("Target availability", _SIGHT, "Servers reached by serve"),
     special=Special(is_about_serve=True),
     fault="exporter-dead",
 )
@@ -121,7 +122,7 @@ JOBS_UNWATCHED = decided(
         ),
     ),
     onset=_NOTICED,
-    hold_why="Longer than the exporter needs to start and read the jobs.",
+    hold_why="Longer than `serve` needs to start and read the jobs.",
     numbers=(
         Number(
             name="gap",
@@ -129,24 +130,24 @@ JOBS_UNWATCHED = decided(
             unit=Unit.SECONDS,
             least=1.0,
             is_window=True,
-            why="How long the fall-back's condition stays true after the exporter dies. Keep it at or below `for`, or a"
-            " dead exporter fires both this alert and OutriderExporterDown.",
+            why="How long the fall-back's condition stays true after `serve` dies. Keep it at or below `for`, or a"
+            " dead `serve` fires both this alert and OutriderExporterDown.",
         ),
     ),
-    summary=f"The exporter {_NAMED} cannot monitor the jobs of region {{{{ $labels.region }}}}.",
+    summary=f"{_SERVE} cannot monitor the jobs of region {{{{ $labels.region }}}}.",
     description=f"""
     {cause_or(_WITHOUT_RECORD)} If a job goes down now, you may not be paged. Job alerts that are already firing do not
     resolve.
     """,
     dashboard=TELEMETRY,
-    panels=(_SIGHT, "Reasons for blindness", "Servers reached by the exporter"),
+    panels=(_SIGHT, "Reasons for blindness", "Servers reached by serve"),
     fault="exporter-misdirected",
 )
 
 BLIND = AlertSpec(
     alert="OutriderBlind",
     group=Group.EXPORTER,
-    why="The region had an exporter, but no exporter sees its jobs now. A region that stays without a leader has its "
+    why="The region had a `serve` process, but none sees its jobs now. A region that stays without a leader has its "
     "own page. An election does not reset `for`.",
     expr=f"""
     group by (cluster, region) (present_over_time(up{{role="exporter"}}[$memory]))
@@ -168,8 +169,8 @@ BLIND = AlertSpec(
     severity=Severity.CRITICAL,
     summary="The jobs of Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }} are not being monitored.",
     description="""
-    Run `outrider check`. The exporter is down, cannot read Nomad, or is older than the rules.
-    No exporter has been able to read the jobs for $hold. If a job goes down, you may not be paged.
+    Run `outrider check`. The serve process is down, cannot read Nomad, or is older than the rules.
+    No serve process has been able to read the jobs for $hold. If a job goes down, you may not be paged.
     Job alerts that are already firing do not resolve.
     """,
     dashboard=TELEMETRY,
@@ -182,9 +183,9 @@ NAMESPACES_UNWATCHED = decided(
     group=Group.EXPORTER,
     onset=_NOTICED,
     hold_why="Somebody may be changing the policy.",
-    summary=f"The exporter {_NAMED} monitors only some namespaces.",
+    summary=f"{_SERVE} monitors only some namespaces.",
     description=f"""
-    Give the exporter a token that has the policy from generated/policy.hcl. {CAUSE} No alerts fire for jobs in the
+    Give the serve process a token that has the policy from generated/policy.hcl. {CAUSE} No alerts fire for jobs in the
     other namespaces of region {{{{ $labels.region }}}}. If this is intended, set
     `rules.OutriderNamespacesUnwatched.enabled` to `false` in outrider.yaml.
     """,
@@ -197,10 +198,10 @@ EXPORTER_DENIED = decided(
     alerts.EXPORTER_DENIED,
     group=Group.EXPORTER,
     onset=Onset(scrapes=1, seconds=LIST_SECONDS),
-    hold_why="With a new token, the exporter needs one polling round to read every source again.",
-    summary=f"The exporter {_NAMED} has a token with too few permissions.",
+    hold_why="With a new token, `serve` needs one polling round to read every source again.",
+    summary=f"{_SERVE} has a token with too few permissions.",
     description=f"""
-    Give the exporter a token that has the policy from generated/policy.hcl. {CAUSE} Alerts that need these sources fire
+    Give the serve process a token that has the policy from generated/policy.hcl. {CAUSE} Alerts that need these sources fire
     late or not at all. `outrider check` names the missing rules.
     """,
     dashboard=TELEMETRY,
@@ -212,7 +213,7 @@ JOBS_SKIPPED = decided(
     alerts.JOBS_SKIPPED,
     group=Group.EXPORTER,
     onset=_NOTICED,
-    hold_why="After a start or a large deployment, the exporter is behind for a moment.",
+    hold_why="After a start or a large deployment, `serve` is behind for a moment.",
     summary="Some jobs in namespace {{ $labels.namespace }} are not fully monitored (Nomad cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
     description=f"Run `outrider check`. {CAUSE} If one of them fails, you may not be notified.",
     dashboard=TELEMETRY,
@@ -240,7 +241,7 @@ RENEWAL_SHARE = Number(
 CREDENTIAL_EXPIRING = AlertSpec(
     alert="OutriderCredentialExpiring",
     group=Group.EXPORTER,
-    why="Without its certificate or token, the exporter is blind. Prometheus usually has the same certificate.",
+    why="Without its certificate or token, `serve` is blind. Prometheus usually has the same certificate.",
     expr=f"""
     min by ({_EXPORTER}, credential) (
       outrider_credential_expiration_seconds < $left
@@ -249,16 +250,16 @@ CREDENTIAL_EXPIRING = AlertSpec(
     """,
     onset=Onset(scrapes=1, seconds=60.0),
     hold_seconds=90.0,
-    hold_why="The exporter looks at a renewed certificate within a minute.",
+    hold_why="`serve` looks at a renewed certificate within a minute.",
     keep_firing_seconds=RESTART_SECONDS,
     unit=Unit.SECONDS,
     numbers=(RENEWAL_LEFT, RENEWAL_SHARE),
     oldest_nomad=None,
     works_with_exporter=True,
     severity=Severity.WARNING,
-    summary=f"The exporter {_NAMED} has a {{{{ $labels.credential }}}} that expires soon.",
+    summary=f"{_SERVE} has a {{{{ $labels.credential }}}} that expires soon.",
     description="""
-    Renew the {{ $labels.credential }} with which the exporter reads Nomad. It expires in
+    Renew the {{ $labels.credential }} with which the serve process reads Nomad. It expires in
     {{ $value | humanizeDuration }}. After that, you are not paged when a job in region {{ $labels.region }} goes down.
     """,
     dashboard=TELEMETRY,
@@ -269,8 +270,7 @@ CREDENTIAL_EXPIRING = AlertSpec(
 DISCOVERY_STALE = AlertSpec(
     alert="OutriderDiscoveryStale",
     group=Group.EXPORTER,
-    why="The alerts about the exporter report a dead `outrider serve` and a denied token. An outage of the servers"
-    " has its own page.",
+    why="Other alerts report a dead `outrider serve` and a denied token. An outage of the servers has its own page.",
     expr=f"""
     group by ({_EXPORTER}) (outrider_discovery_list_age_seconds > $age or up{{role="discovery"}} == 0)
     unless on ({_EXPORTER}) (
@@ -308,9 +308,9 @@ HISTORY_FAILING = AlertSpec(
     oldest_nomad=None,
     works_with_exporter=True,
     severity=Severity.WARNING,
-    summary=f"The exporter {_NAMED} cannot save the history of job failures.",
+    summary=f"{_SERVE} cannot save the history of job failures.",
     description="""
-    Read the log of `outrider serve`, and check the disk that it writes to. The exporter reports the problem as
+    Read the log of `outrider serve`, and check the disk that it writes to. The serve process reports the problem as
     "{{ $labels.reason }}". Alerts are not affected. After Nomad garbage-collects a failed allocation, `outrider why`
     may be unable to explain the failure.
     """,

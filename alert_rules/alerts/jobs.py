@@ -70,7 +70,7 @@ DOWN = decided(
     alerts.JOB_DOWN,
     group=Group.JOB_HEALTH,
     onset=Onset(scrapes=1, seconds=EVENT_SECONDS + DOWN_AFTER_SECONDS),
-    hold_why="The exporter already waits 30 s, or the job's `outrider_down_after`, so that one restart does not page.",
+    hold_why="`serve` already waits 30 s, or the job's `outrider_down_after`, so that one restart does not page.",
     numbers=(
         Number(
             name="memory",
@@ -78,7 +78,7 @@ DOWN = decided(
             unit=Unit.SECONDS,
             least=600.0,
             is_window=True,
-            why="How long the alert keeps firing while no exporter sees the job. OutriderBlind pages long before that.",
+            why="How long the alert keeps firing while no `serve` sees the job. OutriderBlind pages long before that.",
         ),
     ),
     summary=group_summary("is down"),

@@ -454,7 +454,7 @@ EXPECTED_OUTDATED = AlertSpec(
     alert="NomadExpectedServersOutdated",
     group=Group.SERVERS,
     why="The alerts about the quorum compute the majority from `expected_servers`, so that setting must be right."
-    " Servers without a vote do not count, but only the exporter knows them.",
+    " Servers without a vote do not count, but only `serve` knows them.",
     expr="""
     outrider:servers_up > outrider:servers_expected
     unless max by (cluster, region) (outrider_raft_voters) <= outrider:servers_expected

@@ -48,7 +48,7 @@ label. They can be taken for a repeat if they ended over 15 minutes before the s
 outage ended meanwhile, they then resolve. Other alerts wait for their `for` again. Alertmanager resolves an alert that
 Prometheus has not sent for 3 to 4 minutes.
 
-**Dropped series.** If a filter drops the counters that show a leader, NomadMetricsMissing warns. Without the exporter,
+**Dropped series.** If a filter drops the counters that show a leader, NomadMetricsMissing warns. Without `serve`,
 NomadNoLeader then fires a minute late, when the former leader's autopilot gauges expire. If the filter drops these
 gauges too but keeps `nomad_raft_appliedIndex`, the region appears to have no leader, and NomadNoLeader fires.
 """

@@ -62,34 +62,34 @@ SERVERS_BLIND = _recorded(
 
 OWN_HAS_LEADER = _recorded(
     "outrider:own_has_leader",
-    "`outrider_server_has_leader` of each server, from Outrider's agent or exporter.",
+    "`outrider_server_has_leader` of each server, from Outrider's agent or `serve`.",
     unit=Unit.BOOLEAN,
     labels=_INSTANCE,
     present=Presence.WHEN_CONFIGURED,
 )
 OWN_IS_LEADER = _recorded(
     "outrider:own_is_leader",
-    "`outrider_server_is_leader` of each server, from Outrider's agent or exporter.",
+    "`outrider_server_is_leader` of each server, from Outrider's agent or `serve`.",
     unit=Unit.BOOLEAN,
     labels=_INSTANCE,
     present=Presence.WHEN_CONFIGURED,
 )
 OWN_CONTACT = _recorded(
     "outrider:own_contact_seconds",
-    "`outrider_raft_last_contact_seconds` of each server, from Outrider's agent or exporter.",
+    "`outrider_raft_last_contact_seconds` of each server, from Outrider's agent or `serve`.",
     unit=Unit.SECONDS,
     labels=_INSTANCE,
     present=Presence.WHEN_CONFIGURED,
 )
 OWN_VOTERS = _recorded(
     "outrider:own_voters",
-    "`outrider_raft_voters` of each server, from Outrider's agent or exporter.",
+    "`outrider_raft_voters` of each server, from Outrider's agent or `serve`.",
     labels=_INSTANCE,
     present=Presence.WHEN_CONFIGURED,
 )
 OWN_VOTERS_HEALTHY = _recorded(
     "outrider:own_voters_healthy",
-    "`outrider_raft_voters_healthy` of each server, from Outrider's agent or exporter.",
+    "`outrider_raft_voters_healthy` of each server, from Outrider's agent or `serve`.",
     labels=_INSTANCE,
     present=Presence.WHEN_CONFIGURED,
 )
@@ -251,7 +251,7 @@ HEARTBEATS_MISSED = _recorded(
 )
 NODES_DRAINING = _recorded(
     "outrider:nodes_draining",
-    "Clients that are draining, from Outrider's agent or exporter.",
+    "Clients that are draining, from Outrider's agent or `serve`.",
     present=Presence.WHEN_CONFIGURED,
 )
 CLIENTS_CONNECTED = _recorded(
@@ -324,20 +324,20 @@ EVALUATIONS_BLOCKED = _recorded(
 PLAN_QUEUE = _recorded("outrider:plan_queue", "Plans that wait to be applied.", present=Presence.WHEN_CONFIGURED)
 JOB_MISSING = _recorded(
     "outrider:job_missing",
-    "Desired allocations of a job that are not running; absent at 0. Without the exporter, it counts queued and"
+    "Desired allocations of a job that are not running; absent at 0. Without `serve`, it counts queued and"
     " starting allocations. For periodic and dispatched runs, it counts only queued allocations.",
     labels=("cluster", "region", "namespace", "exported_job"),
     present=Presence.AFTER_FIRST_EVENT,
 )
 GROUP_OOM_KILLS = _recorded(
     "outrider:group_oom_kills",
-    "Lower bound of a group's out-of-memory kills within the last hour; absent in a region with an exporter.",
+    "Lower bound of a group's out-of-memory kills within the last hour; absent in a region with `serve`.",
     labels=("cluster", "region", "namespace", "exported_job", "task_group"),
     present=Presence.AFTER_FIRST_EVENT,
 )
 SERVER_CERTIFICATE_LIFETIME = _recorded(
     "outrider:server_certificate_lifetime_seconds",
-    "The longest lifetime among the servers' certificates; absent without an exporter.",
+    "The longest lifetime among the servers' certificates; absent without `serve`.",
     present=Presence.AFTER_FIRST_EVENT,
     unit=Unit.SECONDS,
 )
@@ -372,7 +372,7 @@ REGION_CUT_OFF = _sometimes(
 _flag = partial(_sometimes, unit=Unit.BOOLEAN)
 SERVERS_AND_EXPORTER_GONE = _flag(
     "outrider:servers_and_exporter_gone",
-    "1 while remote write delivers no samples from a majority of the servers, and no verdict from the exporter;"
+    "1 while remote write delivers no samples from a majority of the servers, and no verdict from `serve`;"
     " otherwise 0.",
 )
 SERVERS_IN_OUTAGE = _flag(
@@ -380,7 +380,7 @@ SERVERS_IN_OUTAGE = _flag(
 )
 DENIED_SOURCES = _sometimes(
     "outrider:denied_sources",
-    "Sources in Nomad's API that an exporter's token cannot read.",
+    "Sources in Nomad's API that the token of `serve` cannot read.",
     labels=(*_REGION, "instance"),
 )
 NO_FAILURE_TOLERATED = _flag(

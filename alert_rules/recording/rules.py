@@ -175,7 +175,7 @@ _LEADERSHIP: list[Recorded] = [
         )
         """,
         why="These counters grow several times a second, and stop within a second when the leader is lost. So two"
-        " scrapes are enough for irate(). A report from Outrider's agent or exporter overrules the counters.",
+        " scrapes are enough for irate(). A report from Outrider's agent or `serve` overrules the counters.",
     ),
     Recorded(
         recorded.LEADER,
@@ -495,7 +495,7 @@ _SCHEDULER: list[Recorded] = [
         unless on (cluster, region) present_over_time(outrider_jobs_left_out[1h])
         """,
         why="Nomad's counter expires a minute after the last kill and restarts at 1. Runs of periodic and dispatched"
-        " jobs are left out, because each run has a new name. Only the exporter knows which owners turned alerts"
+        " jobs are left out, because each run has a new name. Only `serve` knows which owners turned alerts"
         " off.",
     ),
     Recorded(recorded.SCHEDULING_MILLISECONDS, Group.PLANS, SCHEDULING),
@@ -515,7 +515,7 @@ _LIFETIME = Recorded(
     or (last_over_time(outrider:certificate_lifetime_seconds[15m]) and on (cluster, region, instance) up)
     or max by (cluster, region, instance) (({_LEFT} > {_OF_SERVERS}) + {SHORT_SECONDS:.0f} or 0 * {_LEFT} + {_OF_SERVERS})
     """,
-    "The exporter reads it from the servers. For a client, it is what was left"
+    "`serve` reads it from the servers. For a client, it is what was left"
     " after the last renewal. Before that, it is the servers' lifetime, or counts as long if more than that is left.",
 )
 

@@ -42,8 +42,8 @@ VOTER_RULES: list[Recorded] = [
             - on (cluster, region) outrider:voters_stuck
             """,
         ),
-        why="The lower of two counts. Answered heartbeats stop at once when a peer dies. Autopilot, which the"
-        " exporter reads, calls that peer healthy for another 37 to 66 s.",
+        why="The lower of two counts. Answered heartbeats stop at once when a peer dies. Autopilot, which"
+        " `serve` reads, calls that peer healthy for another 37 to 66 s.",
     ),
     Recorded(
         recorded.FAILURE_TOLERANCE,

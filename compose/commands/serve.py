@@ -40,7 +40,7 @@ log = logging.getLogger("outrider.serve")
 @click.option(
     "--state-dir",
     type=click.Path(path_type=Path, file_okay=False),
-    help="Directory where `outrider serve` records which agents exist and which services have passed their checks."
+    help="Directory where `outrider serve` stores the open alerts, the agents and the state of each job."
     " If the directory is lost, alerts can be missed after `outrider serve` restarts. The directory also holds the"
     " past job failures that `outrider why` shows."
     "  [default: the folder that systemd or Nomad provides, otherwise ~/.local/state/outrider/PORT]",
@@ -69,9 +69,10 @@ def serve_command(
     log_level: str,
     **options: Any,
 ) -> None:
-    """Run the exporter, service discovery and the runbook pages for all regions of outrider.yaml.
+    """Detect the faults of jobs, servers and clients in all regions of outrider.yaml.
 
-    Serves /metrics, /targets, /history, /report and /runbooks on one port. The command only reads from Nomad, unless
+    Serves the incidents, /jobs, /metrics, /targets, /history, /report and /runbooks on one port.
+    The command only reads from Nomad, unless
     you turn on `serve.test_job`. With ACLs, it needs a token that has the policy in generated/policy.hcl. SIGHUP reloads the
     settings file.
     """

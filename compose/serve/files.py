@@ -25,7 +25,7 @@ _UNIT = """\
 #   systemctl enable --now outrider-serve
 # The program must be outside /home and /root: `pipx install --global`, or a venv in /opt/outrider.
 [Unit]
-Description=Outrider: exporter, discovery and runbooks for Nomad
+Description=Outrider serve: alerts, discovery and runbooks for Nomad
 Wants=network-online.target
 After=network-online.target
 StartLimitIntervalSec=0

@@ -123,7 +123,7 @@ def exporters_of(
         found = {consuls[key] for key in chosen_by({"cluster": region.cluster, "region": region.name}, consuls)}
         if len(found) > 1:
             log.warning(
-                "the exporter does not watch Consul's health checks, because the regions have different Consul"
+                "`serve` does not watch Consul's health checks, because the regions have different Consul"
                 " settings. Choose one region with -cluster and -region"
             )
         try:

@@ -1,4 +1,4 @@
-"""The exporter's metrics for conditions that keep tasks from starting. Nomad's own metrics do not show them."""
+"""The metrics of `serve` for conditions that keep tasks from starting. Nomad's own metrics do not show them."""
 
 from functools import partial
 

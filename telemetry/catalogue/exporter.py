@@ -1,4 +1,4 @@
-"""The exporter's metrics about the cluster and about itself.
+"""The metrics of `serve` about the cluster and about itself.
 
 Server metrics that our agent exports too are in the section `outrider`.
 """
@@ -82,19 +82,19 @@ CERT_LIFETIME_SECONDS = _read(
 )
 CA_EXPIRATION_SECONDS = _read(
     "outrider_tls_ca_expiration_seconds",
-    "Time until the CA of this server's certificate expires, according to the exporter's CA file.",
+    "Time until the CA of this server's certificate expires, according to the CA file of `serve`.",
     Unit.SECONDS,
 )
 CREDENTIAL_EXPIRATION_SECONDS = _read(
     "outrider_credential_expiration_seconds",
-    "Time until the exporter's own credential expires. `credential` is certificate or token. Absent for a token that"
+    "Time until the credential of `serve` expires. `credential` is certificate or token. Absent for a token that"
     " never expires.",
     Unit.SECONDS,
     labels=("credential",),
 )
 CREDENTIAL_LIFETIME_SECONDS = _read(
     "outrider_credential_lifetime_seconds",
-    "Total validity period of the exporter's own certificate or token.",
+    "Total validity period of the certificate or token of `serve`.",
     Unit.SECONDS,
     labels=("credential",),
 )
@@ -102,9 +102,9 @@ CREDENTIAL_LIFETIME_SECONDS = _read(
 # The exporter's health.
 
 INFO = _gauge(
-    "outrider_exporter_info", "Always 1. `version` is the exporter's version.", Unit.BOOLEAN, labels=("version",)
+    "outrider_exporter_info", "Always 1. `version` is the version of `serve`.", Unit.BOOLEAN, labels=("version",)
 )
-SERVERS_WATCHED = _gauge("outrider_exporter_servers", "Servers that the exporter watches.", Unit.COUNT)
+SERVERS_WATCHED = _gauge("outrider_exporter_servers", "Servers that `serve` watches.", Unit.COUNT)
 SERVER_REACHABLE = _gauge(
     "outrider_exporter_server_reachable",
     "1 if the server answered the last poll, even with an error. 0 before the first poll.",
@@ -119,13 +119,13 @@ PEER_UNREACHABLE = _gauge(
 )
 AGE_SECONDS = _seconds(
     "outrider_exporter_age_seconds",
-    "Time since `source` was last read from this server. Until a read succeeds, it counts from when the exporter"
+    "Time since `source` was last read from this server. Until a read succeeds, it counts from when `serve`"
     " began to watch the server.",
     labels=("server", "source"),
 )
 SOURCE_AGE_SECONDS = _seconds(
     "outrider_exporter_source_age_seconds",
-    "Time since `source` was last read from any server. Until a read succeeds, it counts from the exporter's start.",
+    "Time since `source` was last read from any server. Until a read succeeds, it counts from the start of `serve`.",
     labels=("source",),
 )
 SOURCE_DENIED = _gauge(
@@ -141,7 +141,7 @@ READ_FAILURES_TOTAL = _total(
 )
 DIFFERENCES_TOTAL = _total(
     "outrider_exporter_differences_total",
-    "Changes to jobs, allocations and deployments that the event stream missed. The exporter finds them by comparing"
+    "Changes to jobs, allocations and deployments that the event stream missed. `serve` finds them by comparing"
     " its state with Nomad's lists.",
     labels=(),
 )

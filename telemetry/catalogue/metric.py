@@ -79,7 +79,7 @@ class Presence(Enum):
     FOLLOWER_ONLY = "on a follower, and for 60 s after it stops following a leader"
     WHEN_CONFIGURED = "when configured"
     OLDER_NOMAD = "only on older versions of Nomad"
-    WHILE_READ = "while `outrider exporter` can read the data; values from a list are kept for two read intervals"
+    WHILE_READ = "while `serve` can read the data; values from a list are kept for two read intervals"
 
 
 class Absent(Enum):

@@ -1,6 +1,6 @@
 """Metrics that our agent adds to Nomad's. They are always present, use base units, and are sampled at each scrape.
 
-The exporter provides some of them for each server that it can read, with the values of its last poll.
+`serve` provides some of them for each server that it can read, with the values of its last poll.
 """
 
 from functools import partial
@@ -48,7 +48,7 @@ RAFT_VOTERS = _count("outrider_raft_voters", "Voters in this server's Raft confi
 RAFT_VOTERS_HEALTHY = _count(
     "outrider_raft_voters_healthy",
     "Healthy voters, as this server sees them. The leader counts itself and the voters that responded within the"
-    " longest election timeout. A follower counts itself, plus the leader if they are in contact. The exporter takes"
+    " longest election timeout. A follower counts itself, plus the leader if they are in contact. `serve` takes"
     " the leader's value from autopilot.",
 )
 RAFT_LAST_CONTACT_SECONDS = _of_both(

@@ -22,7 +22,7 @@ NO_LEADER = _verdict(
 )
 UNKNOWN = _verdict(
     "outrider_verdict_unknown",
-    "1 while the exporter cannot tell whether there is a leader: either it is cut off, or every agent is down.",
+    "1 while `serve` cannot tell whether there is a leader: either it is cut off, or every agent is down.",
     present=Presence.ALWAYS,
 )
 FAILURES_TOLERATED = exporter_gauge(
@@ -38,12 +38,12 @@ QUORUM_AT_RISK = _verdict(
 SERVER_DOWN = _verdict(
     "outrider_verdict_server_down",
     "1 if this server has been down for longer than a restart takes. A server that times out stays at 0 while"
-    " autopilot reports it as healthy, because the exporter itself may be cut off.",
+    " autopilot reports it as healthy, because `serve` itself may be cut off.",
     labels=("server",),
 )
 SERVERS_SILENT = exporter_gauge(
     "outrider_verdict_servers_silent",
-    "Servers that are not answering the exporter. `servers` lists their names for use in notifications.",
+    "Servers that are not answering `serve`. `servers` lists their names for use in notifications.",
     Unit.COUNT,
     labels=("servers",),
     present=Presence.ALWAYS,

@@ -1,4 +1,4 @@
-"""The exporter's metrics about jobs: three series for each task group, and more while the group has a problem.
+"""The metrics of `serve` about jobs: three series for each task group, and more while the group has a problem.
 
 Children of a periodic or parameterized job count under their parent. Series about a problem have the alert settings
 from the job's `meta` as labels, so that alerts reach the owner's team.
@@ -34,14 +34,14 @@ LEFT_OUT = _gauge(
 NAMESPACE_SEEN = _gauge(
     "outrider_namespace_seen_seconds",
     Unit.UNIX_SECONDS,
-    "When the exporter last checked the jobs of this namespace. Exported only while its view of them is current and"
+    "When `serve` last checked the jobs of this namespace. Exported only while its view of them is current and"
     " complete.",
     "namespace",
 )
 BLIND = _gauge(
     "outrider_jobs_blind",
     Unit.BOOLEAN,
-    "1 while the exporter cannot monitor jobs or their checks; absent otherwise. `reason` is `starting`, `denied`,"
+    "1 while `serve` cannot monitor jobs or their checks; absent otherwise. `reason` is `starting`, `denied`,"
     " `unreachable`, `no leader`, `unreadable`, `clock`, `checks` or `consul`.",
     "reason",
 )
@@ -69,7 +69,7 @@ PARTIAL = _gauge(
 SERVICES_UNWATCHED = _gauge(
     "outrider_services_unwatched",
     Unit.COUNT,
-    "Services whose check results the exporter cannot read. `reason` is `no consul` or `unreadable`.",
+    "Services whose check results `serve` cannot read. `reason` is `no consul` or `unreadable`.",
     "reason",
 )
 SERVICE_UNWATCHED = _gauge(
@@ -83,8 +83,7 @@ SERVICE_UNWATCHED = _gauge(
 CHECKS_ROUND_SECONDS = _gauge(
     "outrider_checks_round_seconds",
     Unit.SECONDS,
-    "Interval at which the exporter reads the Nomad service checks of a healthy group. Absent if no group has such"
-    " checks.",
+    "Interval at which `serve` reads the Nomad service checks of a healthy group. Absent if no group has such checks.",
 )
 
 # Exported only while they apply.
@@ -139,7 +138,7 @@ PAGED = _trouble(
 OUTAGE_SEEN = _trouble(
     "outrider_job_outage_seen_seconds",
     Unit.UNIX_SECONDS,
-    "When the exporter last checked the group. Exported only while the group's page is open.",
+    "When `serve` last checked the group. Exported only while the group's page is open.",
     *_GROUP,
 )
 UNKNOWN = _trouble(

@@ -10,23 +10,23 @@ from telemetry.judging.ledger import Ledger
 from telemetry.judging.records import Basis, Clear, Finding, Findings, Judgement, Record, listed
 
 _REMEDIES = {
-    Blindness.STARTING: "Read the exporter's log. The exporter has not finished reading the jobs.",
+    Blindness.STARTING: "Read the log of the serve process. It has not finished reading the jobs.",
     Blindness.DENIED: (
-        "Give the exporter a token that has the policy from generated/policy.hcl. The current token expired, was revoked"
+        "Give the serve process a token that has the policy from generated/policy.hcl. The current token expired, was revoked"
         " or lacks permissions."
     ),
     Blindness.UNREACHABLE: (
-        "Check the exporter's server addresses, its TLS settings and the firewall. The exporter cannot reach any Nomad"
+        "Check the server addresses, the TLS settings and the firewall. The serve process cannot reach any Nomad"
         " server."
     ),
     Blindness.NO_LEADER: "Check the Nomad servers. They report that the cluster has no leader.",
-    Blindness.UNREADABLE: "Read the exporter's log. The exporter cannot parse a response from Nomad.",
+    Blindness.UNREADABLE: "Read the log of the serve process. It cannot parse a response from Nomad.",
     Blindness.CLOCK: "Check the clocks of the Nomad servers. Their time was set back, so alerts can come and end late.",
     Blindness.CHECKS: (
-        "Check the exporter's token. Also check that the Nomad servers can reach the clients. The exporter cannot read"
+        "Check the token of the serve process. Also check that the Nomad servers can reach the clients. The process cannot read"
         " the results of health checks."
     ),
-    Blindness.CONSUL: "Check Consul's address and token in outrider.yaml. The exporter cannot read Consul's health checks.",
+    Blindness.CONSUL: "Check Consul's address and token in outrider.yaml. The serve process cannot read Consul's health checks.",
 }
 _PREFIX = "/"
 """Marks a reason among the namespaces that a record rests on."""

@@ -389,7 +389,6 @@ class Runs:
 def _crons(periodic: Schedule) -> tuple[Cron, ...]:
     if periodic.TimeZone == "Local":
         raise CronError(
-            "the exporter does not know the leader's time zone, which 'Local' stands for: write the name of the time "
-            "zone"
+            "`serve` does not know the leader's time zone, which 'Local' stands for: write the name of the time zone"
         )
     return tuple(Cron(spec, periodic.TimeZone) for spec in periodic.Specs or [periodic.Spec])

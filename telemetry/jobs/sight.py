@@ -27,13 +27,13 @@ class Blindness(Enum):
         """What an operator should do."""
         match self:
             case Blindness.STARTING:
-                return "wait until the exporter has read the jobs"
+                return "wait until `serve` has read the jobs"
             case Blindness.DENIED:
-                return "give the exporter a valid token with the policy of policy.hcl"
+                return "give `serve` a valid token with the policy of policy.hcl"
             case Blindness.CLOCK:
                 return "the servers' time was set back; wait until it has passed its former value"
             case _:
-                return "the exporter's log has the error"
+                return "the log of `serve` has the error"
 
 
 _CUT_OFF = frozenset({Blindness.NO_LEADER, Blindness.UNREACHABLE})

@@ -164,10 +164,10 @@ OUTPUTS = dict(_from_the_pages()) | {
     "Blocking run": Output(bad=r"^ID += .*/periodic-"),
     "Earlier runs": Output(bad=r"/periodic-[0-9]+ +(running|pending)"),
     # Prometheus, Alertmanager and the exporter.
-    "Scrapes of the exporters": _IS_UP,
+    "Scrapes of serve": _IS_UP,
     "Scrapes of the Alertmanagers": _IS_UP,
     "Scrapes of the Prometheus servers": _IS_UP,
-    "Health of the exporter": _ANSWERS,
+    "Health of serve": _ANSWERS,
     "Readiness of the process": _ANSWERS,
     "Watched namespaces": Output(r'namespace="(default|shop)"'),
     "Last reload": _IS_UP,

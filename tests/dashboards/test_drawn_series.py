@@ -40,7 +40,7 @@ OF_AN_EXPORTER = {
 BOARDS = (CLIENTS_WORK, TELEMETRY_HEALTH)
 OTHERWISE_FEW = {
     "Ineligible clients",
-    "Servers reached by the exporter",
+    "Servers reached by serve",
 }
 """Panels of those that something is wrong with, and of servers."""
 

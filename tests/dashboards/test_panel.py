@@ -138,7 +138,8 @@ def test_what_no_nomad_exports_stands_in_a_row_that_says_so():
     either = panel("max by (instance) (outrider_raft_term) or max by (instance) (up)", unit=Unit.NONE)
     assert "Terms" == Row("Terms", (either,)).heading
     assert Row("Terms", (panel("outrider_raft_term", description="Only Outrider's exporter knows it."),))
-    assert "Terms (only with Outrider's agent or exporter)" == Row("Terms", (ours,), is_ours=True).heading
+    assert Row("Terms", (panel("outrider_raft_term", description="Only `serve` knows it."),))
+    assert "Terms (only with Outrider's agent or serve)" == Row("Terms", (ours,), is_ours=True).heading
 
 
 def test_a_dashboard_has_the_variables_that_links_fill():

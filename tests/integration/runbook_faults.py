@@ -541,10 +541,10 @@ FAULTS = (
         Page("OutriderPrometheusDown", ("Readiness of the process", "Scrapes of the Prometheus servers"), NOWHERE),
     )),
     Fault(token_revoked, (
-        Page("OutriderJobsUnwatched", ("Why the exporter cannot read the jobs", "Requests that Nomad denies")),
+        Page("OutriderJobsUnwatched", ("Why serve cannot read the jobs", "Requests that Nomad denies")),
     )),
     Fault(exporter_dead, is_quick=True, pages=(
-        Page("OutriderExporterDown", ("Scrapes of the exporters", "Health of the exporter")),
+        Page("OutriderExporterDown", ("Scrapes of serve", "Health of serve")),
     )),
     Fault(nobody_notified, (
         Page(_NOTIFICATIONS, ("Failures from Alertmanager to receivers",), "alertmanager"),

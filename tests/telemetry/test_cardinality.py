@@ -76,7 +76,7 @@ def test_the_labels_say_how_many_series_a_metric_has(metric, counted_by, size, r
 @pytest.mark.parametrize(
     ("name", "words"),
     [
-        ("outrider_raft_term", "1; from the exporter, 1 for each server"),
+        ("outrider_raft_term", "1; from `serve`, 1 for each server"),
         ("outrider_server_info", "1 for each server"),
         ("outrider_autopilot_member", "1 for each server"),
         ("outrider_autopilot_healthy", "1"),

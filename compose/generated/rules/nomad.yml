@@ -52,8 +52,8 @@ groups:
       )
       or 0 * outrider:servers_expected{cluster="demo"}
 
-  # `outrider_server_has_leader` of each server, from Outrider's agent or exporter. A 0 overrules Nomad's counters, so
-  # it must expire before NomadNoLeader fires.
+  # `outrider_server_has_leader` of each server, from Outrider's agent or `serve`. A 0 overrules Nomad's counters, so it
+  # must expire before NomadNoLeader fires.
   - record: outrider:own_has_leader
     expr: |-
       max by (cluster, region, instance) (
@@ -66,7 +66,7 @@ groups:
         )
       )
 
-  # `outrider_server_is_leader` of each server, from Outrider's agent or exporter.
+  # `outrider_server_is_leader` of each server, from Outrider's agent or `serve`.
   - record: outrider:own_is_leader
     expr: |-
       max by (cluster, region, instance) (
@@ -79,7 +79,7 @@ groups:
         )
       )
 
-  # `outrider_raft_last_contact_seconds` of each server, from Outrider's agent or exporter.
+  # `outrider_raft_last_contact_seconds` of each server, from Outrider's agent or `serve`.
   - record: outrider:own_contact_seconds
     expr: |-
       max by (cluster, region, instance) (
@@ -125,7 +125,7 @@ groups:
 
   # 1 for each server that is the leader or receives heartbeats from the leader. These counters grow several times a
   # second, and stop within a second when the leader is lost. So two scrapes are enough for irate(). A report from
-  # Outrider's agent or exporter overrules the counters.
+  # Outrider's agent or `serve` overrules the counters.
   - record: outrider:leader_heard
     expr: |-
       group by (cluster, region, instance) (
@@ -1041,7 +1041,7 @@ groups:
   interval: 5s
   rules:
 
-  # Clients that are draining, from Outrider's agent or exporter.
+  # Clients that are draining, from Outrider's agent or `serve`.
   - record: outrider:nodes_draining
     expr: max by (cluster, region) (outrider_nodes_draining{cluster="demo"})
 
@@ -1357,7 +1357,7 @@ groups:
   interval: 5s
   rules:
 
-  # `outrider_raft_voters` of each server, from Outrider's agent or exporter.
+  # `outrider_raft_voters` of each server, from Outrider's agent or `serve`.
   - record: outrider:own_voters
     expr: |-
       max by (cluster, region, instance) (
@@ -1367,7 +1367,7 @@ groups:
         )
       )
 
-  # `outrider_raft_voters_healthy` of each server, from Outrider's agent or exporter.
+  # `outrider_raft_voters_healthy` of each server, from Outrider's agent or `serve`.
   - record: outrider:own_voters_healthy
     expr: |-
       max by (cluster, region, instance) (
@@ -1402,7 +1402,7 @@ groups:
       or 0 * outrider:servers_expected{cluster="demo"}
 
   # The leader, and the voters that answer it and are not stuck; absent without a leader. The lower of two counts.
-  # Answered heartbeats stop at once when a peer dies. Autopilot, which the exporter reads, calls that peer healthy for
+  # Answered heartbeats stop at once when a peer dies. Autopilot, which `serve` reads, calls that peer healthy for
   # another 37 to 66 s.
   - record: outrider:voters_healthy
     expr: |-
@@ -1842,8 +1842,8 @@ groups:
         )
       )
 
-  # 1 while remote write delivers no samples from a majority of the servers, and no verdict from the exporter; otherwise
-  # 0. A scraper that dies with its host reports no failure. A back end that was down itself gets two minutes to receive
+  # 1 while remote write delivers no samples from a majority of the servers, and no verdict from `serve`; otherwise 0. A
+  # scraper that dies with its host reports no failure. A back end that was down itself gets two minutes to receive
   # samples again.
   - record: outrider:servers_and_exporter_gone
     expr: |-
@@ -1888,7 +1888,7 @@ groups:
       or 0 * (outrider:server_down_by_metrics{cluster="demo"} == 1)
 
   # The alerts about the quorum compute the majority from `expected_servers`, so that setting must be right. Servers
-  # without a vote do not count, but only the exporter knows them.
+  # without a vote do not count, but only `serve` knows them.
   - alert: NomadExpectedServersOutdated
     expr: |-
       outrider:servers_up{cluster="demo"} > outrider:servers_expected{cluster="demo"}
@@ -3131,12 +3131,12 @@ groups:
   interval: 5s
   rules:
 
-  # The longest lifetime among the servers' certificates; absent without an exporter.
+  # The longest lifetime among the servers' certificates; absent without `serve`.
   - record: outrider:server_certificate_lifetime_seconds
     expr: max by (cluster, region) (outrider_tls_cert_lifetime_seconds{cluster="demo"})
 
-  # The lifetime of an agent's certificate, as far as it is known. The exporter reads it from the servers. For a client,
-  # it is what was left after the last renewal. Before that, it is the servers' lifetime, or counts as long if more than
+  # The lifetime of an agent's certificate, as far as it is known. `serve` reads it from the servers. For a client, it
+  # is what was left after the last renewal. Before that, it is the servers' lifetime, or counts as long if more than
   # that is left.
   - record: outrider:certificate_lifetime_seconds
     expr: |-
@@ -3228,7 +3228,7 @@ groups:
       __dashboardUid__: outrider-telemetry
       __panelId__: '970548'
 
-  # Time until an agent's certificate or its authority expires. The exporter reports it where Nomad does not.
+  # Time until an agent's certificate or its authority expires. `serve` reports it where Nomad does not.
   - record: outrider:certificate_seconds
     expr: |-
       min by (cluster, region, instance) (
@@ -3363,8 +3363,8 @@ groups:
         )
       )
 
-  # Nomad does not export its version, but the exporter does. Without an exporter, the rule compares the Go version,
-  # which differs between most releases.
+  # Nomad does not export its version, but `serve` does. Without `serve`, the rule compares the Go version, which
+  # differs between most releases.
   - alert: NomadVersionSkew
     expr: outrider:server_versions{cluster="demo"} > 1
     for: 1h
@@ -3433,7 +3433,7 @@ groups:
       )
       or 0 * group by (cluster, region) (up{cluster="demo", role="exporter"})
 
-  # Sources in Nomad's API that an exporter's token cannot read.
+  # Sources in Nomad's API that the token of `serve` cannot read.
   - record: outrider:denied_sources
     expr: sum by (cluster, region, instance) (outrider_exporter_source_denied{cluster="demo"})
 
@@ -3487,7 +3487,7 @@ groups:
       __dashboardUid__: outrider-telemetry
       __panelId__: '256574'
 
-  # The alert also fires when the exporter's target disappears, unless the region has another exporter.
+  # The alert also fires when the target of `serve` disappears, unless the region has another `serve`.
   - alert: OutriderExporterDown
     expr: |-
       up{cluster="demo", role="exporter"} == 0
@@ -3502,11 +3502,10 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: The exporter {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} is down.
-      description: Start the exporter. Either Prometheus cannot scrape the exporter (`up` is {{ $value }}), or the exporter
-        is missing from Prometheus's targets. Without a working exporter, you are not paged when a job in region {{ $labels.region
-        }} goes down. Job alerts that are already firing do not resolve. `outrider why` shows an overview of the cluster's
-        problems.
+      summary: Outrider serve (instance {{ $labels.instance }}) of Nomad cluster {{ $labels.cluster }} is down.
+      description: Start `outrider serve`. Either Prometheus cannot scrape it (`up` is {{ $value }}), or it is missing from
+        Prometheus's targets. Without a working serve process, you are not paged when a job in region {{ $labels.region }}
+        goes down. Job alerts that are already firing do not resolve. `outrider why` shows an overview of the cluster's problems.
       runbook_url: runbooks/OutriderExporterDown.md
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
         | urlquery }}&viewPanel=256574
@@ -3540,8 +3539,8 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: The exporter {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} cannot monitor the jobs of region
-        {{ $labels.region }}.
+      summary: Outrider serve (instance {{ $labels.instance }}) of Nomad cluster {{ $labels.cluster }} cannot monitor the
+        jobs of region {{ $labels.region }}.
       description: '{{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{
         if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ else }}Upgrade and restart
         `outrider serve` if it is older than the rules. Otherwise read its log, because it keeps restarting.{{ end }} If a
@@ -3556,8 +3555,8 @@ groups:
       __dashboardUid__: outrider-telemetry
       __panelId__: '628172'
 
-  # The region had an exporter, but no exporter sees its jobs now. A region that stays without a leader has its own
-  # page. An election does not reset `for`.
+  # The region had a `serve` process, but none sees its jobs now. A region that stays without a leader has its own page.
+  # An election does not reset `for`.
   - alert: OutriderBlind
     expr: |-
       group by (cluster, region) (present_over_time(up{cluster="demo", role="exporter"}[1d]))
@@ -3575,9 +3574,9 @@ groups:
       severity: critical
     annotations:
       summary: The jobs of Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }} are not being monitored.
-      description: Run `outrider check`. The exporter is down, cannot read Nomad, or is older than the rules. No exporter
-        has been able to read the jobs for 15m. If a job goes down, you may not be paged. Job alerts that are already firing
-        do not resolve. `outrider why` shows an overview of the cluster's problems.
+      description: Run `outrider check`. The serve process is down, cannot read Nomad, or is older than the rules. No serve
+        process has been able to read the jobs for 15m. If a job goes down, you may not be paged. Job alerts that are already
+        firing do not resolve. `outrider why` shows an overview of the cluster's problems.
       runbook_url: runbooks/OutriderBlind.md
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&viewPanel=628172
       __dashboardUid__: outrider-telemetry
@@ -3603,8 +3602,9 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: The exporter {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} monitors only some namespaces.
-      description: Give the exporter a token that has the policy from generated/policy.hcl. {{ with reReplaceAll "(?s)^.*?
+      summary: Outrider serve (instance {{ $labels.instance }}) of Nomad cluster {{ $labels.cluster }} monitors only some
+        namespaces.
+      description: Give the serve process a token that has the policy from generated/policy.hcl. {{ with reReplaceAll "(?s)^.*?
         / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll
         "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} No alerts fire for jobs in the other namespaces of region {{ $labels.region
         }}. If this is intended, set `rules.OutriderNamespacesUnwatched.enabled` to `false` in outrider.yaml. `outrider why`
@@ -3639,8 +3639,9 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: The exporter {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} has a token with too few permissions.
-      description: Give the exporter a token that has the policy from generated/policy.hcl. {{ with reReplaceAll "(?s)^.*?
+      summary: Outrider serve (instance {{ $labels.instance }}) of Nomad cluster {{ $labels.cluster }} has a token with too
+        few permissions.
+      description: Give the serve process a token that has the policy from generated/policy.hcl. {{ with reReplaceAll "(?s)^.*?
         / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll
         "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} Alerts that need these sources fire late or not at all. `outrider
         check` names the missing rules. `outrider why` shows an overview of the cluster's problems.
@@ -3687,7 +3688,7 @@ groups:
       __dashboardUid__: outrider-telemetry
       __panelId__: '994930'
 
-  # Without its certificate or token, the exporter is blind. Prometheus usually has the same certificate.
+  # Without its certificate or token, `serve` is blind. Prometheus usually has the same certificate.
   - alert: OutriderCredentialExpiring
     expr: |-
       min by (cluster, region, instance, credential) (
@@ -3700,12 +3701,12 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: The exporter {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} has a {{ $labels.credential }} that
-        expires soon.
+      summary: Outrider serve (instance {{ $labels.instance }}) of Nomad cluster {{ $labels.cluster }} has a {{ $labels.credential
+        }} that expires soon.
       description: Renew the {{ if match "[^ -_a-~]" $labels.credential }}{{ $labels.credential | reReplaceAll "[`\\pC]" "?"
-        }}{{ else }}{{ $labels.credential }}{{ end }} with which the exporter reads Nomad. It expires in {{ $value | humanizeDuration
-        }}. After that, you are not paged when a job in region {{ $labels.region }} goes down. `outrider why` shows an overview
-        of the cluster's problems.
+        }}{{ else }}{{ $labels.credential }}{{ end }} with which the serve process reads Nomad. It expires in {{ $value |
+        humanizeDuration }}. After that, you are not paged when a job in region {{ $labels.region }} goes down. `outrider
+        why` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=OutriderCredentialExpiring&cluster={{ $labels.cluster | urlquery
         }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderCredentialExpiring.md?cluster={{ $labels.cluster | urlquery }}&region={{
@@ -3715,8 +3716,7 @@ groups:
       __dashboardUid__: outrider-telemetry
       __panelId__: '307734'
 
-  # The alerts about the exporter report a dead `outrider serve` and a denied token. An outage of the servers has its
-  # own page.
+  # Other alerts report a dead `outrider serve` and a denied token. An outage of the servers has its own page.
   - alert: OutriderDiscoveryStale
     expr: |-
       group by (cluster, region, instance) (
@@ -3753,8 +3753,9 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: The exporter {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} cannot save the history of job failures.
-      description: Read the log of `outrider serve`, and check the disk that it writes to. The exporter reports the problem
+      summary: Outrider serve (instance {{ $labels.instance }}) of Nomad cluster {{ $labels.cluster }} cannot save the history
+        of job failures.
+      description: Read the log of `outrider serve`, and check the disk that it writes to. The serve process reports the problem
         as "{{ if match "[^ -_a-~]" $labels.reason }}{{ $labels.reason | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ $labels.reason
         }}{{ end }}". Alerts are not affected. After Nomad garbage-collects a failed allocation, `outrider why` may be unable
         to explain the failure. `outrider why` shows an overview of the cluster's problems.
@@ -3772,9 +3773,9 @@ groups:
   interval: 5s
   rules:
 
-  # Lower bound of a group's out-of-memory kills within the last hour; absent in a region with an exporter. Nomad's
-  # counter expires a minute after the last kill and restarts at 1. Runs of periodic and dispatched jobs are left out,
-  # because each run has a new name. Only the exporter knows which owners turned alerts off.
+  # Lower bound of a group's out-of-memory kills within the last hour; absent in a region with `serve`. Nomad's counter
+  # expires a minute after the last kill and restarts at 1. Runs of periodic and dispatched jobs are left out, because
+  # each run has a new name. Only `serve` knows which owners turned alerts off.
   - record: outrider:group_oom_kills
     expr: |-
       sum by (cluster, region, namespace, exported_job, task_group) (
@@ -4177,7 +4178,7 @@ groups:
   interval: 5s
   rules:
 
-  # Desired allocations of a job that are not running; absent at 0. Without the exporter, it counts queued and starting
+  # Desired allocations of a job that are not running; absent at 0. Without `serve`, it counts queued and starting
   # allocations. For periodic and dispatched runs, it counts only queued allocations. Dashboards read this series
   # instead of those of all jobs.
   - record: outrider:job_missing

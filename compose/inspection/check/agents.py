@@ -284,8 +284,8 @@ AGENT_CHECKS = (
         name="jobs-with-series",
         what="The agent should export series for every job.",
         why="An agent keeps at most 100,000 series. An agent that reaches its series limit drops job metrics first.",
-        remedy="Enable `disable_dispatched_job_summary_metrics` on the servers, or get the job metrics from Outrider's"
-        " exporter. See docs/operate/size.md for its limits.",
+        remedy="Enable `disable_dispatched_job_summary_metrics` on the servers, or get the job metrics from"
+        " `serve`. See docs/operate/size.md for its limits.",
         subjects=_scraped,
         look=_room,
     ),

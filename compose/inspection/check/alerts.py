@@ -21,7 +21,7 @@ from telemetry.catalogue.conditions import TEST_JOB_DENIED, TEST_JOB_FAILED_STEP
 
 _RULED_OUT = "it does not apply to your `expected_servers`, or to your thresholds under `rules`, in outrider.yaml"
 _NOT_RECEIVED, _NOT_EXPORTED = "the rules do not receive ", "nothing exports "
-_EXPORTER = "the exporter "
+_EXPORTER = "`serve` "
 
 
 @dataclass(frozen=True, slots=True)
@@ -132,7 +132,7 @@ class _Lacks:
         if not self._gaps or not metric.exporter & Role.EXPORTER or self._is_of_an_agent(metric, name):
             return ""
         if self._prometheus.exporter_views_error:
-            return "Outrider could not query Prometheus for the exporter's status"
+            return "Outrider could not query Prometheus for the status of `serve`"
         texts = [
             [gap.text for gap in gaps if metric in gap.metrics and (in_part or gap.is_total)] for gaps in self._gaps
         ]

@@ -64,7 +64,7 @@ The command reads the rules and the configuration that Prometheus has loaded. Th
 the alerts need. The number of queries does not depend on the number of agents. Some series appear only after an event,
 such as a missed heartbeat. Some series do not exist in your version of Nomad. The command does not report event-only or
 version-specific series as missing. `--alerts` lists the alerts that need an event-only or version-specific series. If
-Outrider's exporter sees only part of the cluster, such as some namespaces, `--alerts` marks the affected alerts as
+`serve` sees only part of the cluster, such as some namespaces, `--alerts` marks the affected alerts as
 `limited`.
 """
 

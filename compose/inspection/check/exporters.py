@@ -72,15 +72,15 @@ _READ_FROM: dict[Source, tuple[Metric, ...]] = {
     Source.WORKLOAD: _OF_JOBS,
 }
 
-_LOG = "read the exporter's log"
-_CONSUL = "correct the address and token under `consul_checks` in outrider.yaml, then send the exporter SIGHUP"
-_TOKEN = "give the exporter a valid token with the policy from generated/policy.hcl; `serve` rereads its token file, and `outrider exporter` needs SIGHUP"  # noqa: S105
+_LOG = "read the log of `serve`"
+_CONSUL = "correct the address and token under `consul_checks` in outrider.yaml, then send `serve` SIGHUP"
+_TOKEN = "give `serve` a valid token with the policy from generated/policy.hcl; it rereads its token file, and `outrider exporter` needs SIGHUP"  # noqa: S105
 _BLIND_REMEDIES = {
     "starting": f"check again in a minute; if nothing changes, {_LOG}",
     "denied": _TOKEN,
     "unreachable": "start the Nomad servers, or correct their addresses and the TLS settings in outrider.yaml",
     "no leader": "read the runbook: `outrider runbook NomadNoLeader`",
-    "unreadable": "read the exporter's log to see which Nomad response it could not parse",
+    "unreadable": "read the log of `serve` to see which Nomad response it could not parse",
     "clock": "synchronize the clocks of the Nomad servers; the problem ends when their time has caught up",
     "checks": f"make sure that the Nomad servers can reach the clients, and {_LOG}",
     "consul": _CONSUL,
@@ -89,7 +89,7 @@ _BLIND_TO_CHECKS = {"checks": "Nomad's checks", "consul": "Consul's checks"}
 _UNWATCHED = {
     "no consul": (
         "Consul is not configured in outrider.yaml",
-        "add `consul_checks` to outrider.yaml, then send the exporter SIGHUP",
+        "add `consul_checks` to outrider.yaml, then send `serve` SIGHUP",
     ),
     "unreadable": ("it cannot read the check results", f"{_LOG}; for services in Consul, {_CONSUL}"),
 }
@@ -137,7 +137,7 @@ def exporters_of(prometheus: PrometheusFacts, facts: Facts, region: str = "") ->
     identity = facts.dialect.grouping((CLUSTER, REGION, INSTANCE))
     return [
         Watched(
-            f"exporter {target.labels.get(facts.dialect.label(INSTANCE), '')} ({target.url or target.pool})",
+            f"serve {target.labels.get(facts.dialect.label(INSTANCE), '')} ({target.url or target.pool})",
             target,
             tuple(
                 each
@@ -183,9 +183,9 @@ def _namespaces(watched: Watched) -> Iterator[Gap]:
         yield Gap(
             Weight.WARNING,
             f"watches only some namespaces: {some(names, _NAMES_SHOWN) or 'none at the moment'}",
-            f"add the rule {Source.WORKLOAD.policy} to the ACL policy of the exporter's token",
+            f"add the rule {Source.WORKLOAD.policy} to the ACL policy of the token that `serve` uses",
             _OF_JOBS,
-            why="A job gets no alerts if the exporter does not watch its namespace.",
+            why="A job gets no alerts if `serve` does not watch its namespace.",
         )
 
 
@@ -198,7 +198,7 @@ def _skipped(watched: Watched) -> Iterator[Gap]:
         elif _label(each, "reason") == "catalog":
             text = f"cannot read the services of {each.last:g} of the jobs in namespace {_label(each, 'namespace')}"
             why = "A service that is missing from Nomad's catalog is not reported."
-            yield Gap(Weight.WARNING, text, "the exporter's log has the error", _OF_JOBS, why=why)
+            yield Gap(Weight.WARNING, text, "the log of `serve` has the error", _OF_JOBS, why=why)
 
 
 def _credentials(watched: Watched) -> Iterator[Gap]:
@@ -207,7 +207,7 @@ def _credentials(watched: Watched) -> Iterator[Gap]:
         name = _label(each, "credential")
         if (validity := Validity(each.last, lifetimes.get(name, math.inf))).is_due(**watched.renewal):
             remedy = "renew it; see `outrider runbook OutriderCredentialExpiring`"
-            why = f"Without a valid {name}, the exporter cannot see the jobs."
+            why = f"Without a valid {name}, `serve` cannot see the jobs."
             yield Gap(Weight.WARNING, f"has a {name} that {validity.text}", remedy, (), why=why)
 
 
@@ -240,9 +240,9 @@ def _round(watched: Watched) -> Iterator[Gap]:
             yield Gap(
                 Weight.WARNING,
                 f"reads each task group's service checks only once every {round(each.last, 1):g} s",
-                "remove the exporter's `-checks-per-second` flag, or give the exporter more CPU",
+                "remove the `-checks-per-second` flag of `serve`, or give `serve` more CPU",
                 _OF_CHECKS,
-                why=f"If the exporter reads service checks less often than every {ROUND_SECONDS_MAX:g} s, a failing"
+                why=f"If `serve` reads service checks less often than every {ROUND_SECONDS_MAX:g} s, a failing"
                 " check may take more than 60 s to page you.",
             )
 
@@ -252,11 +252,11 @@ def _state(watched: Watched) -> Iterator[Gap]:
         yield Gap(
             Weight.WARNING,
             "cannot write its state file",
-            "make the state directory writable, or choose another directory with `-state-dir`. The exporter's log"
+            "make the state directory writable, or choose another directory with `-state-dir`. The log of `serve`"
             " shows the path of the state file",
             (),
-            why="If the exporter restarts without its state file, a failing service check may send a warning instead"
-            " of a page. The restarted exporter may also fail to report clients that are down.",
+            why="If `serve` restarts without its state file, a failing service check may send a warning instead"
+            " of a page. The restarted process may also fail to report clients that are down.",
         )
 
 
@@ -264,10 +264,10 @@ def _peers(watched: Watched) -> Iterator[Gap]:
     for each in watched.of(exporter.PEER_UNREACHABLE):
         yield Gap(
             Weight.WARNING,
-            f"cannot reach the exporter at {_label(each, 'peer')}",
-            "start that exporter, and open its port to the other exporter",
+            f"cannot reach its peer at {_label(each, 'peer')}",
+            "start that peer, and open its port to the other `serve`",
             (),
-            why="Two exporters that cannot compare their alerts may page twice for one outage.",
+            why="Two `serve` processes that cannot compare their alerts may page twice for one outage.",
         )
 
 
@@ -289,9 +289,9 @@ def _runs(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
             yield Seen(
                 Weight.ERROR,
                 prometheus.url,
-                f"outrider.yaml lists an exporter for region {region}, but Prometheus has no target with"
+                f"outrider.yaml lists `serve` for region {region}, but Prometheus has no target with"
                 f' role="{EXPORTER_ROLE}" in that region',
-                remedy=f"add the exporter's scrape job {from_build(facts)}",
+                remedy=f"add the scrape job of `serve` {from_build(facts)}",
             )
     for each in exporters_of(prometheus, facts):
         if each.target.health == "down":
@@ -301,11 +301,11 @@ def _runs(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
 def _sees(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
     exporters = exporters_of(prometheus, facts)
     if exporters and prometheus.exporter_views_error:
-        seen = f"the query for the exporters' status failed: {prometheus.exporter_views_error}"
+        seen = f"the query for the status of `serve` failed: {prometheus.exporter_views_error}"
         yield Seen(Weight.ERROR, prometheus.url, seen, remedy="Allow queries to /api/v1/query, and check again.")
     for each in exporters:
         for gap in each.gaps():
-            yield Seen(gap.weight, f"{prometheus.url}, {each.place}", f"the exporter {gap.text}", gap.why, gap.remedy)
+            yield Seen(gap.weight, f"{prometheus.url}, {each.place}", f"`serve` {gap.text}", gap.why, gap.remedy)
 
 
 def _release(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
@@ -337,27 +337,27 @@ def _thresholds(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
         used = {(_label(one, "alert"), _label(one, "setting")): one.last for one in each.all_of(verdicts.ALERT_SETTING)}
         names = sorted({f"rules.{alert}.{setting}" for (alert, setting), _ in used.items() ^ wanted.items()})
         if names and each.of(verdicts.ALERT_JUDGED):
-            seen = f"the exporter does not use these values of outrider.yaml: {some(names)}"
+            seen = f"`serve` does not use these values of outrider.yaml: {some(names)}"
             yield Seen(Weight.ERROR, f"{prometheus.url}, {each.place}", seen)
 
 
 EXPORTER_CHECKS = (
     Check(
         name="exporter",
-        what="Each exporter must be running, and Prometheus must scrape it.",
-        why="Most job alerts cannot fire without the exporter's metrics.",
-        remedy="Start the exporter with `outrider serve`. If the exporter is already running, correct its address in"
+        what="Each `serve` must be running, and Prometheus must scrape it.",
+        why="Most job alerts cannot fire without the metrics of `serve`.",
+        remedy="Start `outrider serve`. If it is already running, correct its address in"
         " the `serve` or `exporters` section of outrider.yaml.",
         subjects=answering,
         look=_runs,
     ),
     Check(
         name="exporter-sees",
-        what="Each exporter must have full read access to Nomad. The exporter should watch all namespaces and all"
-        " service checks. The exporter should read each task group's checks at least once every"
+        what="Each `serve` must have full read access to Nomad. It should watch all namespaces and all"
+        " service checks. It should read each task group's checks at least once every"
         f" {ROUND_SECONDS_MAX:g} s.",
-        why="Alerts cannot fire for jobs, service checks or nodes that the exporter cannot read.",
-        remedy="Correct the exporter's token, `consul_checks` in outrider.yaml, or the `-checks-per-second` flag."
+        why="Alerts cannot fire for jobs, service checks or nodes that `serve` cannot read.",
+        remedy="Correct the token of `serve`, `consul_checks` in outrider.yaml, or the `-checks-per-second` flag."
         " The output of `outrider check` says which one to change.",
         subjects=answering,
         look=_sees,
@@ -372,8 +372,8 @@ EXPORTER_CHECKS = (
     ),
     Check(
         name="exporter-settings",
-        what="Each exporter must use the values under `rules` in outrider.yaml.",
-        why="The exporter applies `for` and the thresholds of the alerts that it decides.",
+        what="Each `serve` must use the values under `rules` in outrider.yaml.",
+        why="`serve` applies `for` and the thresholds of the alerts that it decides.",
         remedy="Send `outrider serve` SIGHUP to reload it, or start `outrider exporter` with `-f outrider.yaml`.",
         subjects=with_settings,
         look=_thresholds,

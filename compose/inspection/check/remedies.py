@@ -3,13 +3,13 @@
 import re
 
 _IN_A_JOB = {
-    r"^Start (Prometheus|the exporter)\b.*": "See `nomad job status outrider`, then run `outrider deploy`.",
+    r"^Start (Prometheus\b|`outrider serve`\.).*": "See `nomad job status outrider`, then run `outrider deploy`.",
     r"^(Send `outrider serve`|Load generated/|Add Alertmanager under).*": "Run `outrider deploy`.",
-    r"^give the exporter a valid token.*": "run `outrider deploy`, which renews the policy and the token",
+    r"^give `serve` a valid token.*": "run `outrider deploy`, which renews the policy and the token",
     r"^Upgrade and restart.*": "Install this version of Outrider, or its image, on the job's clients. Then run `outrider deploy`.",
     r"^Renew the certificate\.": "Renew the certificate, then run `outrider deploy`.",
     r"`outrider build[^`]*`.*": "`outrider deploy`.",
-    r"send the exporter SIGHUP": "run `outrider deploy`",
+    r"send `serve` SIGHUP": "run `outrider deploy`",
 }
 
 

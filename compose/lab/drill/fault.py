@@ -152,7 +152,7 @@ class Setup(Enum):
     ZONES = "targets with their datacenters"
     DISKS = "disks that can be slowed and filled"
     EXPORTER = "an exporter beside the servers"
-    SERVED = "agents with ACLs and an exporter"
+    SERVED = "agents with ACLs and `serve`"
     TEST_JOB = "an exporter that runs the test job"
     TEST_JOB_ACLS = "agents with ACLs, and an exporter that runs the test job"
     STAND_INS = "an exporter, and stand-ins for Docker and Vault"

@@ -69,7 +69,7 @@ CAPACITY_FAULTS = (
     ),
     Fault(
         name="out-of-memory-no-exporter",
-        what="The kernel kills a task once at its memory limit, in a cluster without an exporter.",
+        what="The kernel kills a task once at its memory limit, in a cluster without `serve`.",
         action=Both(ForgetKillsSooner(), Register(greedy_job)),
         arrives=on(_SMALL, one("NomadJobOutOfMemory", needs_seconds=_START_SECONDS)),
         setup=Setup.EXEC,

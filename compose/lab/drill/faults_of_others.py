@@ -175,7 +175,7 @@ WATCHING_FAULTS = (
     ),
     Fault(
         name="scrapes-cut-exported",
-        what="Prometheus reaches no server and has no client as a target; an exporter hears of a leader.",
+        what="Prometheus reaches no server and has no client as a target; `serve` sees a leader.",
         action=Both(RemoveTargets(Clients.ALL), CutScrapes(ALL_SERVERS)),
         arrives=on(_SMALL, MISSING),
         setup=Setup.EXPORTER,
@@ -230,7 +230,7 @@ WATCHING_FAULTS = (
     ),
     Fault(
         name="exporter-dead",
-        what="The exporter beside the servers is killed.",
+        what="`serve` is killed.",
         action=Process(EXPORTER),
         arrives=on(_SMALL, one("OutriderExporterDown")),
         setup=Setup.EXPORTER,
@@ -238,14 +238,14 @@ WATCHING_FAULTS = (
     ),
     Fault(
         name="exporter-dead-for-long",
-        what="The exporter is killed, and nobody starts it for a quarter of an hour.",
+        what="`serve` is killed, and nobody starts it for a quarter of an hour.",
         action=Process(EXPORTER),
         arrives=on(_SMALL, one("OutriderExporterDown"), one("OutriderBlind")),
         setup=Setup.EXPORTER,
     ),
     Fault(
         name="exporter-target-removed",
-        what="The exporter is taken out of Prometheus' targets.",
+        what="`serve` is taken out of Prometheus' targets.",
         action=RemoveExporterTarget(),
         arrives=on(_SMALL, one("OutriderExporterDown")),
         setup=Setup.EXPORTER,
@@ -253,7 +253,7 @@ WATCHING_FAULTS = (
     ),
     Fault(
         name="exporter-misdirected",
-        what="The exporter is restarted with addresses at which no server listens.",
+        what="`serve` is restarted with addresses at which no server listens.",
         action=MisdirectExporter(),
         arrives=on(_SMALL, one("OutriderJobsUnwatched")),
         setup=Setup.EXPORTER,
@@ -261,7 +261,7 @@ WATCHING_FAULTS = (
     ),
     Fault(
         name="history-unwritable",
-        what="The exporter cannot open the file of its history.",
+        what="`serve` cannot open the file of its history.",
         action=BlockHistory(),
         arrives=on(_SMALL, one("OutriderHistoryFailing")),
         setup=Setup.EXPORTER,

@@ -175,7 +175,7 @@ STARTING_FAULTS = (
     ),
     Fault(
         name="test-job-denied",
-        what="The exporter's token may read everything, but may not submit the test job.",
+        what="The token of `serve` may read everything, but may not submit the test job.",
         action=DenyTestJob(),
         arrives=on(_SMALL, one("OutriderTestJobDenied")),
         setup=Setup.TEST_JOB_ACLS,

@@ -204,7 +204,7 @@ def test_an_exporter_in_the_settings_is_no_agent(world):
     done = world(more=["exporters:", '  - {name: exporter, address: "127.0.0.1:1"}']).check()
 
     assert 1 == done.exit_code, done.output
-    assert "lists an exporter for region demo/global" in done.stdout
+    assert "lists `serve` for region demo/global" in done.stdout
     assert done.stdout.endswith(" things on 5 agents: 1 error\n")
 
 

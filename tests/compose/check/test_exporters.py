@@ -78,7 +78,7 @@ def test_state_that_is_not_saved_is_a_warning():
 
     [finding] = looked_at(CHECKS, facts)[0]
 
-    assert (Weight.WARNING, "the exporter cannot write its state file") == (finding.weight, finding.seen)
+    assert (Weight.WARNING, "`serve` cannot write its state file") == (finding.weight, finding.seen)
 
 
 @pytest.mark.parametrize("case", GAPS)
@@ -89,10 +89,10 @@ def test_what_it_cannot_see(case):
 
     [finding], lines = looked_at(CHECKS, facts)[0], said(facts)
 
-    assert (weight, f"http://prometheus:9090, exporter s1 ({EXPORTER.url})") == (finding.weight, finding.place)
+    assert (weight, f"http://prometheus:9090, serve s1 ({EXPORTER.url})") == (finding.weight, finding.place)
     assert seen in finding.seen
     assert remedy in finding.remedy
-    assert lines["NomadJobDown"].startswith(f"{verdict}: the exporter ")
+    assert lines["NomadJobDown"].startswith(f"{verdict}: `serve` ")
     assert seen in lines["NomadJobDown"]
     assert "works" == lines["NomadQuorumLost"]
 
@@ -101,7 +101,7 @@ def test_a_denied_source_silences_only_its_alerts():
     """Without the right to read nodes, drains are not watched, and jobs still are."""
     lines = said(world(SEEN, series(SOURCE_DENIED, source="nodes")))
 
-    assert "cannot fire: the exporter is not allowed to read this Nomad data: nodes" == lines["NomadDrainStuck"]
+    assert "cannot fire: `serve` is not allowed to read this Nomad data: nodes" == lines["NomadDrainStuck"]
     assert "works" == lines["NomadJobDown"]
 
 
@@ -119,7 +119,7 @@ def test_one_exporter_that_sees_is_enough_for_alerts():
     ("changes", "seen"),
     [
         ({"exporters": [replace(EXPORTER, health="down", error="refused")]}, "the target is down: refused"),
-        ({"exporters": []}, "lists an exporter for region demo/global"),
+        ({"exporters": []}, "lists `serve` for region demo/global"),
         ({"exporter_views_error": "403"}, "failed: 403"),
     ],
 )

@@ -34,7 +34,7 @@ def test_a_route_on_a_label_that_the_alert_lacks(matcher, expected):
 def test_two_processes_that_cannot_reach_each_other():
     facts = world(SEEN, series(PEER_UNREACHABLE, 0, peer="x1:4650"), series(PEER_UNREACHABLE, peer="x2:4650"))
 
-    assert ["the exporter cannot reach the exporter at x2:4650"] == seen(facts, "exporter-sees")
+    assert ["`serve` cannot reach its peer at x2:4650"] == seen(facts, "exporter-sees")
 
 
 def test_servers_without_a_zone():

@@ -136,7 +136,7 @@ def test_it_answers_before_any_server_did(run, servers):
     assert (200, "ok\n") == running.get("/livez")
     with pytest.raises(urllib.error.HTTPError) as caught:
         running.get("/healthz")
-    assert (503, b"jobs are not watched: starting; wait until the exporter has read the jobs\n") == (
+    assert (503, b"jobs are not watched: starting; wait until `serve` has read the jobs\n") == (
         caught.value.code,
         caught.value.read(),
     )
