@@ -48,6 +48,7 @@ nav:
       - Rules: reference/rules.md
       - Metrics: reference/metrics.md
       - Checks: reference/checks.md
+      - Measurements: reference/measurements.md
       - Scoreboard: reference/scoreboard.md
   - The agent:
       - Run the agent: agent/running.md

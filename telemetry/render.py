@@ -30,6 +30,7 @@ any of them. A name with braces stands for several metrics, one for each word in
 - Series named `outrider_*` use base units and never expire. `serve` exports only the values that it can read,
   so a server's Raft and gossip series disappear while that server does not answer.
 - Prometheus adds the target labels, such as `cluster`, `region`, `role`, `instance` and `job`. The tables omit them.
+  The role `exporter` is that of `serve`.
 - The **Series** column says how many series one agent exports for each name, or `serve` for one region.
   `telemetry.catalogue.cardinality` computes the total for a cluster of a given size. Each series of a summary has five samples.
 - Nomad exports each series about a Raft peer twice: with the label `peer_id`, and with the peer's ID in the name. Drop the

@@ -47,17 +47,7 @@ other groups, and their promised times include that delay.
 ## What the rules cost
 
 Most of the cost is `outrider-usage`, which reads every allocation. That group runs once a minute and delays no other group.
-The table gives the seconds of one evaluation on Prometheus 3.5 with two shared cores. Prometheus 2.42 needs about twice
-as long.
-To measure your cost, run `OUTRIDER_PROMETHEUS_DIR=FOLDER make bench ONLY=rules` with the folder of your Prometheus.
-
-| clients | allocations | all other groups | `outrider-usage` | mean for each 5 s |
-|---|---|---|---|---|
-| 1,000 | 20,000 | 0.74 to 0.93 | 1.8 to 1.9 | 0.89 to 1.1 |
-
-With 2,500 jobs down for an hour, the expression of NomadJobDown takes 0.2 s of CPU on Prometheus 3.5, and 0.3 s on 2.42.
-The cost grows with the length of the outage, up to a day. Including the annotations of all 2,500 alerts, an evaluation
-takes 1.7 s on Prometheus 3.5 and 2.2 s on 2.42. `make bench ONLY=job-down` measures both.
+[Measurements](measurements.md#rules) has the figures.
 
 The second column of [Recorded series](#recorded-series) shows how many series each rule adds.
 
@@ -91,10 +81,13 @@ The fall-back of NomadManyClientsDown waits until the leader has missed the hear
 
 ## Inhibition
 
-One fault sends one notification. For example, NomadQuorumLost inhibits NomadServerDown in the same region. Only
-Alertmanager inhibits, so Prometheus lists both alerts. The inhibiting alert has a longer `keep_firing_for`, so that the
+One fault sends one notification. For example, NomadQuorumLost inhibits NomadServerDown in the same region.
+Alertmanager does that, so Prometheus lists both alerts. The inhibiting alert has a longer `keep_firing_for`, so that the
 inhibited alerts resolve first. If an inhibited warning ends more than 15 minutes before the inhibiting alert, you get no
 "resolved" for the warning.
+
+`serve` also opens no alert for a fault that another alert reports, such as a warning about a group that is down.
+Prometheus never lists such an alert.
 
 ## The label `incident`
 

@@ -23,7 +23,7 @@ _UNIT = """\
 #   install -D -m 0644 outrider.yaml /etc/outrider/outrider.yaml
 #   install -m 0644 generated/outrider-serve.service /etc/systemd/system/
 #   systemctl enable --now outrider-serve
-# The program must be outside /home and /root: `pipx install --global`, or a venv in /opt/outrider.
+# The program must be outside /home and /root: `pipx install --global` (pipx 1.5 or newer), or a venv in /opt/outrider.
 [Unit]
 Description=Outrider serve: alerts, discovery and runbooks for Nomad
 Wants=network-online.target

@@ -21,7 +21,7 @@ _GB_PER_SIZE = 16
 """Disk for SERIES_PER_SIZE series: 15 days of samples every 5 s, at 0.6 bytes per sample."""
 _MB_PER_SIZE = {"prometheus": 1024, "serve": 64}
 SMALL = "small"
-"""The `size` below 1, with 1,024 MB for a whole copy. docs/operate/size.md has the measurements."""
+"""The `size` below 1, with 1,024 MB for a whole copy. See docs/reference/measurements.md."""
 SMALL_SERIES = 15_000
 _SMALL_MB = {"prometheus": 256, "alertmanager": 96, "grafana": 320}
 _HELPER_MB, _SMALL_HELPER_MB = 192, 96
