@@ -22,7 +22,7 @@ _GB_PER_SIZE = 16
 _MB_PER_SIZE = {"prometheus": 1024, "serve": 64}
 SMALL = "small"
 """The `size` below 1, with 1,024 MB for a whole copy. docs/operate/size.md has the measurements."""
-SMALL_SERIES = 15_000
+SMALL_SERIES = 20_000
 _SMALL_MB = {"prometheus": 256, "alertmanager": 96, "grafana": 320}
 _HELPER_MB, _SMALL_HELPER_MB = 192, 96
 FILES = ("password_file", "cert_file", "key_file", "ca_file")

@@ -143,8 +143,9 @@ def _completed(settings: Settings, file: str, cluster: Cluster, deployed: Deploy
     document, deploy = Document(settings.source), settings.deploy
     # Assume that other regions are as large as this one.
     series = cluster.series() * len(settings.description.regions)
-    # A small job has room for twice its series. Then use powers of two, because a new size restarts the job.
-    size = 0 if 2 * series <= SMALL_SERIES else 1 << (series // SERIES_PER_SIZE).bit_length()
+    # In a small cluster, most series are not in the estimate: those of servers, the monitoring and replaced targets.
+    # Larger sizes are powers of two, because a new size restarts the job.
+    size = 0 if 4 * series <= SMALL_SERIES else 1 << (series // SERIES_PER_SIZE).bit_length()
     # Never shrink a running job, or one that returns to its data.
     memory = task_of(deployed.job, PREPARE).get("Resources", {}).get("MemoryMB")
     has_data = any(each["Name"] == (deploy.volume or choices.VOLUME) for each in deployed.volumes)
