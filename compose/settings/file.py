@@ -65,7 +65,6 @@ def parse_settings(text: str, file: str = "outrider.yaml") -> Settings:
     regions = served(top, regions, serve)
     deploy = read_deploy(top, len(regions))
     serve = _with_certificate(serve, deploy)
-    links = _links(top.fields("links"), serve, deploy)
     mute_times, version = read_mute_times(top), read_version(top)
     receivers = read_receivers(top, version, mute_times)
     watchers = {name: _addresses(top, name, default) for name, default in _WATCHERS.items()}
@@ -97,7 +96,7 @@ def parse_settings(text: str, file: str = "outrider.yaml") -> Settings:
         ),
         times=times,
         windows=windows_of(top, times),
-        links=links,
+        links=_links(top.fields("links"), serve, deploy),
         receivers=receivers,
         mute_times=mute_times,
         alertmanager_version=version,

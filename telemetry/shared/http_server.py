@@ -8,7 +8,9 @@ import asyncio
 import logging
 import socket
 import ssl
+import sys
 import threading
+from abc import ABC, abstractmethod
 from collections.abc import Mapping
 from concurrent.futures import Future
 from contextlib import closing, suppress
@@ -74,7 +76,7 @@ class Lane:
         self.places = asyncio.Semaphore(threads + waiting)
 
 
-class HttpServer:
+class HttpServer(ABC):
     """Answers one request on each connection. Subclasses define `respond`. Raises OSError if it cannot listen."""
 
     methods: tuple[str, ...] = ("GET",)
@@ -93,9 +95,13 @@ class HttpServer:
         """The connections that wait for their client, oldest first, each with the size of its response."""
         logging.getLogger("tornado.general").setLevel(logging.ERROR)  # It logs each bad request with its content.
 
+    @abstractmethod
     def respond(self, request: Request) -> Response:
         """Return the response. Several threads call this at once."""
-        raise NotImplementedError
+
+    def handle_error(self, request: Any, client_address: Any) -> None:  # noqa: ARG002, a released signature
+        """Log the error that `respond` has just raised."""
+        log.error("a request failed path=%.100r", getattr(request, "path", ""), exc_info=sys.exception())
 
     def lane_of(self, _request: Request, /) -> Lane | None:
         """Return the lane of a request, or None if `respond` returns at once. Must not block."""
@@ -213,8 +219,8 @@ class HttpServer:
     def _response(self, request: Request) -> Response:
         try:
             return self.respond(request)
-        except Exception:
-            log.exception("a request failed path=%.100r", request.path)
+        except Exception:  # noqa: BLE001
+            self.handle_error(request, None)
             return _FAILED
 
 
