@@ -140,6 +140,13 @@ def advance(verdict: Verdict, history: History) -> Verdict:
     return verdict
 
 
+def with_recovery(verdict: Verdict, opened_at: float, ended_at: float) -> Verdict:
+    """Return *verdict* with the recovery that ended a page, unless it has seen that recovery or waits for one."""
+    if verdict.state.is_paged or verdict.recovered_at > opened_at - RECOVERED_SECONDS:
+        return verdict
+    return replace(verdict, recovered_at=ended_at - RECOVERED_SECONDS)
+
+
 def may_page(verdict: Verdict, history: History) -> bool:
     """Return whether a new page may open.
 

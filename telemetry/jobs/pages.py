@@ -9,12 +9,13 @@ from telemetry.jobs.endings import Register
 from telemetry.jobs.group_series import cause_of
 from telemetry.jobs.groups import Group, GroupKey
 from telemetry.jobs.jobs import JobKey, Known
-from telemetry.jobs.outages import GroupState
+from telemetry.jobs.outages import GroupState, with_recovery
+from telemetry.jobs.streaks import WELL_SECONDS
 from telemetry.jobs.warnings import note_reported
 from telemetry.judging.alerts import JOB_DOWN
 from telemetry.judging.incidents import Trouble
 from telemetry.judging.ledger import Ledger
-from telemetry.judging.records import NAMES_MAX, Basis, Clear, Finding, Judgement, Record, Subject
+from telemetry.judging.records import NAMES_MAX, Basis, Clear, Ending, Finding, Judgement, Record, Subject
 from telemetry.metrics.registry import Sampled
 
 ENDED_SECONDS = 200.0
@@ -22,7 +23,14 @@ ENDED_SECONDS = 200.0
 
 
 def follow_pages(register: Register, moment: Moment, ledger: Ledger) -> Iterator[JobKey]:
-    """Make each group with an open page aware of that page, and yield the jobs that must be judged for it."""
+    """Make each group with an open page aware of that page, and yield the jobs that must be judged for it.
+
+    A group also learns of a recovery that only a peer has seen, so that the failures before it open no warning.
+    """
+    for record in ledger.ended(JOB_DOWN, moment.now - 2 * WELL_SECONDS):
+        case = register.fate(record, moment)
+        if isinstance(case, GroupCase) and record.ending is Ending.RECOVERED:
+            case.group.verdict = with_recovery(case.group.verdict, record.opened_at, record.ended_at)
     for record in ledger.open(JOB_DOWN).values():
         case = register.fate(record, moment)
         if isinstance(case, GroupCase) and case.group.followed_at != record.opened_at:
