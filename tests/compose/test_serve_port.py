@@ -79,7 +79,8 @@ def url(file):
 def test_only_prometheus_and_the_peer_get_the_metrics_and_the_state(file, url):
     theirs, settings = file.with_name("prometheus.yml"), load_settings(file)
     theirs.write_text("scrape_configs: []\n")
-    jobs = yaml.safe_load(merged_prometheus(settings, theirs, artefacts(settings)).text)["scrape_configs"]
+    merged = merged_prometheus(settings, theirs, artefacts(settings))
+    jobs = yaml.safe_load(merged.text)["scrape_configs"]
     [login] = (tuple(each["basic_auth"].values()) for each in jobs if "basic_auth" in each)
 
     for path in ("/metrics", "/state"):
@@ -88,6 +89,7 @@ def test_only_prometheus_and_the_peer_get_the_metrics_and_the_state(file, url):
     [region] = read_plan(Options(file=file, api=ApiSettings())).regions.values()
     assert _read(f"{url}/state", region.exporter.password_file, only="records").started_at
     assert requests.get(url).ok
+    assert "writes the password" in merged.notes[-1]
     assert LOGIN[1] not in "".join(artefacts(settings).values())
 
 

@@ -72,6 +72,10 @@ _READ_FROM: dict[Source, tuple[Metric, ...]] = {
     Source.WORKLOAD: _OF_JOBS,
 }
 
+_BY_STATUS = {
+    401: "Prometheus does not have the password of `serve`. Run `outrider build` with your usual options.",
+    500: "Read the log of `serve`. It may be unable to read its password file.",
+}
 _LOG = "read the log of `serve`"
 _CONSUL = "correct the address and token under `consul_checks` in outrider.yaml, then send `serve` SIGHUP"
 _TOKEN = "give `serve` a valid token with the policy from generated/policy.hcl; it rereads its token file, and `outrider exporter` needs SIGHUP"  # noqa: S105
@@ -137,7 +141,7 @@ def exporters_of(prometheus: PrometheusFacts, facts: Facts, region: str = "") ->
     identity = facts.dialect.grouping((CLUSTER, REGION, INSTANCE))
     return [
         Watched(
-            f"serve {target.labels.get(facts.dialect.label(INSTANCE), '')} ({target.url or target.pool})",
+            f"instance {target.labels.get(facts.dialect.label(INSTANCE), '')} ({target.url or target.pool})",
             target,
             tuple(
                 each
@@ -295,7 +299,9 @@ def _runs(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
             )
     for each in exporters_of(prometheus, facts):
         if each.target.health == "down":
-            yield Seen(Weight.ERROR, f"{prometheus.url}, {each.place}", f"the target is down: {each.target.error}")
+            error = each.target.error
+            remedy = next((text for status, text in _BY_STATUS.items() if f"HTTP status {status}" in error), "")
+            yield Seen(Weight.ERROR, f"{prometheus.url}, {each.place}", f"the target is down: {error}", remedy=remedy)
 
 
 def _sees(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:

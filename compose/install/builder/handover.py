@@ -142,8 +142,8 @@ class Handover:
                 _silence(_only(old.labels, loaded, alerts, external), _RESENT if can_return else _FORGOTTEN)
             )
             self._say(
-                f"note: the new rules replace or drop the alert {{{', '.join(map(str, _equal(old.labels)))}}}. No"
-                ' "resolved" is sent for it, so close it in your pager by hand'
+                f"note: the new rules do not fire these labels: {{{', '.join(map(str, _equal(old.labels)))}}}. No"
+                ' "resolved" is sent for them. If your pager stays open after the repair, close it by hand'
             )
 
     def _read(self, settings: Settings) -> tuple[Prometheus, dict[_Rule, bool], list[_Alert]]:

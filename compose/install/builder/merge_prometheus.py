@@ -5,6 +5,7 @@ again replaces them. A job is omitted if the operator's jobs already supply its 
 """
 
 import glob
+import stat
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
@@ -78,7 +79,7 @@ def merged_prometheus(settings: Settings, theirs: Path, built: Mapping[str, str]
         text=with_head(text, HEAD),
         beside=beside,
         sign=rules,
-        notes=tuple(_notes(jobs, agents, prefixes, settings, theirs)),
+        notes=(*_notes(jobs, agents, prefixes, settings, theirs), *_password_notes(added, theirs)),
         warnings=(*_warnings(unseen, settings, theirs), *_unmerged_labels(top, settings, theirs)),
         dangers=tuple(_too_slow(agents, top, settings, theirs)),
     )
@@ -104,6 +105,15 @@ def _with_password(job: dict[str, Any]) -> dict[str, Any]:
         return job | {"basic_auth": {"username": USER, "password": password_in(job["basic_auth"]["password_file"])}}
     except ValueError as error:
         raise SettingsError(str(error)) from None
+
+
+def _password_notes(added: Sequence[Mapping[str, Any]], theirs: Path) -> Iterator[str]:
+    if any("basic_auth" in each for each in added):
+        is_open = bool(theirs.stat().st_mode & stat.S_IROTH)
+        yield (
+            f"the merge writes the password of `serve` into {theirs} and its copy in merged/. Keep both out of version"
+            " control" + ". Every user of this machine can read them; restrict the file to Prometheus's group" * is_open
+        )
 
 
 def _is_our_alertmanager(node: yaml.Node) -> bool:

@@ -89,7 +89,7 @@ def test_what_it_cannot_see(case):
 
     [finding], lines = looked_at(CHECKS, facts)[0], said(facts)
 
-    assert (weight, f"http://prometheus:9090, serve s1 ({EXPORTER.url})") == (finding.weight, finding.place)
+    assert (weight, f"http://prometheus:9090, instance s1 ({EXPORTER.url})") == (finding.weight, finding.place)
     assert seen in finding.seen
     assert remedy in finding.remedy
     assert lines["NomadJobDown"].startswith(f"{verdict}: `serve` ")

@@ -1,0 +1,27 @@
+"""A `serve` returns after its peer has paged for an outage."""
+
+import pytest
+
+from tests.telemetry.recovery.jobs import Job, always, never
+from tests.telemetry.recovery.world import living
+
+
+@pytest.mark.parametrize("reads_peer", [True, False], ids=["with the peer's state", "after a timeout"])
+@pytest.mark.parametrize("seconds", [5, 25, 45, 60])
+def test_it_does_not_warn_of_the_failures_that_have_paged(monkeypatch, reads_peer, seconds):
+    with living(1) as world:
+        world.second.start()
+        job = Job(world.region, "web", restarts=1_000, restart_seconds=10).submit()
+        world.run(60)
+        world.second.stop()
+        job.crashes = always
+        job.live()[0].crash()
+        world.run(60)
+        job.crashes = never
+        world.run(seconds)
+        if not reads_peer:
+            monkeypatch.setattr("tests.telemetry.recovery.world.with_peers", lambda settings: settings.memory)
+        world.second.start()
+        world.run(120)
+
+        assert {"NomadJobDown"} == {each.alert for each in world.second.board.ledger.records() if each.job}
