@@ -134,6 +134,14 @@ def test_an_exporter_that_says_nothing(changes, seen):
     assert said(facts)["NomadJobDown"].startswith("cannot fire")
 
 
+def test_a_refused_password_is_not_called_a_stopped_process():
+    target = replace(EXPORTER, health="down", error="server returned HTTP status 401 Unauthorized")
+
+    [finding] = looked_at(CHECKS, world(exporters=[target]))[0]
+
+    assert "password" in finding.remedy
+
+
 JUDGES = series(ALERT_JUDGED, 1.7e9, alert="NomadJobDown")
 READS_JOBS = series(workload.LEFT_OUT, 0)
 OLD_RULES = (LoadedRule(name="NomadJobDown", expr="outrider_job_down"),)
