@@ -3,6 +3,7 @@
 It needs root, and a network namespace of its own.
 """
 
+import atexit
 import json
 import os
 import re
@@ -86,8 +87,9 @@ class Premises:
         subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
         if self.driver == "docker":
             start_engine(self.table, self.folder, RELEASE)
-        self._receiver = ExitStack()
-        self._receiver.enter_context(slow_receiver(self.record, HOOK_SECONDS, 9095, self.interrupted.append))
+        receiver = ExitStack()
+        atexit.register(receiver.close)  # Later, its thread is gone, and closing would wait for ever.
+        receiver.enter_context(slow_receiver(self.record, HOOK_SECONDS, 9095, self.interrupted.append))
         for name in ("s1", "s2", "s3", *clients):
             self.start(name)
         self.until(lambda: self.put("/v1/acl/bootstrap", {"BootstrapSecret": self.operator["NOMAD_TOKEN"]}), "ACLs")
