@@ -329,7 +329,7 @@ class Swim:
             )
             messages: list[PacketMessage] = [wire.Ping(sequence, member.name, self._settings.name)]
             if member.state is Liveness.SUSPECT:
-                # The member must learn of the suspicion to refute it, and this packet may be the one that reaches it.
+                # The member must learn of the suspicion to refute it, and other packets may not reach it.
                 messages.append(wire.Suspect(member.name, member.incarnation, self._settings.name))
             self._send(member.address, messages, circle)
 

@@ -75,7 +75,7 @@ def build_command(file: Path, out: Path) -> None:
     "--datasource",
     default="",
     metavar="NAME",
-    help="Name or uid of the data source on which the dashboards open. Default: the one that has Outrider's series.",
+    help="Name or uid of the data source on which the dashboards open. Default: the source with Outrider's series.",
 )
 @click.option("--dry-run", is_flag=True, help="Only show what would change.")
 def import_command(file: Path, url: str, token_file: Path, folder: str, *, dry_run: bool, datasource: str = "") -> None:

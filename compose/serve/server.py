@@ -23,7 +23,7 @@ VISITORS_MAX = 16
 _PAGES = ("/", "/incident", "/jobs", "/job")
 _FOR_MONITORING = ("/metrics", "/state")
 _PATHS = f"Outrider: see /, /jobs, /metrics, /targets, /history, /report, {RUNBOOKS_PATH}, /healthz and /livez.\n"
-_LOGIN = b"log in as `outrider`, with the password in serve.password_file or the one that `outrider deploy` saved\n"
+_LOGIN = b"log in as `outrider`, with the password from serve.password_file or from `outrider deploy`\n"
 
 
 class Server(HttpServer):
