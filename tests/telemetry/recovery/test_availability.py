@@ -6,6 +6,7 @@ from dataclasses import replace
 import pytest
 
 from telemetry.catalogue import workload as series
+from telemetry.exporting.polling.check_readers import NomadChecksReader
 from telemetry.history.availability import Outcome, State
 from telemetry.history.keeper import Keeper
 from telemetry.history.store import Store
@@ -219,18 +220,21 @@ def test_a_restart_during_a_recovery_keeps_the_end_of_the_outage(past, provider)
     assert near(160, SLACK) == past.of(job).down_seconds
 
 
-@pytest.mark.parametrize("seed", range(3))
-@pytest.mark.parametrize("provider", ["nomad", "consul"])
-def test_a_restart_during_a_slow_deployment_pages_nobody(tmp_path, provider, seed):
-    with recording(tmp_path, seed) as past:
-        job = past.job(provider=provider, count=1 + seed)
-        job.submit(passes=never)
-        past.run(70)
-        past.world.first.stop()
+@pytest.mark.parametrize("count", [1, 3])
+def test_a_restart_during_a_slow_deployment_pages_nobody(past, count):
+    """The new process judges the job before it has read a check."""
+    job = past.job(provider="nomad", count=count)
+    past.run(300)  # A younger job would still have the grace of its first allocation.
+    job.submit(passes=never)
+    past.run(70)
+    past.world.first.stop()
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(NomadChecksReader, "step", lambda _: 1.0)
         past.start()
-        past.run(60)
+        past.run(10)
+    past.run(60)
 
-        assert ([], 0) == (past.world.records({"alert": "NomadJobDown"}), past.of(job).down_seconds)
+    assert ([], 0) == (past.world.records({"alert": "NomadJobDown"}), past.of(job).down_seconds)
 
 
 def test_a_restart_keeps_an_outage_and_notices_a_purge(past):
