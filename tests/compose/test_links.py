@@ -1,7 +1,8 @@
+import asyncio
 import socket
 import threading
 from collections.abc import Iterator
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from itertools import permutations
 
 import pytest
@@ -198,3 +199,21 @@ def test_a_taken_port_is_an_error_at_start():
             relays.start()
 
     assert "link-relays" not in {thread.name for thread in threading.enumerate()}
+
+
+@pytest.mark.parametrize("turns", range(7))
+def test_a_stop_ends_connections_that_are_just_arriving(relays, turns):
+    """Asyncio takes several turns of its loop to accept a connection. The stop comes after each of them."""
+    relays.cut("a", "b", Cut.BLACKHOLE)
+    callers = []
+
+    async def arrive_and_stop(stack):
+        callers.append(stack.enter_context(connect(relays, "a", "b")))
+        for _ in range(turns):
+            await asyncio.sleep(0)
+        await relays._close()
+
+    with ExitStack() as stack, suppress(ConnectionError):
+        relays._call(arrive_and_stop(stack))
+
+        assert b"" == callers[0].recv(1)

@@ -174,17 +174,19 @@ class Relays:
             self._links[pair].set(how)
 
     async def _close(self) -> None:
-        for listener in self._listeners:
-            listener.close()
+        # asyncio needs the listener to finish a connection that it has just accepted, so only the accepting stops here.
+        for each in (each for listener in self._listeners for each in listener.sockets):
+            asyncio.get_running_loop().remove_reader(each.fileno())
         for transport in self._datagrams:
             transport.close()
+        while tasks := asyncio.all_tasks() - {asyncio.current_task()}:
+            for link in self._links.values():
+                link.set(Cut.REFUSE)
+            await asyncio.wait(tasks, timeout=0.1)
+        for listener in self._listeners:
+            listener.close()
         self._listeners.clear()
         self._datagrams.clear()
-        connections = [connection for link in self._links.values() for connection in link.connections]
-        for connection in connections:
-            connection.end()
-        for connection in connections:
-            await connection.ended()
         # A UDP socket closes on the event loop's next iteration.
         await asyncio.sleep(0)
 
@@ -204,6 +206,8 @@ def _accepting(link_of: LinkOf, target_port: int) -> Any:
             return
         connection = Connection(port, link)
         connection.carry(_relay(connection, target_port, reader, writer))
+        await connection.ended()
+        writer.close()  # A relay that is cancelled before its first step has closed nothing.
 
     return accept
 
