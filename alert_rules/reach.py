@@ -14,6 +14,7 @@ from functools import reduce
 from alert_rules.model.rule_types import AlertRule
 from alert_rules.queries.dialect import ROLE
 from alert_rules.queries.parsing import parse
+from alert_rules.queries.series import OPEN
 from alert_rules.queries.tree import (
     Aggregation,
     Binary,
@@ -38,6 +39,7 @@ _COMPARISONS: dict[str, Callable[[float, float], bool]] = {
 }
 _SAME_NUMBER = {"max", "min", "avg", "max_over_time", "min_over_time", "avg_over_time", "last_over_time", "vector"}
 """Functions and aggregations that leave a constant unchanged."""
+_OPEN = frozenset(each.name for each in OPEN.values())
 _OF_NOTHING = {"absent", "absent_over_time"}
 
 Lacks = Callable[[str, str], str]
@@ -100,7 +102,7 @@ class Reach:
                 return _Value()
 
     def _selected(self, selector: Selector) -> _Value:
-        name = selector.name
+        name = verdicts.ALERT.name if selector.name in _OPEN else selector.name
         if name in self._recorded:
             return self._recorded[name]
         written = [rule.expr for rule in self.rules.recording if rule.record.name == name]

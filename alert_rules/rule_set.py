@@ -13,7 +13,7 @@ from alert_rules.choices.settings import Choice, RuleSettings, Severity, Times
 from alert_rules.model import budget
 from alert_rules.model.groups import RULES_MAX, Group
 from alert_rules.model.rule_types import AlertRule, Part, RecordingRule, RuleError
-from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec
+from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec, open_steps
 from alert_rules.promised import PROMISES
 from alert_rules.queries.printing import printed
 from alert_rules.queries.promql import resolve
@@ -65,7 +65,7 @@ class RuleGroup:
 @lru_cache(maxsize=8)  # one build or check asks for the same rules up to ten times
 def rule_set(settings: RuleSettings) -> RuleSet:
     """Return the rules for *settings*. Raises RuleError if a configured number or `for` is invalid."""
-    recording = recording_rules(settings)
+    recording = [*recording_rules(settings), *open_steps(SPECS, settings)]
     alerts: dict[str, AlertRule] = {}
     on_time: dict[str, AlertRule] = {}
     for spec in causes_first(spec for spec in SPECS if _is_built(spec, settings)):
@@ -117,7 +117,9 @@ def _as_served(rule: AlertRule, settings: RuleSettings) -> AlertRule:
     spec, chosen = BY_NAME[rule.alert], settings.choices.get(rule.alert, Choice()).hold_seconds
     hold = spec.hold_seconds if chosen is None else chosen
     skips = spec.judged is not None and spec.judged.skips_group_wait
-    return replace(rule, onset=spec.onset_with(settings, has_serve=True), hold_seconds=hold, skips_group_wait=skips)
+    # Other rulers may show a recorded series only to the next evaluation.
+    onset = spec.onset_with(settings, has_serve=True).plus(evaluations=settings.backend.kind is not Kind.PROMETHEUS)
+    return replace(rule, onset=onset, hold_seconds=hold, skips_group_wait=skips)
 
 
 def _outlasting_seconds(spec: AlertSpec) -> float:
@@ -139,8 +141,11 @@ def _slowed(spec: AlertSpec, rule: AlertRule, recording: Sequence[RecordingRule]
     parts = tuple(replace(part, expr=widened(part.expr, window)) for part in rule.parts)
     rule = replace(rule, expr=widened(rule.expr, window), parts=parts)
     rule = _kept(rule, _outlasting_seconds(spec) / KEPT_SECONDS * interval)
-    if spec.judged:
+    if spec.judged and settings.backend.kind is Kind.PROMETHEUS:
         return rule
+    if spec.judged:
+        # The alert may see a new record only after its fall-back has stopped.
+        return _kept(rule, 2 * interval if spec.fallback else 0.0)
     if has_range_below(rule.expr, window):
         rule = _kept(rule, times.gap_seconds)
     hold = spec.hold_seconds

@@ -26,14 +26,7 @@ MISSING = AlertSpec(
     expr=f"""
     (outrider:servers_up - outrider:servers_blind)
     and (
-        (
-          outrider:servers_expected unless on (cluster, region) {SCRAPED}
-          unless on (cluster, region) (
-            outrider_alert{{alert="NomadQuorumLost"}} and on (cluster, region) present_over_time(up{{role="server"}}[1h])
-          )
-        )
-      or
-        (outrider:clients_connected > 0 and outrider:servers_up == 0)
+        $region_unscraped == 1
       or
         outrider:servers_blind > 0
       or
@@ -51,6 +44,22 @@ MISSING = AlertSpec(
     )
     """,
     parts=(
+        Part(
+            "region_unscraped",
+            f"""
+            group by (cluster, region) (
+              (
+                outrider:servers_expected unless on (cluster, region) {SCRAPED}
+                unless on (cluster, region) (
+                  outrider_alert{{alert="NomadQuorumLost"}} and on (cluster, region) present_over_time(up{{role="server"}}[1h])
+                )
+              )
+              or (outrider:clients_connected > 0 and outrider:servers_up == 0)
+            )
+            or 0 * outrider:servers_expected
+            """,
+            "1 while no server is scraped, or only the clients reach the servers; otherwise 0.",
+        ),
         Part(
             "healthy_servers_unscraped",
             f"""

@@ -214,8 +214,7 @@ AT_MAXIMUM = decided(
     ),
     summary=group_summary("has reached its autoscaling maximum"),
     description=f"""
-    {CAUSE} The autoscaler cannot add allocations. {_STATE} Raise `max` in the group's `scaling` block if the cluster
-    has capacity.
+    {CAUSE} Raise `max` in the group's `scaling` block if the cluster has capacity.
     """,
     panels=("Task groups", "CPU usage by allocation", "Memory usage by allocation"),
     fault="scaled-to-maximum",

@@ -4,7 +4,8 @@ from alert_rules.choices.settings import Severity
 from alert_rules.model import budget
 from alert_rules.model.budget import Onset
 from alert_rules.model.groups import Group
-from alert_rules.model.records import CAUSE, Fallback, cause_or, judged, open_records, with_argument
+from alert_rules.model.open_records import open_records
+from alert_rules.model.records import CAUSE, Fallback, cause_or, judged
 from alert_rules.model.rule_types import Part, Recorded
 from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Number, Special, decided
 from alert_rules.queries import series as recorded
@@ -13,6 +14,7 @@ from alert_rules.recording.rules import UNLESS_OUT_OF_SERVICE, events
 from alert_rules.texts.views import CLIENTS, CLUSTER, REVIEW, SCHEDULER, Also, On
 from telemetry.catalogue.metric import Unit
 from telemetry.judging import alerts
+from telemetry.judging.advice import RESCHEDULED
 from telemetry.judging.definition import Alert
 from telemetry.nomad.source import LIST_SECONDS
 
@@ -124,7 +126,10 @@ MANY_DOWN = decided(
         onset=Onset(scrapes=1, seconds=_MARKED_SECONDS - alerts.MANY_CLIENTS_DOWN.hold_seconds),
         steps=_LOSS,
         opens=f"and outrider:client_loss_confirmed == 1 {unless_dismissed(alerts.MANY_CLIENTS_DOWN)}",
-        yields_to=(alerts.ZONE_DOWN, f"outrider:zone_down_by_metrics == 1 or {open_records(alerts.ZONE_DOWN)}"),
+        yields_to=(
+            alerts.ZONE_DOWN,
+            f"outrider:zone_down_by_metrics == 1 or {open_records(alerts.ZONE_DOWN, Group.CLIENTS)}",
+        ),
         stays="outrider:client_loss_lasts == 1",
     ),
     onset=_LISTED,
@@ -200,11 +205,8 @@ CLIENT_DOWN = decided(
     hold_why="Longer than a restart of 15 s. The warning still arrives within 20 s after the servers mark the client down.",
     keep_firing_seconds=KEPT_SECONDS,
     summary="Nomad client {{ $labels.instance }} of cluster {{ $labels.cluster }} is down.",
-    description=f"""
-    Check this client's host, its Nomad agent and its network. {cause_or("Prometheus cannot scrape the client.")}
-    Without heartbeats, the servers of region {{{{ $labels.region }}}} reschedule the client's allocations. The old tasks
-    may still be running. {with_argument("`nomad node status {{ . }}` shows the client's events.")}
-    """,
+    description="Check this client's host, its Nomad agent and its network. "
+    + cause_or(f"Prometheus cannot scrape the client. {RESCHEDULED}"),
     dashboard=CLIENTS,
     panels=(
         "Client availability",
@@ -261,21 +263,30 @@ HEARTBEATS_MISSED = AlertSpec(
     alert="NomadHeartbeatsMissed",
     group=Group.CLIENTS,
     why="Nomad's count names no client, and one dead client can raise it several times. So while a client is or was"
-    " lately down, more clients must also answer scrapes than send heartbeats. A leader that is missing a root key"
-    " rejects heartbeats, and NomadKeyringBroken reports that."
-    " `serve` gets a minute to report the client by its name instead.",
+    " lately down, more clients must also answer scrapes than send heartbeats.",
     expr=f"""
     outrider:heartbeats_missed > 0
     and (
       max_over_time(outrider:clients_gone[$recent]) == 0
       or (min_over_time(outrider:clients_unheard[$restart]) > 0 unless on (cluster, region) {_INITIALIZING})
     )
-    unless on (cluster, region) (
-      max_over_time(outrider_keyring_broken[$recent]) == 1
-      or present_over_time(outrider_alert{{alert=~"NomadClientDown|NomadManyClientsDown|NomadZoneDown"}}[$events])
-      or ({judged(alerts.CLIENT_DOWN, "90s")} unless on (cluster, region) outrider:heartbeats_missed offset 1m > 0)
-    )
+    unless $heartbeats_explained == 1
     """,
+    parts=(
+        Part(
+            "heartbeats_explained",
+            f"""
+            group by (cluster, region) (
+              max_over_time(outrider_keyring_broken[$recent]) == 1
+              or present_over_time(outrider_alert{{alert=~"NomadClientDown|NomadManyClientsDown|NomadZoneDown"}}[$events])
+              or ({judged(alerts.CLIENT_DOWN, "90s")} unless on (cluster, region) outrider:heartbeats_missed offset 1m > 0)
+            )
+            or 0 * outrider:servers_expected
+            """,
+            "1 while another alert reports the missed heartbeats; otherwise 0. A leader that is missing a root key rejects"
+            " heartbeats. `serve` gets a minute to report a client by its name.",
+        ),
+    ),
     onset=lambda context: Onset(scrapes=1.2, seconds=60.0 if context.settings.has_serve else 0.0),
     special=Special(waits_for_other_groups=False),
     hold_seconds=0.0,
@@ -387,7 +398,7 @@ DRAIN_STUCK = decided(
     fallback=Fallback(
         condition=f"""
         label_replace(max_over_time(outrider:nodes_draining[$window]) > 0, "client", "", "", "")
-        unless on (cluster, region) {open_records(alerts.DRAIN_STUCK)}
+        unless on (cluster, region) {open_records(alerts.DRAIN_STUCK, Group.NODES)}
         """,
         why="Nomad has no metric of drains. Outrider's agent counts them, and names no client.",
         onset=Onset(scrapes=1, seconds=2 * LIST_SECONDS),
@@ -398,7 +409,6 @@ DRAIN_STUCK = decided(
     summary="The drain of {{ with $labels.client }}Nomad client {{ . }}{{ else }}a Nomad client{{ end }} is stuck (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
     description=f"""
     Check why the remaining allocations are not moving to other clients. The drain has taken longer than $hold. {CAUSE}
-    {with_argument("`nomad node status {{ . }}` shows their status.")}
     """,
     dashboard=CLIENTS,
     panels=(

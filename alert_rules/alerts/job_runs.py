@@ -1,19 +1,13 @@
 """Alerts about batch jobs, including dispatched and periodic jobs."""
 
-from alert_rules.alerts.jobs import EVENT_SECONDS, WHY, job_summary
+from alert_rules.alerts.jobs import EVENT_SECONDS, job_summary
 from alert_rules.model.budget import Onset
 from alert_rules.model.groups import Group
-from alert_rules.model.records import CAUSE, with_argument
+from alert_rules.model.records import CAUSE
 from alert_rules.model.spec import Number, decided
 from telemetry.catalogue.metric import Unit
 from telemetry.jobs.runs import SETTLED_SECONDS
 from telemetry.judging import alerts
-
-_LOOK = WHY + " `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job }}` lists the runs."
-_LOGS = with_argument(
-    "`nomad alloc logs -stderr -namespace {{ $labels.namespace }} -job {{ . }}` shows the logs of that run."
-)
-_STATUS = with_argument("`nomad job status -namespace {{ $labels.namespace }} {{ . }}` shows the details.")
 
 FAILED = decided(
     alerts.RUN_FAILED,
@@ -31,7 +25,7 @@ FAILED = decided(
         ),
     ),
     summary=job_summary("A run of {job} failed"),
-    description=f"{CAUSE} {WHY} {_LOGS}",
+    description=CAUSE,
     panels=("Last run", "Task restarts and failures"),
     fault="batch-job-failed",
 )
@@ -51,7 +45,7 @@ MISSED = decided(
         ),
     ),
     summary=job_summary("{job} did not start when it was due"),
-    description=f"{CAUSE} {_LOOK}",
+    description=CAUSE,
     panels=("Last run",),
     fault="periodic-job-missed",
 )
@@ -77,7 +71,7 @@ SLOW = decided(
         ),
     ),
     summary=job_summary("A run of {job} is taking too long"),
-    description=f"{CAUSE} {_LOOK}",
+    description=CAUSE,
     panels=("Run duration", "CPU usage by allocation"),
     fault="batch-job-hangs",
 )
@@ -97,7 +91,7 @@ NOT_STARTING = decided(
         ),
     ),
     summary=job_summary("A run of {job} has not started"),
-    description=f"{CAUSE} {WHY} {_STATUS}",
+    description=CAUSE,
     panels=("Last run",),
     fault="batch-run-waits",
 )
@@ -117,7 +111,7 @@ BLOCKED = decided(
         ),
     ),
     summary=job_summary("A run of {job} is blocking all later runs"),
-    description=f"{CAUSE} An earlier run has not finished, and the job sets `prohibit_overlap`. {_LOOK}",
+    description=CAUSE,
     panels=("Last run", "CPU usage by allocation"),
     fault="periodic-job-blocked",
 )

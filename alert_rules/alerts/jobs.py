@@ -10,7 +10,7 @@ from dataclasses import replace
 
 from alert_rules.model.budget import Onset
 from alert_rules.model.groups import Group
-from alert_rules.model.records import CAUSE, Fallback, cause_or, unless_cause, with_argument, with_good_version
+from alert_rules.model.records import CAUSE, Fallback, cause_or
 from alert_rules.model.spec import Number, Special, decided
 from alert_rules.texts.views import JOBS, Also
 from telemetry.catalogue.metric import Unit
@@ -18,7 +18,6 @@ from telemetry.jobs.owner import DOWN_AFTER_SECONDS
 from telemetry.jobs.warnings import GENERAL
 from telemetry.judging import alerts
 from telemetry.judging.alerts import MEMORY_SECONDS
-from telemetry.nomad.diagnosis import NO_IMAGE
 
 EVENT_SECONDS = 1.0
 """Delay from a change on a client to the exporter. Clients report to the servers within 0.2 s."""
@@ -38,16 +37,8 @@ WARNINGS = tuple(alert.name for alert in GENERAL)
 _JOB = "-namespace {{ $labels.namespace }} {{ $labels.exported_job }}"
 _JOB_BY_FLAG = "-namespace {{ $labels.namespace }} -job {{ $labels.exported_job }}"
 WHY_COMMAND = f"`outrider why {_JOB}`"
-"""The first command in every alert about a job. A notification shows it and all that follows under "What to do"."""
-WHY = f"{WHY_COMMAND} shows the likely cause."
-_TASK_OPTION = with_argument(" -task {{ . }}")
-_LOGS = unless_cause(
-    f"{NO_IMAGE}|driver failure|waits for the (old|download)",
-    f" `nomad alloc logs -stderr{_TASK_OPTION} {_JOB_BY_FLAG}` shows the logs.",
-)
-LOOK = WHY + _LOGS
-_REVERT = with_good_version(f" `nomad job revert {_JOB} {{{{ . }}}}` reverts the job.")
-_MEND = WHY + _REVERT + _LOGS
+LOOK = f"{WHY_COMMAND} shows the likely cause. `nomad alloc logs -stderr {_JOB_BY_FLAG}` shows the logs."
+"""The commands of alerts on Nomad's metrics. `telemetry.judging.advice` writes those of the alerts of `serve`."""
 
 
 def group_summary(title: str) -> str:
@@ -78,11 +69,11 @@ DOWN = decided(
             unit=Unit.SECONDS,
             least=600.0,
             is_window=True,
-            why="How long the alert keeps firing while no `serve` sees the job. OutriderBlind pages long before that.",
+            why="How long the alert keeps firing while no `serve` sees the job, plus ten minutes. OutriderBlind pages long before that.",
         ),
     ),
     summary=group_summary("is down"),
-    description=f"The group stopped serving. {CAUSE} {_MEND}",
+    description=f"The group stopped serving. {CAUSE}",
     panels=("Running allocations", "Groups that do not serve", "Task groups", "Last failures"),
     see_also=(
         Also(
@@ -109,7 +100,7 @@ CRASH_LOOPING = decided(
         ),
     ),
     summary=group_summary("keeps failing"),
-    description=f"{CAUSE} Restarts and reschedules both count as failures. {_MEND}",
+    description=CAUSE,
     panels=("Last failures", "Task restarts", "Task restarts and failures"),
     see_also=(Also(JOBS, ("Failing tasks", "Task restarts by job"), "whether other jobs fail, too"),),
     fault="crash-looping-task",
@@ -123,7 +114,7 @@ OUT_OF_MEMORY = decided(
     hold_why="The kernel has killed a task already.",
     summary=group_summary("ran out of memory"),
     description=f"""
-    {cause_or("In the last hour, the kernel killed a task that reached its memory limit.")} {LOOK} Raise `memory` in the
+    {cause_or("In the last hour, the kernel killed a task that reached its memory limit. " + LOOK)} Raise `memory` in the
     task's `resources`, or fix the leak.
     """,
     panels=("Out-of-memory kills", "Memory usage by allocation"),
@@ -137,9 +128,7 @@ DEPLOYMENT_FAILED = decided(
     onset=_TOLD,
     hold_why="The deployment has already failed.",
     summary=job_summary("The last deployment of {job} failed"),
-    description=f"""
-    {CAUSE} Without `auto_revert`, old and new allocations run side by side until the next deployment. {_MEND}
-    """,
+    description=CAUSE,
     panels=("Last deployment", "Last failures", "Task groups"),
     see_also=(Also(JOBS, ("Failed deployments",), "whether others failed, too"),),
     fault="deployment-failed",
@@ -169,7 +158,7 @@ DEPLOYMENT_STUCK = decided(
         ),
     ),
     summary=job_summary("The deployment of {job} is stuck"),
-    description=f"{CAUSE} {LOOK}",
+    description=CAUSE,
     panels=("Last deployment", "Task groups"),
     fault="deployment-stuck",
 )
@@ -189,7 +178,7 @@ NOT_STARTING = decided(
         ),
     ),
     summary=group_summary("is not starting"),
-    description=f"{CAUSE} {WHY} `nomad job status {_JOB}` lists the allocations.",
+    description=CAUSE,
     panels=("Task groups",),
     fault="task-waits",
 )
@@ -202,7 +191,7 @@ ALLOCATIONS_MISSING = decided(
     onset=_TOLD,
     hold_why=_PLACED_AGAIN,
     summary=group_summary("has too few working allocations"),
-    description=f"{CAUSE} {WHY}",
+    description=CAUSE,
     panels=("Task groups", "Running and wanted allocations", "Sidecars, checks and placement"),
     see_also=(Also(JOBS, ("Blocked placements",), "whether other jobs cannot be placed either"),),
     fault="job-too-large",
@@ -214,7 +203,7 @@ SYSTEM_MISSING = decided(
     onset=_TOLD,
     hold_why="A client that has just joined starts its system jobs one after the other.",
     summary=group_summary("does not run everywhere it should"),
-    description=f"{CAUSE} {WHY}",
+    description=CAUSE,
     panels=("Task groups", "Allocations"),
     fault="system-job-missing",
 )
@@ -231,7 +220,7 @@ SIDECAR_DOWN = decided(
         ),
     ),
     summary=group_summary("has a sidecar that is down"),
-    description=f"{CAUSE} The main tasks are still running. {LOOK}",
+    description=CAUSE,
     panels=("Last failures", "Sidecars, checks and placement"),
     fault="sidecar-dead",
 )
@@ -244,7 +233,7 @@ SERVICE_FAILING = decided(
     hold_why="The default `healthy_deadline` of Nomad. A slow start may take this long.",
     summary=group_summary("is failing its health checks"),
     description=f"""
-    {CAUSE} The checks have been failing for $hold. Outrider has never seen them pass. {LOOK} Make sure that the health
+    The checks have been failing for $hold. Outrider has never seen them pass. {CAUSE} Make sure that the health
     check uses the right port and path for the task.
     """,
     panels=("Groups that do not serve", "Sidecars, checks and placement"),
@@ -257,10 +246,7 @@ ALLOCATIONS_UNKNOWN = decided(
     onset=_TOLD,
     hold_why="A job with a `disconnect` block expects short disconnects.",
     summary=group_summary("has allocations in an unknown state"),
-    description=f"""
-    {CAUSE} Nomad cannot tell whether these allocations are still running, so they do not trigger NomadJobDown. {WHY}
-    `nomad job status {_JOB}` shows their clients.
-    """,
+    description=CAUSE,
     panels=("Groups that do not serve", "Sidecars, checks and placement"),
     fault="client-disconnected",
 )

@@ -3,6 +3,7 @@
 from alert_rules.choices.settings import WATCHDOG, Severity
 from alert_rules.model import budget
 from alert_rules.model.groups import Group
+from alert_rules.model.rule_types import Part
 from alert_rules.model.spec import AlertSpec, Number
 from alert_rules.recording.evidence import current
 from alert_rules.texts.views import CLUSTER, FLEET, TELEMETRY, Also
@@ -98,11 +99,7 @@ NOTIFICATIONS_FAILING = AlertSpec(
     or
     (
       sum by (instance) (increase(prometheus_notifications_errors_total{role="prometheus"}[$recent])) >= $failures
-      unless on () (
-        up{role="alertmanager"} == 0
-        or process_start_time_seconds{role="alertmanager"}
-        unless process_start_time_seconds{role="alertmanager"} == process_start_time_seconds{role="alertmanager"} offset $events
-      )
+      unless on () $alertmanager_restarting == 1
     )
     or
     (
@@ -112,6 +109,22 @@ NOTIFICATIONS_FAILING = AlertSpec(
       process_start_time_seconds{role="prometheus"} == process_start_time_seconds{role="prometheus"} offset $recent
     )
     """,
+    parts=(
+        Part(
+            "alertmanager_restarting",
+            """
+            group by (cluster, region) (
+              outrider:servers_expected and on () (
+                up{role="alertmanager"} == 0
+                or process_start_time_seconds{role="alertmanager"}
+                unless process_start_time_seconds{role="alertmanager"} == process_start_time_seconds{role="alertmanager"} offset $events
+              )
+            )
+            or 0 * outrider:servers_expected
+            """,
+            "1 while an Alertmanager is down or has just started; otherwise 0.",
+        ),
+    ),
     onset=budget.over(60.0),
     hold_seconds=0.0,
     hold_why="Not needed, because a single failure does not fire.",

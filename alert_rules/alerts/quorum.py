@@ -10,7 +10,8 @@ from alert_rules.choices.settings import Severity
 from alert_rules.model import budget
 from alert_rules.model.budget import Onset
 from alert_rules.model.groups import Group
-from alert_rules.model.records import CAUSE, Fallback, cause_or, open_records
+from alert_rules.model.open_records import open_records
+from alert_rules.model.records import CAUSE, Fallback, cause_or
 from alert_rules.model.rule_types import Recorded
 from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Context, Number, Special, decided
 from alert_rules.queries import series as recorded
@@ -107,7 +108,7 @@ QUORUM_LOST = decided(
         onset=_outage,
         steps=(_UNWITNESSED,),
         wait_seconds=_CONFIRM_SECONDS,
-        yields_to=(alerts.NO_LEADER, open_records(alerts.NO_LEADER)),
+        yields_to=(alerts.NO_LEADER, open_records(alerts.NO_LEADER, Group.QUORUM)),
         # A former leader's series linger for a minute. Keep firing until then, or the inhibited alerts would notify.
         stays=f"""
         ({_TOO_FEW} and outrider:leader_signals == 0 unless {_ONLY_UNSCRAPED})
@@ -162,7 +163,7 @@ NO_LEADER = decided(
         onset=_leaderless,
         yields_to=(
             alerts.QUORUM_LOST,
-            f"{_TOO_FEW} or outrider:quorum_lost_fallback == 1 or {open_records(alerts.QUORUM_LOST)}",
+            f"{_TOO_FEW} or outrider:quorum_lost_fallback == 1 or {open_records(alerts.QUORUM_LOST, Group.QUORUM)}",
         ),
         stays="""
         (outrider:leader_signals == 0 unless outrider:servers_blind > 0)

@@ -6,7 +6,8 @@ from alert_rules.alerts.quorum import probed
 from alert_rules.choices.settings import Severity
 from alert_rules.model import budget
 from alert_rules.model.groups import Group
-from alert_rules.model.records import Fallback, cause_or, open_records
+from alert_rules.model.open_records import open_records
+from alert_rules.model.records import Fallback, cause_or
 from alert_rules.model.rule_types import Part, Recorded
 from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Number, Special, decided
 from alert_rules.queries import series as recorded
@@ -44,7 +45,7 @@ ZONE_DOWN = decided(
             ),
         ),
         opens=unless_dismissed(alerts.ZONE_DOWN),
-        yields_to=(alerts.MANY_CLIENTS_DOWN, open_records(alerts.MANY_CLIENTS_DOWN)),
+        yields_to=(alerts.MANY_CLIENTS_DOWN, open_records(alerts.MANY_CLIENTS_DOWN, Group.CLIENTS)),
         stays=f"""
         max by ({_ZONE}) (last_over_time(up{{role="server"}}[$recent])) == 0
         unless on ({_ZONE}) last_over_time(up{{role="client"}}[$window]) == 1

@@ -22,11 +22,14 @@ def _patience(context: Context) -> Onset:
     return budget.over(context.numbers["patience"])
 
 
+_RUN_MILLISECONDS = f"{SCHEDULING} or 0 * outrider:scheduling_milliseconds"
+
 SCHEDULING_SLOW = AlertSpec(
     alert="NomadSchedulingSlow",
     group=Group.PLANS,
     why="A worker handles one evaluation at a time, so slow scheduling delays every job.",
-    expr=f"({SCHEDULING}) > $limit",
+    expr=f"({_RUN_MILLISECONDS}) > $limit",
+    parts=(Part("scheduler_run_milliseconds", _RUN_MILLISECONDS, "Mean duration of a scheduler run; 0 without runs."),),
     onset=_mean,
     hold_seconds=120.0,
     hold_why="Longer than it takes to schedule one very large job.",

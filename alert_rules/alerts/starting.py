@@ -37,7 +37,7 @@ KEYRING = decided(
 
 BROKER_PAUSED = decided(
     figures.BROKER_PAUSED,
-    group=Group.STARTING,
+    group=Group.SCHEDULER,
     hold_why="Operators pause the broker for a moment to delete evaluations.",
     summary=f"Nomad has stopped scheduling because the evaluation broker is paused {_PLACE}.",
     description=f"""
@@ -81,10 +81,7 @@ DRIVER = decided(
     onset=Onset(scrapes=1, seconds=LIST_SECONDS),
     hold_why="Longer than a restart of Docker. The client checks Docker every 30 s.",
     summary=f"The {{{{ $labels.driver }}}} driver is unhealthy on Nomad client {{{{ $labels.client }}}} {_PLACE}.",
-    description=f"""
-    Check the driver's daemon on the client. {CAUSE} If a task needs this driver, Nomad does not place the task on this
-    client. `nomad node status -verbose {{{{ $labels.node_id }}}}` shows the client's drivers and events.
-    """,
+    description=f"Check the driver's daemon on the client. {CAUSE}",
     dashboard=CLIENTS,
     panels=("Running allocations by client", On(JOBS, "Blocked placements")),
     fault="docker-dead",

@@ -16,8 +16,7 @@ CSI_UNHEALTHY = decided(
     special=Special(hold_is_stated=True),
     summary="CSI plugin {{ $labels.plugin }} of Nomad cluster {{ $labels.cluster }} is unhealthy in region {{ $labels.region }}.",
     description=f"""
-    Run `nomad plugin status {{{{ $labels.plugin }}}}`, and read the logs of the allocations that it lists. {CAUSE} This
-    has lasted longer than $hold. Tasks that need the plugin's volumes may not start.
+    {CAUSE} This has lasted longer than $hold. Tasks that need the plugin's volumes may not start.
     """,
     dashboard=JOBS,
     panels=("Jobs", "Blocked placements"),

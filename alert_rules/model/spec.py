@@ -6,7 +6,7 @@ descriptions may use numbers too. `AlertSpec.rule` substitutes them.
 
 import math
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
@@ -15,9 +15,11 @@ from alert_rules.model import budget, records
 from alert_rules.model.budget import Context as Context  # noqa: PLC0414, a released name
 from alert_rules.model.budget import Onset
 from alert_rules.model.groups import Group
+from alert_rules.model.open_records import record_rule, step
 from alert_rules.model.records import Fallback
 from alert_rules.model.rule_types import AlertRule, Part, RecordingRule, RuleError
 from alert_rules.queries.parsing import parse
+from alert_rules.queries.series import record_labels
 from alert_rules.texts.views import CLUSTER, JOB, Also, On, View
 from telemetry.catalogue.metric import Unit
 from telemetry.judging import alerts as judging
@@ -41,7 +43,7 @@ KEPT_SECONDS = 10.0
 _WHY = " `outrider why` shows an overview of the cluster's problems."
 
 _NAME = re.compile(r"\$([a-z][a-z_]*)")
-_OF_TEMPLATES = frozenset({"labels", "value", "externalLabels"})
+_OF_TEMPLATES = frozenset({"labels", "value", "externalLabels", "text"})
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -239,16 +241,21 @@ class AlertSpec:
             else self.expr
         )
         severity, labels = choice.severity or self.severity, {**settings.alert_labels, **choice.labels}
+        why, condition = self.why, ""
         if self.judged:
             labels = {"role": self.judged.role, **labels} if self.judged.role else labels
-            expr = records.record_rule(self.judged, {"severity": severity.value, **labels})
-            expr += self.fallback.operand(self.judged, hold_seconds) if self.fallback else ""
+            expr = record_rule(self.judged, self.group, labels)
+            otherwise = self.fallback.operand(self.judged, hold_seconds) if self.fallback else ""
+            parts += filter(None, [self.fallback and self.fallback.part(self.judged, hold_seconds)])
+            condition = f"max by ({', '.join(record_labels(self.judged))}) ({expr}){otherwise}"
+            expr, why = expr + otherwise, records.WHY_WITH_FALLBACK if otherwise else records.WHY
         return AlertRule(
             alert=self.alert,
             group=self.group,
-            why=records.WHY if self.judged else self.why,
+            why=why,
             is_judged=self.judged is not None,
             expr=substitute(expr, words, self.alert),
+            condition=substitute(condition, words, self.alert),
             parts=tuple(parts),
             severity=severity,
             summary=substitute(self.summary, texts, self.alert),
@@ -284,6 +291,26 @@ def decided(alert: Alert, **fields: Any) -> AlertSpec:
         fields["numbers"] = (*fields.get("numbers", ()), steady)
     severity = Severity.CRITICAL if alert.is_critical else Severity.WARNING
     return AlertSpec(alert=alert.name, severity=severity, hold_seconds=alert.hold_seconds, **implied, **fields)
+
+
+def open_steps(specs: Sequence[AlertSpec], settings: RuleSettings) -> Iterator[RecordingRule]:
+    """Yield the rule that records the open alerts of `serve`, for each group that has such alerts."""
+    for group in dict.fromkeys(spec.group for spec in specs if spec.judged):
+        severities, memory = {}, judging.MEMORY_SECONDS
+        for spec in specs:
+            if spec.judged and spec.group is group:
+                choice = settings.choices.get(spec.alert, Choice())
+                labels = {
+                    "severity": (choice.severity or spec.severity).value,
+                    **settings.alert_labels,
+                    **choice.labels,
+                }
+                severities[spec.judged] = labels["severity"]
+                memory = max(memory, spec.chosen(choice).get("memory", 0.0))
+        each, words = step(group, severities), standard(settings) | {"memory": format_duration(memory)}
+        yield RecordingRule(
+            record=each.record, group=group, expr=substitute(each.expr, words, group.title), why=each.why
+        )
 
 
 def standard(settings: RuleSettings) -> dict[str, str]:

@@ -7,13 +7,14 @@ from dataclasses import replace
 
 from alert_rules.alerts import BY_NAME, SPECS
 from alert_rules.choices.settings import SHIPPED, RuleSettings
-from alert_rules.model.records import WITH_ARGUMENT, WITH_CAUSE
+from alert_rules.model.records import CAUSE, CAUSE_OR
 from alert_rules.model.rule_types import AlertRule
 from alert_rules.model.spec import AlertSpec, Number
 from alert_rules.output.promises import promises
 from alert_rules.promised import PROMISES
 from alert_rules.rule_set import computed_seconds, rule_set
 from telemetry.catalogue.metric import Unit
+from telemetry.judging.advice import outline
 from telemetry.scrape.duration import format_duration
 from telemetry.shared.nomad_version import OLDEST_NOMAD, ordered
 
@@ -145,8 +146,8 @@ _NEVER = (math.inf,)
 
 def _section(spec: AlertSpec, rule: AlertRule) -> Iterator[str]:
     yield f"## {spec.alert}\n"
-    yield f"{_words(rule.summary)}\n"
-    yield f"{_words(rule.description)}\n"
+    yield f"{_words(rule.summary, spec)}\n"
+    yield f"{_words(rule.description, spec)}\n"
     stated = ", stated in the text" if spec.special.hold_is_stated else ""
     yield f"- severity `{rule.severity.value}`; promise {_promise(spec.alert)}"
     yield f"- `for: {format_duration(rule.hold_seconds)}`{stated}: {spec.hold_why}"
@@ -159,10 +160,10 @@ def _section(spec: AlertSpec, rule: AlertRule) -> Iterator[str]:
     yield ""
 
 
-def _words(template: str) -> str:
+def _words(template: str, spec: AlertSpec) -> str:
     """Return a summary or description with readable placeholders instead of template actions."""
-    text = " ".join(template.split()).replace(WITH_ARGUMENT, "{{ with $labels.name }}")
-    text = re.sub(re.escape(WITH_CAUSE) + r".*?\{\{ end \}\}", "*(cause)*", text)
+    text = re.sub(re.escape(CAUSE_OR) + r".*?\{\{ end \}\}", lambda _: CAUSE, " ".join(template.split()))
+    text = text.replace(CAUSE, outline(spec.judged)) if spec.judged else text
     text = re.sub(r"\{\{ with index .*\{\{ end \}\}", "*(remedy and reason)*", text)
     text = re.sub(
         r"\{\{ with \$labels\.(\w+) \}\}(.*?)\{\{ \. \}\}(.*?)(?:\{\{ else .*?)?\{\{ end \}\}", r"\2*\1*\3", text

@@ -54,16 +54,25 @@ The second column of [Recorded series](#recorded-series) shows how many series e
 ## Alerts that `serve` decides
 
 `outrider serve` exports one `outrider_alert` series for each open alert. The value is the last time at which `serve`
-found the condition true. Each such alert has one generated rule, without `for`. **The alert fires until a newer
-evaluation by `serve` no longer includes it.**
+found the condition true. **The alert fires until a newer evaluation by `serve` no longer includes it.**
 
-| part of the rule | reason |
+One generated step decides that. Each group has a copy of it, such as `outrider:open_jobs`, so that no page waits for
+another group. The step records the time of each open alert, and a single 0 at its end.
+
+| part of the step | reason |
 |---|---|
-| `last_over_time(...[1d])` | The alert stays open for up to a day while no `serve` process can evaluate it. |
+| `outrider_alert[10m]` | The step stops writing ten minutes after `serve` dies. It writes no 0 then. |
+| `outrider_alert_judged_seconds[1h]` | An evaluation overrules older alerts. If no process has evaluated for an hour, an alert that a process still exports fires again. |
 | `offset 12s` | Two `serve` processes are scraped at different moments. An alert that ended during a restart of Prometheus fires once more, so that its "resolved" is sent. |
 | `idelta(...) > 0` | An alert stays open while `serve` keeps confirming it, even if remote write delays the samples. |
-| `topk by (...)` | If two `serve` processes report the same alert, it fires only once. |
-| `__name__` | This label passes the cause to the description. The ruler drops the label from the alert. |
+| `chosen` | The default severity applies unless the job's owner chose one. |
+| `0 * (...)` | This is the end: a newer evaluation omits the alert, or its default severity has changed. |
+
+| part of an alert | reason |
+|---|---|
+| `last_over_time(...[1d]) > 0` | The alert stays open for a day after the step's last sample, also if Prometheus cannot write. |
+| `topk without (text)` | If two `serve` processes report the same alert, it fires once, with the newer text. |
+| `__name__` | This label passes the text to the description. `serve` has written its sentences and quoted its commands. The ruler drops the label from the alert. |
 
 ## The fall-back
 

@@ -5,11 +5,14 @@ is scraped.
 """
 
 import re
+from dataclasses import replace
 from functools import partial
 
+from alert_rules.queries.dialect import ABOUT, INCIDENT, TOGETHER
 from telemetry.catalogue import CATALOGUE, TARGET_LABELS
 from telemetry.catalogue.metric import Absent, Kind, Metric, Presence, Role, Unit
-from telemetry.judging import alerts
+from telemetry.catalogue.workload import OWNER
+from telemetry.judging import alerts, figures
 from telemetry.judging.definition import Alert
 
 _SOURCE = "alert_rules/recording/rules.py"
@@ -427,6 +430,12 @@ def labels_of(alert: Alert) -> tuple[str, ...]:
     return (*subject_of(alert), *(("datacenter",) if "agent" in alert.subject else ()))
 
 
+def record_labels(alert: Alert) -> tuple[str, ...]:
+    """Return the labels that a record of `serve` gives to *alert*."""
+    shared, owned = (TOGETHER, ABOUT) * alert.can_share, OWNER * ("job" in alert.subject)
+    return (*labels_of(alert), INCIDENT, *shared, *owned)
+
+
 def _for_each(suffix: str, meaning: str, *given: Alert, unit: Unit = Unit.BOOLEAN) -> dict[Alert, Metric]:
     """Return a series for each alert, such as `outrider:no_leader_SUFFIX` for NomadNoLeader."""
     names = {alert: "_".join(re.findall("[A-Z][a-z]+", alert.name)[1:]).lower() for alert in given}
@@ -454,10 +463,37 @@ DISPROVED = _for_each(
     *_LEADERLESS,
     unit=Unit.UNIX_SECONDS,
 )
+DISPROVED = {alert: replace(each, labels=(*each.labels, "alert")) for alert, each in DISPROVED.items()}
+
+
+def _open(name: str, *given: Alert) -> Metric:
+    labels = (*dict.fromkeys(label for alert in given for label in record_labels(alert)), "alertname", "text")
+    meaning = "When `outrider serve` last confirmed each open alert of this group; 0 at its end."
+    return _sometimes(f"outrider:open_{name}", meaning, unit=Unit.UNIX_SECONDS, labels=labels)
+
+
+OPEN = {
+    "QUORUM": _open("quorum", alerts.QUORUM_LOST),
+    "CLIENTS": _open("clients", alerts.ZONE_DOWN),
+    "NODES": _open("nodes", alerts.CLIENT_DOWN, alerts.DRAIN_STUCK),
+    "VOTERS": _open("voters", alerts.AT_RISK),
+    "SERVERS": _open("servers", alerts.SERVER_DOWN),
+    "STARTING": _open("starting", alerts.KEYRING_BROKEN, alerts.DRIVER_UNHEALTHY),
+    "SCHEDULER": _open("broker", figures.BROKER_PAUSED),
+    "EXPORTER": _open("serve", alerts.JOBS_UNWATCHED, alerts.JOBS_SKIPPED),
+    "JOB_WARNINGS": _open("warn", alerts.CRASH_LOOPING),
+    "JOB_HEALTH": _open("jobs", alerts.JOB_DOWN),
+    "BATCH": _open("runs", alerts.RUN_FAILED),
+    "CAPACITY": _open("capacity", alerts.AT_MAXIMUM, alerts.CSI_UNHEALTHY),
+}
+"""The open records of each rule group. Together, the listed alerts have every label of the group's alerts of `serve`.
+
+Open pages are stored in these series, so their names must not depend on the settings.
+"""
 
 RECORDED = (
     *(value for value in list(globals().values()) if isinstance(value, Metric)),
-    *(metric for table in (BY_METRICS, FALLBACK, DISPROVED) for metric in table.values()),
+    *(metric for table in (BY_METRICS, FALLBACK, DISPROVED, OPEN) for metric in table.values()),
 )
 """All recorded series, in definition order."""
 

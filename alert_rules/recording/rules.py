@@ -129,7 +129,7 @@ _OWN: list[Recorded] = [
         why="A 0 overrules Nomad's counters, so it must expire before NomadNoLeader fires.",
     ),
     Recorded(recorded.OWN_IS_LEADER, Group.QUORUM, own(current("outrider_server_is_leader"))),
-    Recorded(recorded.OWN_CONTACT, Group.QUORUM, own("outrider_raft_last_contact_seconds")),
+    Recorded(recorded.OWN_CONTACT, Group.RAFT, own("outrider_raft_last_contact_seconds")),
     Recorded(recorded.OWN_VOTERS, Group.VOTERS, own("outrider_raft_voters")),
     Recorded(recorded.OWN_VOTERS_HEALTHY, Group.VOTERS, own(current("outrider_raft_voters_healthy"))),
     Recorded(
@@ -225,9 +225,9 @@ _LEADERSHIP: list[Recorded] = [
     Recorded(
         recorded.LEADERLESS_SECONDS,
         Group.QUORUM,
-        """
+        f"""
         min by (cluster, region) (
-          outrider:own_contact_seconds
+          {own("outrider_raft_last_contact_seconds")}
           and on (cluster, region, instance) outrider:own_has_leader == 0
           and on (cluster, region, instance) outrider:server_up == 1
         )

@@ -1,8 +1,6 @@
-"""Quotes label values, so that they cannot change the meaning of a description or of its commands.
+"""Quotes label values in the descriptions of alerts on Nomad's metrics.
 
-Nomad accepts nearly any character in the name of a job, group or task. A description is one line, and backticks mark
-its commands. Alertmanager receives the finished line and cannot tell a name from our text. So Prometheus must quote
-each value when it expands the template.
+These alerts fire without `serve`, so Prometheus must do what `telemetry.judging.advice` does for the other alerts.
 """
 
 import re
@@ -16,11 +14,7 @@ _WORD = (
     r"""{{ else if match "[`\\pC\\pZ]" . }}$'{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}'"""
     r"""{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}"""
 )
-"""Writes one word of a shell command, with a backslash before each special character.
-
-A backslash cannot protect three kinds of character. A backtick ends the command's mark-up, HTML collapses spaces, and
-the terminal acts on a control character before the shell reads it. A name with any of these is written in hexadecimal.
-A shell without `$'...'`, such as dash, then passes a wrong name but runs no other command.
+"""Writes the same word as `shell_word`.
 
 Plain names skip the pattern with Unicode classes. It is slow to compile, and Prometheus compiles it for each alert.
 """

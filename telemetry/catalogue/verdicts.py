@@ -93,9 +93,22 @@ ALERT = exporter_gauge(
     "One series for each alert that `outrider serve` has opened. The value is the last time at which the alert"
     " was judged and stayed open. The labels are fixed when the alert opens, but `cause` notes an expiry. `cause` explains the alert, and `about` is the"
     " title of its incident. `argument` is the task, run or client for the command that the notification suggests, or"
-    " the title of an alert about servers. In a shared incident, `cause` ends with a tab character and the affected jobs.",
+    " the title of an alert about servers. In a shared incident, `cause` ends with a tab character and the affected jobs."
+    " `text` has the finished sentences and commands for the description. The title or the affected jobs follow after a tab.",
     Unit.UNIX_SECONDS,
-    labels=("alert", *SUBJECTS, "incident", "together", "team", "severity", "runbook", "cause", "argument", "about"),
+    labels=(
+        "alert",
+        *SUBJECTS,
+        "incident",
+        "together",
+        "team",
+        "severity",
+        "runbook",
+        "cause",
+        "argument",
+        "about",
+        "text",
+    ),
 )
 ALERT_JUDGED = exporter_gauge(
     "outrider_alert_judged_seconds",

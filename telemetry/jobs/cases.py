@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from telemetry.jobs.groups import Group, GroupKey
 from telemetry.jobs.jobs import JobKey, Known
 from telemetry.jobs.origins import origin_of
+from telemetry.judging.advice import REVERT
 from telemetry.judging.alerts import Thresholds
 from telemetry.judging.causes import BadVersion, Cause, CauseKind, Signs, sentence
 from telemetry.judging.definition import Alert
@@ -16,7 +17,6 @@ from telemetry.judging.records import (
     CAUSE_LETTERS_MAX,
     CULPRIT,
     NO_BASIS,
-    REVERT,
     Basis,
     Ending,
     Finding,

@@ -12,6 +12,7 @@ from typing import NamedTuple
 import msgspec
 
 from telemetry.catalogue.verdicts import SUBJECTS
+from telemetry.judging.advice import advice
 from telemetry.judging.alerts import BY_NAME
 from telemetry.judging.causes import Cause
 from telemetry.judging.definition import Alert
@@ -19,13 +20,14 @@ from telemetry.judging.definition import Alert
 NAMES_MAX = 9
 """Maximum names in one sentence. VictoriaMetrics and Mimir limit the length of a label."""
 CAUSE_LETTERS_MAX = 500
+_TITLE_LETTERS_MAX = 350
 AND_MORE = " and more"
 FLAPPING = "The job is flapping."
 EXPIRED = "Expired without a recovery."
 CULPRIT = "Cause: "
 """These texts begin a cause. The notification templates look for them."""
-REVERT = "To go back, revert to version "
-"""This sentence ends a cause. The rules turn it into a command."""
+LABEL_BYTES_MAX = 2_048
+"""Mimir refuses a series with a longer label."""
 
 Subject = tuple[str, ...]
 """The values of an alert's `subject` labels."""
@@ -177,12 +179,16 @@ class Record(msgspec.Struct, frozen=True, omit_defaults=True):
     @property
     def labels(self) -> tuple[str, ...]:
         """The values of the labels of `outrider_alert`."""
-        named = {"zone": self.zone} | dict(zip(BY_NAME[self.alert].subject, self.subject, strict=True))
+        alert = BY_NAME[self.alert]
+        named = {"zone": self.zone} | dict(zip(alert.subject, self.subject, strict=True))
         subject = (named.get(name, "") for name in SUBJECTS)
         # The cause is no label of the alert, so it may change. The "resolved" notification carries the last one.
         cause = f"{EXPIRED} {self.cause}"[:CAUSE_LETTERS_MAX] if self.ending is Ending.EXPIRED else self.cause
+        tail = self.shared.jobs if self.shared else "" if alert.can_share else self.argument[:_TITLE_LETTERS_MAX]
+        tail = tail and f"\t{tail}"
+        text = advice(alert, self.subject, cause, self.argument, LABEL_BYTES_MAX - len(tail.encode())) + tail
         cause = f"{cause}\t{self.shared.jobs}" if self.shared else cause
-        return (self.alert, *subject, self.incident, self.together, *self.owner, cause, self.argument, self.about)
+        return (self.alert, *subject, self.incident, self.together, *self.owner, cause, self.argument, self.about, text)
 
 
 def listed(names: Iterable[str]) -> str:

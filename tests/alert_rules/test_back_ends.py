@@ -129,13 +129,11 @@ def test_the_alert_about_failing_rules_is_only_where_prometheus_evaluates(text, 
 
 @EVERYWHERE
 def test_alerts_are_short_enough_to_review(text):
-    """The median leaves out the alerts of `serve`, which repeat one generated shape."""
+    """kube-prometheus has a median of 165 characters, and 670 at most."""
     measured = lengths(settings(text))
-    limits = {"NomadSchedulingSlow": 1_150}  # four schedulers
-    limits |= {name: 1_200 for name, spec in BY_NAME.items() if spec.fallback}
 
-    assert statistics.median(length for alert, length in measured.items() if not BY_NAME[alert].judged) <= 250
-    assert {} == {alert: length for alert, length in measured.items() if length > limits.get(alert, 1_000)}
+    assert statistics.median(measured.values()) <= 200
+    assert {} == {alert: length for alert, length in measured.items() if length > 670}
 
 
 def inhibited(text):
@@ -171,7 +169,7 @@ def test_an_alert_of_serve_has_the_defaults_of_its_table_and_no_for(name):
 @pytest.mark.parametrize(
     "name",
     [
-        *("NomadCommitSlow", "NomadFollowersSlow", "NomadFollowerLagging", "NomadRaftSaturated", "NomadSchedulingSlow"),
+        *("NomadCommitSlow", "NomadFollowersSlow", "NomadFollowerLagging", "NomadRaftSaturated"),
         *("NomadPlanQueueBacklog", "NomadEvaluationBacklog", "NomadTaskThrottled"),
         *("NomadServerMemoryLow", "NomadClientDiskFilling", "NomadClientExhausted"),
     ],

@@ -9,8 +9,9 @@ from alert_rules.choices.settings import SHIPPED
 from alert_rules.rule_set import rule_set
 from telemetry.jobs.blindness import Access, View, judge_blindness
 from telemetry.jobs.sight import Blindness, Sight
-from telemetry.judging.alerts import JOBS_UNWATCHED
+from telemetry.judging.alerts import BY_NAME, JOBS_UNWATCHED
 from telemetry.judging.ledger import Ledger
+from telemetry.judging.records import Record
 from tests.alert_rules.case import Case
 from tests.tools import find_or_explain
 
@@ -25,7 +26,9 @@ DENIED = {'outrider_jobs_blind{instance="e",reason="denied"}': ALWAYS}
 
 def recorded(alert, cause, argument="", subject=GROUP):
     """Return *alert*, and the series of its record from a process that has died."""
-    labels = f'alert="{alert}",cause={json.dumps(cause)},argument="{argument}",{subject}'
+    named = dict(re.findall(r'(?:exported_)?(\w+)="(.*?)"', subject))
+    record = Record(alert, tuple(named[each] for each in BY_NAME[alert].subject), 1, 1, cause=cause, argument=argument)
+    labels = f'alert="{alert}",text={json.dumps(record.labels[-1])},{subject}'
     return alert, {f"outrider_alert{{{labels}}}": "1x10 stale", "outrider:servers_expected": "3x80"}
 
 
@@ -75,7 +78,8 @@ TEXTS = {
 def description(promtool, folder, alert, series):
     """Return the description of *alert* after 20 minutes of *series*, or its `for`; promtool prints it because none is expected."""
     rule = RULES.alert(alert).document(SHIPPED.links)
-    rules = {"groups": [{"name": "g", "rules": [rule]}]}
+    steps = [each.document() for each in RULES.recording if each.record.name.startswith("outrider:open_")]
+    rules = {"groups": [{"name": "g", "rules": [*steps, rule]}]}
     placed = Case(alert=alert, name="text", series=series, silent=(0.0,)).placed()
     test = {
         "interval": "1m",

@@ -41,7 +41,7 @@ def cluster(world=World(seconds=END), lost_at=END + 1, led_at=END + 1):  # noqa:
 
 def job_down(cause=CAUSES[0], since=FAULT, until=END + 1):
     return of_serve(
-        "outrider_alert", lambda at: min(at, until - 1), f'alert="NomadJobDown",{GROUP},cause="{cause}"', since
+        "outrider_alert", lambda at: min(at, until - 1), f'alert="NomadJobDown",{GROUP},text="{cause}"', since
     )
 
 
@@ -90,10 +90,10 @@ HISTORIES = {
 """The samples, and every alert that fires with the time by which it does."""
 
 ENDING = {
-    "short-outage": (cluster(lost_at=FAULT, led_at=FAULT + 5), "NomadQuorumLost", FAULT + 5 + 12),
+    "short-outage": (cluster(lost_at=FAULT, led_at=FAULT + 5), "NomadQuorumLost", FAULT + 5 + 12 + 10),
     "job-purged": (cluster() | silent(job_down(until=GAP), GAP + 75), "NomadJobDown", GAP + 12),
 }
-"""The samples, a page that begins at the fault, and when it ends."""
+"""The samples, a page that begins at the fault, and when it ends. One with a fall-back is kept for 10 s."""
 
 DETAILED = {"job-with-causes": cluster() | silent(job_down(), GAP) | job_down(CAUSES[1], GAP)}
 
@@ -155,6 +155,4 @@ def test_a_page_gets_the_newest_detail_and_stays_the_same_alert(name, before, af
     alerts, results = (of_region(each, name) for each in answers())
 
     assert [(at, alerts[0][1]) for at in MOMENTS if at >= FAULT] == alerts
-    assert [before if at < GAP else after for at, _ in alerts] == [
-        labels["__name__"].removeprefix(" / ") for _, labels in results
-    ]
+    assert [before if at < GAP else after for at, _ in alerts] == [labels["__name__"] for _, labels in results]

@@ -7,6 +7,7 @@ import pytest
 from alert_rules.alerts import SPECS
 from alert_rules.choices.settings import SHIPPED
 from alert_rules.rule_set import rule_set
+from telemetry.judging.advice import outline
 
 RULES = rule_set(SHIPPED)
 SUBJECTS = {
@@ -64,8 +65,8 @@ def test_an_alert_without_a_subject_label_says_how_to_find_the_subject(spec):
 )
 def test_an_alert_about_a_job_names_outrider_why(spec):
     """It is the first command, with the job's names quoted."""
-    commands = re.findall(r"`([^`]*)`", RULES.alert(spec.alert).description)
+    commands = re.findall(r"`([^`]*)`", outline(spec.judged) if spec.judged else description_of(spec))
 
     first = next(each for each in commands if each.startswith(("nomad ", "outrider ")))
-    assert "outrider why -namespace {{ $labels.namespace }} {{ $labels.exported_job }}" == first
-    assert '`outrider why -namespace {{ template "word" $labels.namespace }}' in description_of(spec)
+    namespace = "*namespace* *job*" if spec.judged else '{{ template "word" $labels.namespace }}'
+    assert first.startswith(f"outrider why -namespace {namespace}")

@@ -37,6 +37,8 @@ from dashboards.render import DASHBOARDS, render
 from telemetry.apis.prometheus_api import Prometheus
 from telemetry.catalogue import exporter, workload
 from telemetry.jobs.owner import owner_of
+from telemetry.judging.alerts import BY_NAME as OF_SERVE
+from telemetry.judging.records import Record
 from telemetry.shared.clock import ManualClock, SystemClock
 from telemetry.shared.finding import Finding, Weight
 from tests.agent.cli.conftest import Recordings, listening, recorded_body
@@ -89,6 +91,11 @@ def series(number, name):
     # The failed task is in those commands too. NomadJobSidecarDown has the whole name after `-task`.
     [failures] = [rule for rule in rules if rule["record"] == workload.FAILURES.name]
     failures["labels"] = labels | {"task": "-t;"}
+    for alert in OF_SERVE.values():
+        subject = tuple(labels.get(each, name) for each in alert.subject)
+        argument = "-t;" if alert.name == "NomadJobDown" else name
+        text = Record(alert.name, subject, 1, 1, cause="It failed.", argument=argument).labels[-1]
+        rules.append({"record": alert.name, "expr": "vector(1)", "labels": labels | {"text": text}})
     # The dashboard sees all jobs in one namespace: each has a run, and a neighbour whose name begins alike.
     place = {"cluster": "demo", "region": "all", "namespace": "default", "task_group": name}
     for record in ("outrider_job_running", "outrider_job_wanted", "nomad_nomad_job_summary_running"):
@@ -110,7 +117,10 @@ def alert_rules():
         if rule.surely_labelled & set(NAMED):
             labels = ", ".join(rule.surely_labelled - {"alertname", "severity"} | {"region"})
             annotations = rule.document(LINKS)["annotations"]
-            yield {"alert": rule.alert, "expr": f"max by ({labels}) (named)", "annotations": annotations}
+            expr = f'max by ({labels}, __name__) (label_join({rule.alert}, "__name__", "", "text"))'
+            if not rule.is_judged or rule.alert == "NomadJobOutOfMemory":  # its fall-back has commands
+                expr = f"max by ({labels}) (named)"
+            yield {"alert": rule.alert, "expr": expr, "annotations": annotations}
 
 
 @pytest.fixture(scope="module")

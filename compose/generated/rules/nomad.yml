@@ -79,16 +79,6 @@ groups:
         )
       )
 
-  # `outrider_raft_last_contact_seconds` of each server, from Outrider's agent or `serve`.
-  - record: outrider:own_contact_seconds
-    expr: |-
-      max by (cluster, region, instance) (
-        label_replace(
-          max by (cluster, region, server) (outrider_raft_last_contact_seconds{cluster="demo"}),
-          "instance", "$1", "server", "(.+)"
-        )
-      )
-
   # Servers that answer scrapes but export no Raft series, plus leaders whose leader-only counters are missing. Every
   # Nomad server exports `appliedIndex`, with and without a leader. A leader's gauges and counters expire together, so
   # gauges alone mean that a filter drops the counters.
@@ -197,7 +187,12 @@ groups:
   - record: outrider:leaderless_seconds
     expr: |-
       min by (cluster, region) (
-        outrider:own_contact_seconds{cluster="demo"}
+        max by (cluster, region, instance) (
+          label_replace(
+            max by (cluster, region, server) (outrider_raft_last_contact_seconds{cluster="demo"}),
+            "instance", "$1", "server", "(.+)"
+          )
+        )
         and on (cluster, region, instance) outrider:own_has_leader{cluster="demo"} == 0
         and on (cluster, region, instance) outrider:server_up{cluster="demo"} == 1
       )
@@ -210,6 +205,44 @@ groups:
         unless on (cluster, region, instance) up{cluster="demo", role="client"} == 0
       )
       or 0 * outrider:servers_expected{cluster="demo"}
+
+  # When `outrider serve` last confirmed each open alert of this group; 0 at its end. An alert ends when a newer
+  # evaluation by `serve` omits it.
+  - record: outrider:open_quorum
+    expr: |-
+      max by (cluster, region, incident, alertname, text) (
+        label_join(
+          (
+            last_over_time(outrider_alert{cluster="demo", alert=~"NomadQuorumLost|NomadNoLeader|NomadTwoLeaders"}[10m])
+            unless last_over_time(outrider_alert{cluster="demo", alert=~"NomadQuorumLost|NomadNoLeader|NomadTwoLeaders"}[10m])
+              > 0
+              < on (cluster, region, alert) group_left () max by (cluster, region, alert) (
+                last_over_time(outrider_alert_judged_seconds{cluster="demo", alert=~"NomadQuorumLost|NomadNoLeader|NomadTwoLeaders"}[1h] offset 12s)
+                or last_over_time(outrider:quorum_lost_disproved_seconds{cluster="demo"}[1h])
+                or last_over_time(outrider:no_leader_disproved_seconds{cluster="demo"}[1h])
+              )
+          )
+          or (
+            outrider_alert{cluster="demo", alert=~"NomadQuorumLost|NomadNoLeader|NomadTwoLeaders"}
+            and idelta(outrider_alert{cluster="demo", alert=~"NomadQuorumLost|NomadNoLeader|NomadTwoLeaders"}[22s])
+              > 0
+          ),
+          "alertname", "", "alert"
+        )
+        or 0
+          * (
+            last_over_time(outrider:open_quorum{cluster="demo"}[1d])
+            > 0
+            < on (cluster, region, alertname) group_left () max by (cluster, region, alertname) (
+              label_join(
+                last_over_time(outrider_alert_judged_seconds{cluster="demo", alert=~"NomadQuorumLost|NomadNoLeader|NomadTwoLeaders"}[10m] offset 12s)
+                or last_over_time(outrider:quorum_lost_disproved_seconds{cluster="demo"}[10m])
+                or last_over_time(outrider:no_leader_disproved_seconds{cluster="demo"}[10m]),
+                "alertname", "", "alert"
+              )
+            )
+          )
+      )
 
   # 1 while Nomad's own metrics meet the condition of NomadQuorumLost; 0 afterwards. If a server has a leader, or
   # clients reach the servers, only the scrapes fail: NomadMetricsMissing reports that. A new region gets time to form.
@@ -250,20 +283,8 @@ groups:
             outrider:quorum_lost_by_metrics{cluster="demo"} == 1
             and outrider:quorum_lost_by_metrics{cluster="demo"} offset 5s == 1
             unless min_over_time(outrider:quorum_lost_by_metrics{cluster="demo"}[5s]) == 0
-            unless on (cluster, region) (
-              last_over_time(outrider_alert{cluster="demo", alert="NomadNoLeader"}[1d])
-                >= on (cluster, region) group_left () (
-                  max by (cluster, region) (
-                    last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadNoLeader"}[1d] offset 12s)
-                    or last_over_time(outrider:no_leader_disproved_seconds{cluster="demo"}[1d])
-                  )
-                  or 0 * outrider:servers_expected{cluster="demo"}
-                )
-              or (
-                outrider_alert{cluster="demo", alert="NomadNoLeader"}
-                and idelta(outrider_alert{cluster="demo", alert="NomadNoLeader"}[22s]) > 0
-              )
-            )
+            unless on (cluster, region) last_over_time(outrider:open_quorum{cluster="demo", alertname="NomadNoLeader"}[1d])
+              > 0
           )
           or (
             last_over_time(outrider:quorum_lost_fallback{cluster="demo"}[1h]) == 1
@@ -355,20 +376,7 @@ groups:
             unless on (cluster, region) (
               outrider:servers_up{cluster="demo"} < outrider:servers_quorum{cluster="demo"}
               or outrider:quorum_lost_fallback{cluster="demo"} == 1
-              or (
-                last_over_time(outrider_alert{cluster="demo", alert="NomadQuorumLost"}[1d])
-                  >= on (cluster, region) group_left () (
-                    max by (cluster, region) (
-                      last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadQuorumLost"}[1d] offset 12s)
-                      or last_over_time(outrider:quorum_lost_disproved_seconds{cluster="demo"}[1d])
-                    )
-                    or 0 * outrider:servers_expected{cluster="demo"}
-                  )
-                or (
-                  outrider_alert{cluster="demo", alert="NomadQuorumLost"}
-                  and idelta(outrider_alert{cluster="demo", alert="NomadQuorumLost"}[22s]) > 0
-                )
-              )
+              or last_over_time(outrider:open_quorum{cluster="demo", alertname="NomadQuorumLost"}[1d]) > 0
             )
           )
           or (
@@ -408,49 +416,30 @@ groups:
       )
       or 0 * outrider:servers_expected{cluster="demo"}
 
-  # A record of `outrider serve` is open unless a newer judgement lacks it.
+  # `serve` says so, or else Nomad's metrics do.
   - alert: NomadQuorumLost
     expr: |-
-      topk without (__name__) (
-        1,
-        max by (cluster, region, incident, __name__) (
-          label_join(
-            last_over_time(outrider_alert{cluster="demo", alert="NomadQuorumLost"}[1d])
-              >= on (cluster, region) group_left () (
-                max by (cluster, region) (
-                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadQuorumLost"}[1d] offset 12s)
-                  or last_over_time(outrider:quorum_lost_disproved_seconds{cluster="demo"}[1d])
-                )
-                or 0 * outrider:servers_expected{cluster="demo"}
-              )
-            or (
-              outrider_alert{cluster="demo", alert="NomadQuorumLost"}
-              and idelta(outrider_alert{cluster="demo", alert="NomadQuorumLost"}[22s]) > 0
-            ),
-            "__name__", " / ", "argument", "cause"
-          )
-        )
+      label_replace(
+        label_join(
+          topk without (text) (
+            1,
+            last_over_time(outrider:open_quorum{cluster="demo", alertname="NomadQuorumLost"}[1d]) > 0
+          ),
+          "__name__", "", "text"
+        ),
+        "text", "", "", ""
       )
-      or on (cluster, region) group by (cluster, region) (
-        outrider:quorum_lost_fallback{cluster="demo"} == 1
-        unless on (cluster, region) (
-          count_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadQuorumLost"}[12s])
-          or (
-            outrider_alert_judged_seconds{cluster="demo", alert="NomadQuorumLost"}
-            and present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadQuorumLost"}[12s])
-          )
-        )
-      )
+      or on (cluster, region) group by (cluster, region) (outrider:quorum_lost_fallback{cluster="demo"} == 1)
     labels:
       severity: critical
     annotations:
-      title: '{{ with reReplaceAll "(?s) / .*" "" (index $labels "__name__") }}{{ . }}{{ else }}Quorum lost{{ end }}'
+      title: '{{ with reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}{{ . }}{{ else }}Quorum lost{{ end }}'
       summary: Nomad cluster {{ $labels.cluster }} has lost its quorum in region {{ $labels.region }}.
       description: Start the servers that are down, or restore the network to them. If they cannot come back, run `outrider
-        recovery-plan --lost NAME`. {{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$"
-        "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ else }}Most servers
-        do not answer Prometheus. Either the region is down, or the monitoring is cut off from it.{{ end }} Running tasks
-        keep running. Until a majority of servers is back, Nomad cannot schedule work, replace lost clients or accept changes.
+        recovery-plan --lost NAME`. {{ with $text := reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}{{ $text }}{{
+        else }}Most servers do not answer Prometheus. Either the region is down, or the monitoring is cut off from it.{{ end
+        }} Running tasks keep running. Until a majority of servers is back, Nomad cannot schedule work, replace lost clients
+        or accept changes.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadQuorumLost&cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadQuorumLost.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
@@ -460,49 +449,29 @@ groups:
       __dashboardUid__: outrider-cluster
       __panelId__: '233708'
 
-  # A record of `outrider serve` is open unless a newer judgement lacks it.
+  # `serve` says so, or else Nomad's metrics do.
   - alert: NomadNoLeader
     expr: |-
-      topk without (__name__) (
-        1,
-        max by (cluster, region, incident, __name__) (
-          label_join(
-            last_over_time(outrider_alert{cluster="demo", alert="NomadNoLeader"}[1d])
-              >= on (cluster, region) group_left () (
-                max by (cluster, region) (
-                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadNoLeader"}[1d] offset 12s)
-                  or last_over_time(outrider:no_leader_disproved_seconds{cluster="demo"}[1d])
-                )
-                or 0 * outrider:servers_expected{cluster="demo"}
-              )
-            or (
-              outrider_alert{cluster="demo", alert="NomadNoLeader"}
-              and idelta(outrider_alert{cluster="demo", alert="NomadNoLeader"}[22s]) > 0
-            ),
-            "__name__", " / ", "argument", "cause"
-          )
-        )
+      label_replace(
+        label_join(
+          topk without (text) (
+            1,
+            last_over_time(outrider:open_quorum{cluster="demo", alertname="NomadNoLeader"}[1d]) > 0
+          ),
+          "__name__", "", "text"
+        ),
+        "text", "", "", ""
       )
-      or on (cluster, region) group by (cluster, region) (
-        outrider:no_leader_fallback{cluster="demo"} == 1
-        unless on (cluster, region) (
-          count_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadNoLeader"}[12s])
-          or (
-            outrider_alert_judged_seconds{cluster="demo", alert="NomadNoLeader"}
-            and present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadNoLeader"}[12s])
-          )
-        )
-      )
+      or on (cluster, region) group by (cluster, region) (outrider:no_leader_fallback{cluster="demo"} == 1)
     labels:
       severity: critical
     annotations:
-      title: '{{ with reReplaceAll "(?s) / .*" "" (index $labels "__name__") }}{{ . }}{{ else }}No leader{{ end }}'
+      title: '{{ with reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}{{ . }}{{ else }}No leader{{ end }}'
       summary: Nomad cluster {{ $labels.cluster }} has no leader in region {{ $labels.region }}.
       description: Check the servers' disks and the network between the servers. The region has had no leader for longer than
-        a normal failover takes. {{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$"
-        "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} Running
-        tasks keep running. Until there is a leader, Nomad cannot schedule work or accept changes. `outrider why` shows an
-        overview of the cluster's problems.
+        a normal failover takes. {{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }} Running tasks keep running. Until
+        there is a leader, Nomad cannot schedule work or accept changes. `outrider why` shows an overview of the cluster's
+        problems.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadNoLeader&cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadNoLeader.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
@@ -512,27 +481,18 @@ groups:
       __dashboardUid__: outrider-cluster
       __panelId__: '178990'
 
-  # A record of `outrider serve` is open unless a newer judgement lacks it.
+  # `serve` says so, or else Nomad's metrics do.
   - alert: NomadTwoLeaders
     expr: |-
-      topk without (__name__) (
-        1,
-        max by (cluster, region, incident, __name__) (
-          label_join(
-            last_over_time(outrider_alert{cluster="demo", alert="NomadTwoLeaders"}[1d])
-              >= on (cluster, region) group_left () (
-                max by (cluster, region) (
-                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadTwoLeaders"}[1d] offset 12s)
-                )
-                or 0 * outrider:servers_expected{cluster="demo"}
-              )
-            or (
-              outrider_alert{cluster="demo", alert="NomadTwoLeaders"}
-              and idelta(outrider_alert{cluster="demo", alert="NomadTwoLeaders"}[22s]) > 0
-            ),
-            "__name__", " / ", "argument", "cause"
-          )
-        )
+      label_replace(
+        label_join(
+          topk without (text) (
+            1,
+            last_over_time(outrider:open_quorum{cluster="demo", alertname="NomadTwoLeaders"}[1d]) > 0
+          ),
+          "__name__", "", "text"
+        ),
+        "text", "", "", ""
       )
       or on (cluster, region) group by (cluster, region) (
         outrider:two_leaders_by_metrics{cluster="demo"} == 1
@@ -543,14 +503,13 @@ groups:
     labels:
       severity: critical
     annotations:
-      title: '{{ with reReplaceAll "(?s) / .*" "" (index $labels "__name__") }}{{ . }}{{ else }}Two leaders{{ end }}'
+      title: '{{ with reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}{{ . }}{{ else }}Two leaders{{ end }}'
       summary: Nomad cluster {{ $labels.cluster }} has two leaders in region {{ $labels.region }}.
-      description: Run `nomad operator raft list-peers` on each server, and compare the output. {{ with reReplaceAll "(?s)^.*?
-        / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll
-        "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ else }}Several servers act as leader at the same time.{{ end }} This
-        has lasted longer than a normal failover. Either the servers have formed two separate clusters, or an old leader has
-        not stepped down. Both leaders accept changes, and one leader's changes will be lost. `outrider why` shows an overview
-        of the cluster's problems.
+      description: Run `nomad operator raft list-peers` on each server, and compare the output. {{ with $text := reReplaceAll
+        "(?s)\t.*" "" (index $labels "__name__") }}{{ $text }}{{ else }}Several servers act as leader at the same time.{{
+        end }} This has lasted longer than a normal failover. Either the servers have formed two separate clusters, or an
+        old leader has not stepped down. Both leaders accept changes, and one leader's changes will be lost. `outrider why`
+        shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadTwoLeaders&cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadTwoLeaders.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
@@ -629,6 +588,44 @@ groups:
         unless on (cluster, region, instance) min_over_time(outrider:server_up{cluster="demo"}[22s]) == 0
       )
 
+  # When `outrider serve` last confirmed each open alert of this group; 0 at its end. An alert ends when a newer
+  # evaluation by `serve` omits it.
+  - record: outrider:open_clients
+    expr: |-
+      max by (cluster, region, datacenter, incident, together, about, alertname, text) (
+        label_join(
+          label_replace(
+            max without (instance, datacenter) (
+              (
+                last_over_time(outrider_alert{cluster="demo", alert=~"NomadZoneDown|NomadManyClientsDown"}[10m])
+                unless last_over_time(outrider_alert{cluster="demo", alert=~"NomadZoneDown|NomadManyClientsDown"}[10m])
+                  > 0
+                  < on (cluster, region, alert) group_left () max by (cluster, region, alert) (
+                    last_over_time(outrider_alert_judged_seconds{cluster="demo", alert=~"NomadZoneDown|NomadManyClientsDown"}[1h] offset 12s)
+                  )
+              )
+              or (
+                outrider_alert{cluster="demo", alert=~"NomadZoneDown|NomadManyClientsDown"}
+                and idelta(outrider_alert{cluster="demo", alert=~"NomadZoneDown|NomadManyClientsDown"}[22s]) > 0
+              )
+            ),
+            "datacenter", "$1", "zone", "(.*)"
+          ),
+          "alertname", "", "alert"
+        )
+        or 0
+          * (
+            last_over_time(outrider:open_clients{cluster="demo"}[1d])
+            > 0
+            < on (cluster, region, alertname) group_left () max by (cluster, region, alertname) (
+              label_join(
+                last_over_time(outrider_alert_judged_seconds{cluster="demo", alert=~"NomadZoneDown|NomadManyClientsDown"}[10m] offset 12s),
+                "alertname", "", "alert"
+              )
+            )
+          )
+      )
+
   # Servers whose last scrape succeeded. `outrider:servers_up` is in another group, and would be one evaluation late.
   - record: outrider:servers_answering
     expr: |-
@@ -674,19 +671,8 @@ groups:
               outrider:zone_down_by_metrics{cluster="demo"} offset 50s == 1
               and on (cluster, region) present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadZoneDown"}[5m])
             )
-            unless on (cluster, region) (
-              last_over_time(outrider_alert{cluster="demo", alert="NomadManyClientsDown"}[1d])
-                >= on (cluster, region) group_left () (
-                  max by (cluster, region) (
-                    last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadManyClientsDown"}[1d] offset 12s)
-                  )
-                  or 0 * outrider:servers_expected{cluster="demo"}
-                )
-              or (
-                outrider_alert{cluster="demo", alert="NomadManyClientsDown"}
-                and idelta(outrider_alert{cluster="demo", alert="NomadManyClientsDown"}[22s]) > 0
-              )
-            )
+            unless on (cluster, region) last_over_time(outrider:open_clients{cluster="demo", alertname="NomadManyClientsDown"}[1d])
+              > 0
           )
           or (
             last_over_time(outrider:zone_down_fallback{cluster="demo"}[1h]) == 1
@@ -851,19 +837,7 @@ groups:
             )
             unless on (cluster, region) (
               outrider:zone_down_by_metrics{cluster="demo"} == 1
-              or (
-                last_over_time(outrider_alert{cluster="demo", alert="NomadZoneDown"}[1d])
-                  >= on (cluster, region) group_left () (
-                    max by (cluster, region) (
-                      last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadZoneDown"}[1d] offset 12s)
-                    )
-                    or 0 * outrider:servers_expected{cluster="demo"}
-                  )
-                or (
-                  outrider_alert{cluster="demo", alert="NomadZoneDown"}
-                  and idelta(outrider_alert{cluster="demo", alert="NomadZoneDown"}[22s]) > 0
-                )
-              )
+              or last_over_time(outrider:open_clients{cluster="demo", alertname="NomadZoneDown"}[1d]) > 0
             )
           )
           or (
@@ -887,53 +861,31 @@ groups:
       )
       or 0 * outrider:servers_expected{cluster="demo"}
 
-  # A record of `outrider serve` is open unless a newer judgement lacks it.
+  # `serve` says so, or else Nomad's metrics do.
   - alert: NomadZoneDown
     expr: |-
-      topk without (__name__) (
-        1,
-        max by (cluster, region, datacenter, incident, together, about, __name__) (
-          label_join(
-            label_replace(
-              max without (instance, datacenter) (
-                last_over_time(outrider_alert{cluster="demo", alert="NomadZoneDown"}[1d])
-                  >= on (cluster, region) group_left () (
-                    max by (cluster, region) (
-                      last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadZoneDown"}[1d] offset 12s)
-                    )
-                    or 0 * outrider:servers_expected{cluster="demo"}
-                  )
-                or (
-                  outrider_alert{cluster="demo", alert="NomadZoneDown"}
-                  and idelta(outrider_alert{cluster="demo", alert="NomadZoneDown"}[22s]) > 0
-                )
-              ),
-              "datacenter", "$1", "zone", "(.*)"
-            ),
-            "__name__", " / ", "argument", "cause"
-          )
-        )
+      label_replace(
+        label_join(
+          topk without (text) (
+            1,
+            last_over_time(outrider:open_clients{cluster="demo", alertname="NomadZoneDown"}[1d]) > 0
+          ),
+          "__name__", "", "text"
+        ),
+        "text", "", "", ""
       )
       or on (cluster, region, datacenter) group by (cluster, region, datacenter) (
         outrider:zone_down_fallback{cluster="demo"} == 1
-        unless on (cluster, region) (
-          count_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadZoneDown"}[12s])
-          or (
-            outrider_alert_judged_seconds{cluster="demo", alert="NomadZoneDown"}
-            and present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadZoneDown"}[12s])
-          )
-        )
       )
     keep_firing_for: 1m
     labels:
       severity: critical
     annotations:
       summary: Zone {{ $labels.datacenter }} of Nomad cluster {{ $labels.cluster }} is down in region {{ $labels.region }}.
-      description: Check your provider's status page, or check the zone's power and network. {{ with reReplaceAll "(?s)^.*?
-        / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll
-        "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ else }}Prometheus reaches no server and no client in the zone.{{ end
-        }} Nomad reschedules the zone's allocations in the other zones if there is capacity. If another server fails, the
-        cluster may lose its quorum. `outrider why` shows an overview of the cluster's problems.
+      description: Check your provider's status page, or check the zone's power and network. {{ with $text := reReplaceAll
+        "(?s)\t.*" "" (index $labels "__name__") }}{{ $text }}{{ else }}Prometheus reaches no server and no client in the
+        zone.{{ end }} Nomad reschedules the zone's allocations in the other zones if there is capacity. If another server
+        fails, the cluster may lose its quorum. `outrider why` shows an overview of the cluster's problems.
       affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadZoneDown&cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&datacenter={{ $labels.datacenter | urlquery }}&incident={{ $labels.incident | urlquery
@@ -945,46 +897,29 @@ groups:
       __dashboardUid__: outrider-cluster
       __panelId__: '829603'
 
-  # A record of `outrider serve` is open unless a newer judgement lacks it.
+  # `serve` says so, or else Nomad's metrics do.
   - alert: NomadManyClientsDown
     expr: |-
-      topk without (__name__) (
-        1,
-        max by (cluster, region, incident, together, about, __name__) (
-          label_join(
-            last_over_time(outrider_alert{cluster="demo", alert="NomadManyClientsDown"}[1d])
-              >= on (cluster, region) group_left () (
-                max by (cluster, region) (
-                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadManyClientsDown"}[1d] offset 12s)
-                )
-                or 0 * outrider:servers_expected{cluster="demo"}
-              )
-            or (
-              outrider_alert{cluster="demo", alert="NomadManyClientsDown"}
-              and idelta(outrider_alert{cluster="demo", alert="NomadManyClientsDown"}[22s]) > 0
-            ),
-            "__name__", " / ", "argument", "cause"
-          )
-        )
+      label_replace(
+        label_join(
+          topk without (text) (
+            1,
+            max without (datacenter) (
+              last_over_time(outrider:open_clients{cluster="demo", alertname="NomadManyClientsDown"}[1d]) > 0
+            )
+          ),
+          "__name__", "", "text"
+        ),
+        "text", "", "", ""
       )
-      or on (cluster, region) group by (cluster, region) (
-        outrider:many_clients_down_fallback{cluster="demo"} == 1
-        unless on (cluster, region) (
-          count_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadManyClientsDown"}[12s])
-          or (
-            outrider_alert_judged_seconds{cluster="demo", alert="NomadManyClientsDown"}
-            and present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadManyClientsDown"}[12s])
-          )
-        )
-      )
+      or on (cluster, region) group by (cluster, region) (outrider:many_clients_down_fallback{cluster="demo"} == 1)
     keep_firing_for: 20s
     labels:
       severity: critical
     annotations:
       summary: Many clients of Nomad cluster {{ $labels.cluster }} are down in region {{ $labels.region }}.
-      description: Look for a common cause, such as a failed rack, a network outage or a recent update. {{ with reReplaceAll
-        "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . |
-        reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ else }}At least 20 % of the clients failed within 5m. `nomad
+      description: Look for a common cause, such as a failed rack, a network outage or a recent update. {{ with $text := reReplaceAll
+        "(?s)\t.*" "" (index $labels "__name__") }}{{ $text }}{{ else }}At least 20 % of the clients failed within 5m. `nomad
         node status` lists them.{{ end }} Nomad reschedules their allocations on other clients if there is capacity. `outrider
         why` shows an overview of the cluster's problems.
       affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
@@ -997,9 +932,22 @@ groups:
       __dashboardUid__: outrider-clients
       __panelId__: '491490'
 
+  # 1 while another alert reports the missed heartbeats; otherwise 0. A leader that is missing a root key rejects
+  # heartbeats. `serve` gets a minute to report a client by its name.
+  - record: outrider:heartbeats_explained
+    expr: |-
+      group by (cluster, region) (
+        max_over_time(outrider_keyring_broken{cluster="demo"}[5m]) == 1
+        or present_over_time(outrider_alert{cluster="demo", alert=~"NomadClientDown|NomadManyClientsDown|NomadZoneDown"}[10m])
+        or (
+          present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadClientDown"}[1m30s])
+          unless on (cluster, region) outrider:heartbeats_missed{cluster="demo"} offset 1m > 0
+        )
+      )
+      or 0 * outrider:servers_expected{cluster="demo"}
+
   # Nomad's count names no client, and one dead client can raise it several times. So while a client is or was lately
-  # down, more clients must also answer scrapes than send heartbeats. A leader that is missing a root key rejects
-  # heartbeats, and NomadKeyringBroken reports that. `serve` gets a minute to report the client by its name instead.
+  # down, more clients must also answer scrapes than send heartbeats.
   - alert: NomadHeartbeatsMissed
     expr: |-
       outrider:heartbeats_missed{cluster="demo"} > 0
@@ -1010,14 +958,7 @@ groups:
           unless on (cluster, region) nomad_client_allocations_running{cluster="demo", node_status="initializing"}
         )
       )
-      unless on (cluster, region) (
-        max_over_time(outrider_keyring_broken{cluster="demo"}[5m]) == 1
-        or present_over_time(outrider_alert{cluster="demo", alert=~"NomadClientDown|NomadManyClientsDown|NomadZoneDown"}[10m])
-        or (
-          present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadClientDown"}[1m30s])
-          unless on (cluster, region) outrider:heartbeats_missed{cluster="demo"} offset 1m > 0
-        )
-      )
+      unless outrider:heartbeats_explained{cluster="demo"} == 1
     labels:
       severity: warning
     annotations:
@@ -1044,6 +985,47 @@ groups:
   # Clients that are draining, from Outrider's agent or `serve`.
   - record: outrider:nodes_draining
     expr: max by (cluster, region) (outrider_nodes_draining{cluster="demo"})
+
+  # When `outrider serve` last confirmed each open alert of this group; 0 at its end. An alert ends when a newer
+  # evaluation by `serve` omits it.
+  - record: outrider:open_nodes
+    expr: |-
+      max by (cluster, region, instance, datacenter, incident, together, about, client, alertname, text) (
+        label_join(
+          label_replace(
+            label_replace(
+              max without (instance, datacenter) (
+                (
+                  last_over_time(outrider_alert{cluster="demo", alert=~"NomadClientDown|NomadDrainStuck"}[10m])
+                  unless last_over_time(outrider_alert{cluster="demo", alert=~"NomadClientDown|NomadDrainStuck"}[10m])
+                    > 0
+                    < on (cluster, region, alert) group_left () max by (cluster, region, alert) (
+                      last_over_time(outrider_alert_judged_seconds{cluster="demo", alert=~"NomadClientDown|NomadDrainStuck"}[1h] offset 12s)
+                    )
+                )
+                or (
+                  outrider_alert{cluster="demo", alert=~"NomadClientDown|NomadDrainStuck"}
+                  and idelta(outrider_alert{cluster="demo", alert=~"NomadClientDown|NomadDrainStuck"}[22s]) > 0
+                )
+              ),
+              "instance", "$1", "agent", "(.*)"
+            ),
+            "datacenter", "$1", "zone", "(.*)"
+          ),
+          "alertname", "", "alert"
+        )
+        or 0
+          * (
+            last_over_time(outrider:open_nodes{cluster="demo"}[1d])
+            > 0
+            < on (cluster, region, alertname) group_left () max by (cluster, region, alertname) (
+              label_join(
+                last_over_time(outrider_alert_judged_seconds{cluster="demo", alert=~"NomadClientDown|NomadDrainStuck"}[10m] offset 12s),
+                "alertname", "", "alert"
+              )
+            )
+          )
+      )
 
   # 1 while Nomad's own metrics meet the condition of NomadClientDown; 0 afterwards. A client that was ineligible before
   # it stopped is left out. A drained client stays a target until the discovery notices. An agent that is also a server
@@ -1093,55 +1075,28 @@ groups:
     expr: |-
       group by (cluster, region, client) (
         label_replace(max_over_time(outrider:nodes_draining{cluster="demo"}[22s]) > 0, "client", "", "", "")
-        unless on (cluster, region) (
-          last_over_time(outrider_alert{cluster="demo", alert="NomadDrainStuck"}[1d])
-            >= on (cluster, region) group_left () (
-              max by (cluster, region) (
-                last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadDrainStuck"}[1d] offset 12s)
-              )
-              or 0 * outrider:servers_expected{cluster="demo"}
-            )
-          or (
-            outrider_alert{cluster="demo", alert="NomadDrainStuck"}
-            and idelta(outrider_alert{cluster="demo", alert="NomadDrainStuck"}[22s]) > 0
-          )
-        )
+        unless on (cluster, region) last_over_time(outrider:open_nodes{cluster="demo", alertname="NomadDrainStuck"}[1d])
+          > 0
       )
       or 0 * (outrider:drain_stuck_by_metrics{cluster="demo"} == 1)
 
-  # A record of `outrider serve` is open unless a newer judgement lacks it.
+  # `serve` says so, or else Nomad's metrics do.
   - alert: NomadClientDown
     expr: |-
-      topk without (__name__) (
-        1,
-        max by (cluster, region, instance, datacenter, incident, together, about, __name__) (
-          label_join(
-            label_replace(
-              label_replace(
-                max without (instance, datacenter) (
-                  last_over_time(outrider_alert{cluster="demo", alert="NomadClientDown"}[1d])
-                    >= on (cluster, region) group_left () (
-                      max by (cluster, region) (
-                        last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadClientDown"}[1d] offset 12s)
-                      )
-                      or 0 * outrider:servers_expected{cluster="demo"}
-                    )
-                  or (
-                    outrider_alert{cluster="demo", alert="NomadClientDown"}
-                    and idelta(outrider_alert{cluster="demo", alert="NomadClientDown"}[22s]) > 0
-                  )
-                ),
-                "instance", "$1", "agent", "(.*)"
-              ),
-              "datacenter", "$1", "zone", "(.*)"
-            ),
-            "__name__", " / ", "argument", "cause"
-          )
-        )
+      label_replace(
+        label_join(
+          topk without (text) (
+            1,
+            max without (client) (
+              last_over_time(outrider:open_nodes{cluster="demo", alertname="NomadClientDown"}[1d]) > 0
+            )
+          ),
+          "__name__", "", "text"
+        ),
+        "text", "", "", ""
       )
       or on (cluster, region, instance) group by (cluster, region, instance, datacenter) (
         outrider:client_down_fallback{cluster="demo"} == 1
-        unless on (cluster, region) present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadClientDown"}[1m30s])
       )
     keep_firing_for: 10s
     labels:
@@ -1149,14 +1104,10 @@ groups:
       role: client
     annotations:
       summary: Nomad client {{ $labels.instance }} of cluster {{ $labels.cluster }} is down.
-      description: Check this client's host, its Nomad agent and its network. {{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index
-        $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{
-        else }}{{ . }}{{ end }}{{ else }}Prometheus cannot scrape the client.{{ end }} Without heartbeats, the servers of
-        region {{ $labels.region }} reschedule the client's allocations. The old tasks may still be running. {{ with reReplaceAll
-        "(?s) / .*" "" (index $labels "__name__") }}`nomad node status {{ if match "^-" . }}-- {{ end }}{{ template "word"
-        . }}` shows the client's events.{{ end }} `outrider why` shows an overview of the cluster's problems.{{ define "word"
-        }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$'{{ printf "%x" . | reReplaceAll ".."
-        "\\x$0" }}'{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}
+      description: Check this client's host, its Nomad agent and its network. {{ with $text := reReplaceAll "(?s)\t.*" ""
+        (index $labels "__name__") }}{{ $text }}{{ else }}Prometheus cannot scrape the client. Without heartbeats, the servers
+        reschedule the client's allocations. The old tasks may still be running.{{ end }} `outrider why` shows an overview
+        of the cluster's problems.
       affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadClientDown&cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}&incident={{ $labels.incident | urlquery }}
@@ -1167,27 +1118,20 @@ groups:
       __dashboardUid__: outrider-clients
       __panelId__: '491490'
 
-  # A record of `outrider serve` is open unless a newer judgement lacks it.
+  # `serve` says so, or else Nomad's metrics do.
   - alert: NomadDrainStuck
     expr: |-
-      topk without (__name__) (
-        1,
-        max by (cluster, region, client, incident, __name__) (
-          label_join(
-            last_over_time(outrider_alert{cluster="demo", alert="NomadDrainStuck"}[1d])
-              >= on (cluster, region) group_left () (
-                max by (cluster, region) (
-                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadDrainStuck"}[1d] offset 12s)
-                )
-                or 0 * outrider:servers_expected{cluster="demo"}
-              )
-            or (
-              outrider_alert{cluster="demo", alert="NomadDrainStuck"}
-              and idelta(outrider_alert{cluster="demo", alert="NomadDrainStuck"}[22s]) > 0
-            ),
-            "__name__", " / ", "argument", "cause"
-          )
-        )
+      label_replace(
+        label_join(
+          topk without (text) (
+            1,
+            max without (instance, datacenter) (
+              last_over_time(outrider:open_nodes{cluster="demo", alertname="NomadDrainStuck"}[1d]) > 0
+            )
+          ),
+          "__name__", "", "text"
+        ),
+        "text", "", "", ""
       )
       or on (cluster, region, client) group by (cluster, region, client) (
         outrider:drain_stuck_by_metrics{cluster="demo"} == 1
@@ -1203,12 +1147,7 @@ groups:
       summary: The drain of {{ with $labels.client }}Nomad client {{ . }}{{ else }}a Nomad client{{ end }} is stuck (cluster
         {{ $labels.cluster }}, region {{ $labels.region }}).
       description: Check why the remaining allocations are not moving to other clients. The drain has taken longer than 1h.
-        {{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^
-        -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} {{ with reReplaceAll "(?s) / .*"
-        "" (index $labels "__name__") }}`nomad node status {{ if match "^-" . }}-- {{ end }}{{ template "word" . }}` shows
-        their status.{{ end }} `outrider why` shows an overview of the cluster's problems.{{ define "word" }}{{ if not (match
-        "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$'{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}'{{ else
-        }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}
+        {{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }} `outrider why` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadDrainStuck&cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadDrainStuck.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
@@ -1503,6 +1442,40 @@ groups:
         )
       )
 
+  # When `outrider serve` last confirmed each open alert of this group; 0 at its end. An alert ends when a newer
+  # evaluation by `serve` omits it.
+  - record: outrider:open_voters
+    expr: |-
+      max by (cluster, region, incident, alertname, text) (
+        label_join(
+          (
+            last_over_time(outrider_alert{cluster="demo", alert=~"NomadQuorumAtRisk|NomadClusterShrunk|NomadServerUnhealthy"}[10m])
+            unless last_over_time(outrider_alert{cluster="demo", alert=~"NomadQuorumAtRisk|NomadClusterShrunk|NomadServerUnhealthy"}[10m])
+              > 0
+              < on (cluster, region, alert) group_left () max by (cluster, region, alert) (
+                last_over_time(outrider_alert_judged_seconds{cluster="demo", alert=~"NomadQuorumAtRisk|NomadClusterShrunk|NomadServerUnhealthy"}[1h] offset 12s)
+              )
+          )
+          or (
+            outrider_alert{cluster="demo", alert=~"NomadQuorumAtRisk|NomadClusterShrunk|NomadServerUnhealthy"}
+            and idelta(outrider_alert{cluster="demo", alert=~"NomadQuorumAtRisk|NomadClusterShrunk|NomadServerUnhealthy"}[22s])
+              > 0
+          ),
+          "alertname", "", "alert"
+        )
+        or 0
+          * (
+            last_over_time(outrider:open_voters{cluster="demo"}[1d])
+            > 0
+            < on (cluster, region, alertname) group_left () max by (cluster, region, alertname) (
+              label_join(
+                last_over_time(outrider_alert_judged_seconds{cluster="demo", alert=~"NomadQuorumAtRisk|NomadClusterShrunk|NomadServerUnhealthy"}[10m] offset 12s),
+                "alertname", "", "alert"
+              )
+            )
+          )
+      )
+
   # 1 while one more failed server would cost the quorum; otherwise 0. With three or more healthy voters, the rule waits
   # for autopilot to remove the dead ones. Without a leader, the servers that answer count.
   - record: outrider:no_failure_tolerated
@@ -1579,27 +1552,18 @@ groups:
       )
       or 0 * outrider:servers_expected{cluster="demo"}
 
-  # A record of `outrider serve` is open unless a newer judgement lacks it.
+  # `serve` says so, or else Nomad's metrics do.
   - alert: NomadQuorumAtRisk
     expr: |-
-      topk without (__name__) (
-        1,
-        max by (cluster, region, incident, __name__) (
-          label_join(
-            last_over_time(outrider_alert{cluster="demo", alert="NomadQuorumAtRisk"}[1d])
-              >= on (cluster, region) group_left () (
-                max by (cluster, region) (
-                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadQuorumAtRisk"}[1d] offset 12s)
-                )
-                or 0 * outrider:servers_expected{cluster="demo"}
-              )
-            or (
-              outrider_alert{cluster="demo", alert="NomadQuorumAtRisk"}
-              and idelta(outrider_alert{cluster="demo", alert="NomadQuorumAtRisk"}[22s]) > 0
-            ),
-            "__name__", " / ", "argument", "cause"
-          )
-        )
+      label_replace(
+        label_join(
+          topk without (text) (
+            1,
+            last_over_time(outrider:open_voters{cluster="demo", alertname="NomadQuorumAtRisk"}[1d]) > 0
+          ),
+          "__name__", "", "text"
+        ),
+        "text", "", "", ""
       )
       or on (cluster, region) group by (cluster, region) (
         outrider:quorum_at_risk_by_metrics{cluster="demo"} == 1
@@ -1611,13 +1575,11 @@ groups:
     labels:
       severity: warning
     annotations:
-      title: '{{ with reReplaceAll "(?s) / .*" "" (index $labels "__name__") }}{{ . }}{{ else }}Quorum at risk{{ end }}'
+      title: '{{ with reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}{{ . }}{{ else }}Quorum at risk{{ end }}'
       summary: Nomad cluster {{ $labels.cluster }} cannot lose another server in region {{ $labels.region }}.
       description: Bring the missing server back. If you removed the server on purpose, lower `expected_servers` instead.
-        {{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^
-        -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} If one more server fails, the
-        quorum is lost, and Nomad cannot schedule work or accept changes. `outrider why` shows an overview of the cluster's
-        problems.
+        {{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }} If one more server fails, the quorum is lost, and Nomad
+        cannot schedule work or accept changes. `outrider why` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadQuorumAtRisk&cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadQuorumAtRisk.md?cluster={{ $labels.cluster | urlquery }}&region={{
@@ -1627,27 +1589,18 @@ groups:
       __dashboardUid__: outrider-cluster
       __panelId__: '829603'
 
-  # A record of `outrider serve` is open unless a newer judgement lacks it.
+  # `serve` says so, or else Nomad's metrics do.
   - alert: NomadClusterShrunk
     expr: |-
-      topk without (__name__) (
-        1,
-        max by (cluster, region, incident, __name__) (
-          label_join(
-            last_over_time(outrider_alert{cluster="demo", alert="NomadClusterShrunk"}[1d])
-              >= on (cluster, region) group_left () (
-                max by (cluster, region) (
-                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadClusterShrunk"}[1d] offset 12s)
-                )
-                or 0 * outrider:servers_expected{cluster="demo"}
-              )
-            or (
-              outrider_alert{cluster="demo", alert="NomadClusterShrunk"}
-              and idelta(outrider_alert{cluster="demo", alert="NomadClusterShrunk"}[22s]) > 0
-            ),
-            "__name__", " / ", "argument", "cause"
-          )
-        )
+      label_replace(
+        label_join(
+          topk without (text) (
+            1,
+            last_over_time(outrider:open_voters{cluster="demo", alertname="NomadClusterShrunk"}[1d]) > 0
+          ),
+          "__name__", "", "text"
+        ),
+        "text", "", "", ""
       )
       or on (cluster, region) group by (cluster, region) (
         outrider:cluster_shrunk_by_metrics{cluster="demo"} == 1
@@ -1659,12 +1612,11 @@ groups:
     labels:
       severity: warning
     annotations:
-      title: '{{ with reReplaceAll "(?s) / .*" "" (index $labels "__name__") }}{{ . }}{{ else }}Cluster shrunk{{ end }}'
+      title: '{{ with reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}{{ . }}{{ else }}Cluster shrunk{{ end }}'
       summary: Nomad cluster {{ $labels.cluster }} has fewer servers than expected in region {{ $labels.region }}.
-      description: Bring the dead servers back. If you shut them down on purpose, lower `expected_servers` instead. {{ with
-        reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]"
-        . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} Autopilot has removed the dead servers
-        from the cluster, so the cluster tolerates fewer failures. `outrider why` shows an overview of the cluster's problems.
+      description: Bring the dead servers back. If you shut them down on purpose, lower `expected_servers` instead. {{ reReplaceAll
+        "(?s)\t.*" "" (index $labels "__name__") }} Autopilot has removed the dead servers from the cluster, so the cluster
+        tolerates fewer failures. `outrider why` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadClusterShrunk&cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadClusterShrunk.md?cluster={{ $labels.cluster | urlquery }}&region={{
@@ -1674,27 +1626,18 @@ groups:
       __dashboardUid__: outrider-cluster
       __panelId__: '233708'
 
-  # A record of `outrider serve` is open unless a newer judgement lacks it.
+  # `serve` says so, or else Nomad's metrics do.
   - alert: NomadServerUnhealthy
     expr: |-
-      topk without (__name__) (
-        1,
-        max by (cluster, region, incident, __name__) (
-          label_join(
-            last_over_time(outrider_alert{cluster="demo", alert="NomadServerUnhealthy"}[1d])
-              >= on (cluster, region) group_left () (
-                max by (cluster, region) (
-                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadServerUnhealthy"}[1d] offset 12s)
-                )
-                or 0 * outrider:servers_expected{cluster="demo"}
-              )
-            or (
-              outrider_alert{cluster="demo", alert="NomadServerUnhealthy"}
-              and idelta(outrider_alert{cluster="demo", alert="NomadServerUnhealthy"}[22s]) > 0
-            ),
-            "__name__", " / ", "argument", "cause"
-          )
-        )
+      label_replace(
+        label_join(
+          topk without (text) (
+            1,
+            last_over_time(outrider:open_voters{cluster="demo", alertname="NomadServerUnhealthy"}[1d]) > 0
+          ),
+          "__name__", "", "text"
+        ),
+        "text", "", "", ""
       )
       or on (cluster, region) group by (cluster, region) (
         outrider:server_unhealthy_by_metrics{cluster="demo"} == 1
@@ -1707,12 +1650,12 @@ groups:
     labels:
       severity: warning
     annotations:
-      title: '{{ with reReplaceAll "(?s) / .*" "" (index $labels "__name__") }}{{ . }}{{ else }}Cluster unhealthy{{ end }}'
+      title: '{{ with reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}{{ . }}{{ else }}Cluster unhealthy{{ end }}'
       summary: A Nomad server is unhealthy or is not a voter (cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: Run `nomad operator api /v1/operator/autopilot/health` to find the server. {{ with reReplaceAll "(?s)^.*?
-        / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll
-        "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ else }}That server answers too slowly, lags behind or is not a voter.{{
-        end }} The region tolerates fewer failures than it should. `outrider why` shows an overview of the cluster's problems.
+      description: Run `nomad operator api /v1/operator/autopilot/health` to find the server. {{ with $text := reReplaceAll
+        "(?s)\t.*" "" (index $labels "__name__") }}{{ $text }}{{ else }}That server answers too slowly, lags behind or is
+        not a voter.{{ end }} The region tolerates fewer failures than it should. `outrider why` shows an overview of the
+        cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadServerUnhealthy&cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadServerUnhealthy.md?cluster={{ $labels.cluster | urlquery }}&region={{
@@ -1721,6 +1664,25 @@ groups:
         | urlquery }}&viewPanel=350998
       __dashboardUid__: outrider-raft
       __panelId__: '350998'
+
+  # 1 while no server is scraped, or only the clients reach the servers; otherwise 0.
+  - record: outrider:region_unscraped
+    expr: |-
+      group by (cluster, region) (
+        (
+          outrider:servers_expected{cluster="demo"}
+          unless on (cluster, region) count_over_time(up{cluster="demo", role="server"}[22s]) > 2
+          unless on (cluster, region) (
+            outrider_alert{cluster="demo", alert="NomadQuorumLost"}
+            and on (cluster, region) present_over_time(up{cluster="demo", role="server"}[1h])
+          )
+        )
+        or (
+          outrider:clients_connected{cluster="demo"} > 0
+          and outrider:servers_up{cluster="demo"} == 0
+        )
+      )
+      or 0 * outrider:servers_expected{cluster="demo"}
 
   # 1 while Prometheus can scrape fewer servers than `serve` finds alive; otherwise 0. Note that autopilot reports a
   # dead server as healthy for a minute.
@@ -1777,18 +1739,7 @@ groups:
     expr: |-
       outrider:servers_up{cluster="demo"} - outrider:servers_blind{cluster="demo"}
       and (
-        (
-          outrider:servers_expected{cluster="demo"}
-          unless on (cluster, region) count_over_time(up{cluster="demo", role="server"}[22s]) > 2
-          unless on (cluster, region) (
-            outrider_alert{cluster="demo", alert="NomadQuorumLost"}
-            and on (cluster, region) present_over_time(up{cluster="demo", role="server"}[1h])
-          )
-        )
-        or (
-          outrider:clients_connected{cluster="demo"} > 0
-          and outrider:servers_up{cluster="demo"} == 0
-        )
+        outrider:region_unscraped{cluster="demo"} == 1
         or outrider:servers_blind{cluster="demo"} > 0
         or outrider:healthy_servers_unscraped{cluster="demo"} == 1
         or outrider:ready_clients_unscraped{cluster="demo"} == 1
@@ -1840,6 +1791,47 @@ groups:
           outrider:server_up{cluster="demo"} == 0
           and on (cluster, region, instance) outrider:server_left{cluster="demo"}
         )
+      )
+
+  # When `outrider serve` last confirmed each open alert of this group; 0 at its end. An alert ends when a newer
+  # evaluation by `serve` omits it.
+  - record: outrider:open_servers
+    expr: |-
+      max by (cluster, region, instance, datacenter, incident, alertname, text) (
+        label_join(
+          label_replace(
+            label_replace(
+              max without (instance, datacenter) (
+                (
+                  last_over_time(outrider_alert{cluster="demo", alert="NomadServerDown"}[10m])
+                  unless last_over_time(outrider_alert{cluster="demo", alert="NomadServerDown"}[10m])
+                    > 0
+                    < on (cluster, region, alert) group_left () max by (cluster, region, alert) (
+                      last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadServerDown"}[1h] offset 12s)
+                    )
+                )
+                or (
+                  outrider_alert{cluster="demo", alert="NomadServerDown"}
+                  and idelta(outrider_alert{cluster="demo", alert="NomadServerDown"}[22s]) > 0
+                )
+              ),
+              "instance", "$1", "agent", "(.*)"
+            ),
+            "datacenter", "$1", "zone", "(.*)"
+          ),
+          "alertname", "", "alert"
+        )
+        or 0
+          * (
+            last_over_time(outrider:open_servers{cluster="demo"}[1d])
+            > 0
+            < on (cluster, region, alertname) group_left () max by (cluster, region, alertname) (
+              label_join(
+                last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadServerDown"}[10m] offset 12s),
+                "alertname", "", "alert"
+              )
+            )
+          )
       )
 
   # 1 while remote write delivers no samples from a majority of the servers, and no verdict from `serve`; otherwise 0. A
@@ -1935,35 +1927,18 @@ groups:
       __dashboardUid__: outrider-fleet
       __panelId__: '846591'
 
-  # A record of `outrider serve` is open unless a newer judgement lacks it.
+  # `serve` says so, or else Nomad's metrics do.
   - alert: NomadServerDown
     expr: |-
-      topk without (__name__) (
-        1,
-        max by (cluster, region, instance, datacenter, incident, __name__) (
-          label_join(
-            label_replace(
-              label_replace(
-                max without (instance, datacenter) (
-                  last_over_time(outrider_alert{cluster="demo", alert="NomadServerDown"}[1d])
-                    >= on (cluster, region) group_left () (
-                      max by (cluster, region) (
-                        last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadServerDown"}[1d] offset 12s)
-                      )
-                      or 0 * outrider:servers_expected{cluster="demo"}
-                    )
-                  or (
-                    outrider_alert{cluster="demo", alert="NomadServerDown"}
-                    and idelta(outrider_alert{cluster="demo", alert="NomadServerDown"}[22s]) > 0
-                  )
-                ),
-                "instance", "$1", "agent", "(.*)"
-              ),
-              "datacenter", "$1", "zone", "(.*)"
-            ),
-            "__name__", " / ", "argument", "cause"
-          )
-        )
+      label_replace(
+        label_join(
+          topk without (text) (
+            1,
+            last_over_time(outrider:open_servers{cluster="demo", alertname="NomadServerDown"}[1d]) > 0
+          ),
+          "__name__", "", "text"
+        ),
+        "text", "", "", ""
       )
       or on (cluster, region, instance) group by (cluster, region, instance, datacenter) (
         outrider:server_down_by_metrics{cluster="demo"} == 1
@@ -1977,12 +1952,11 @@ groups:
       severity: warning
       role: server
     annotations:
-      title: '{{ with reReplaceAll "(?s) / .*" "" (index $labels "__name__") }}{{ . }}{{ else }}Server {{ $labels.instance
+      title: '{{ with reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}{{ . }}{{ else }}Server {{ $labels.instance
         }} is down{{ end }}'
       summary: Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} is down.
-      description: Bring this server back before another one fails. {{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels
-        "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else
-        }}{{ . }}{{ end }}{{ else }}Prometheus cannot scrape the server.{{ end }} The other servers of region {{ $labels.region
+      description: Bring this server back before another one fails. {{ with $text := reReplaceAll "(?s)\t.*" "" (index $labels
+        "__name__") }}{{ $text }}{{ else }}Prometheus cannot scrape the server.{{ end }} The other servers of region {{ $labels.region
         }} still have a quorum. `outrider why` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadServerDown&cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}&incident={{ $labels.incident | urlquery }}
@@ -2035,28 +2009,34 @@ groups:
   # serve` evaluates NomadQuorumLost. An alert that was last confirmed before this time resolves.
   - record: outrider:quorum_lost_disproved_seconds
     expr: |-
-      timestamp(outrider:leader_signals{cluster="demo"}) - 22
-      and outrider:leader_signals{cluster="demo"} > 0
-      unless on (cluster, region) (
-        count_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadQuorumLost"}[12s])
-        or (
-          outrider_alert_judged_seconds{cluster="demo", alert="NomadQuorumLost"}
-          and present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadQuorumLost"}[12s])
-        )
+      label_replace(
+        timestamp(outrider:leader_signals{cluster="demo"}) - 22
+        and outrider:leader_signals{cluster="demo"} > 0
+        unless on (cluster, region) (
+          count_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadQuorumLost"}[12s])
+          or (
+            outrider_alert_judged_seconds{cluster="demo", alert="NomadQuorumLost"}
+            and present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadQuorumLost"}[12s])
+          )
+        ),
+        "alert", "NomadQuorumLost", "", ""
       )
 
   # The last time at which Nomad's metrics showed a leader, minus the query window. Recorded only while no `outrider
   # serve` evaluates NomadNoLeader. An alert that was last confirmed before this time resolves.
   - record: outrider:no_leader_disproved_seconds
     expr: |-
-      timestamp(outrider:leader_signals{cluster="demo"}) - 22
-      and outrider:leader_signals{cluster="demo"} > 0
-      unless on (cluster, region) (
-        count_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadNoLeader"}[12s])
-        or (
-          outrider_alert_judged_seconds{cluster="demo", alert="NomadNoLeader"}
-          and present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadNoLeader"}[12s])
-        )
+      label_replace(
+        timestamp(outrider:leader_signals{cluster="demo"}) - 22
+        and outrider:leader_signals{cluster="demo"} > 0
+        unless on (cluster, region) (
+          count_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadNoLeader"}[12s])
+          or (
+            outrider_alert_judged_seconds{cluster="demo", alert="NomadNoLeader"}
+            and present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadNoLeader"}[12s])
+          )
+        ),
+        "alert", "NomadNoLeader", "", ""
       )
 
   # A leader steps down when it does not reach a majority within its lease.
@@ -2105,6 +2085,16 @@ groups:
 - name: outrider-raft
   interval: 5s
   rules:
+
+  # `outrider_raft_last_contact_seconds` of each server, from Outrider's agent or `serve`.
+  - record: outrider:own_contact_seconds
+    expr: |-
+      max by (cluster, region, instance) (
+        label_replace(
+          max by (cluster, region, server) (outrider_raft_last_contact_seconds{cluster="demo"}),
+          "instance", "$1", "server", "(.+)"
+        )
+      )
 
   # Mean time from dispatch to commit on the live leader; absent while nothing is written. Computed from sums and
   # counts, because Nomad's quantiles are NaN after ten idle seconds.
@@ -2323,85 +2313,70 @@ groups:
   interval: 5s
   rules:
 
-  # A record of `outrider serve` is open unless a newer judgement lacks it.
+  # When `outrider serve` last confirmed each open alert of this group; 0 at its end. An alert ends when a newer
+  # evaluation by `serve` omits it.
+  - record: outrider:open_starting
+    expr: |-
+      max by (cluster, region, server, incident, client, node_id, driver, together, about, alertname, text) (
+        label_join(
+          (
+            last_over_time(outrider_alert{cluster="demo", alert=~"NomadKeyringBroken|NomadDriverUnhealthy|NomadVaultSecretsUnavailable"}[10m])
+            unless last_over_time(outrider_alert{cluster="demo", alert=~"NomadKeyringBroken|NomadDriverUnhealthy|NomadVaultSecretsUnavailable"}[10m])
+              > 0
+              < on (cluster, region, alert) group_left () max by (cluster, region, alert) (
+                last_over_time(outrider_alert_judged_seconds{cluster="demo", alert=~"NomadKeyringBroken|NomadDriverUnhealthy|NomadVaultSecretsUnavailable"}[1h] offset 12s)
+              )
+          )
+          or (
+            outrider_alert{cluster="demo", alert=~"NomadKeyringBroken|NomadDriverUnhealthy|NomadVaultSecretsUnavailable"}
+            and idelta(outrider_alert{cluster="demo", alert=~"NomadKeyringBroken|NomadDriverUnhealthy|NomadVaultSecretsUnavailable"}[22s])
+              > 0
+          ),
+          "alertname", "", "alert"
+        )
+        or 0
+          * (
+            last_over_time(outrider:open_starting{cluster="demo"}[1d])
+            > 0
+            < on (cluster, region, alertname) group_left () max by (cluster, region, alertname) (
+              label_join(
+                last_over_time(outrider_alert_judged_seconds{cluster="demo", alert=~"NomadKeyringBroken|NomadDriverUnhealthy|NomadVaultSecretsUnavailable"}[10m] offset 12s),
+                "alertname", "", "alert"
+              )
+            )
+          )
+      )
+
+  # `serve` says so.
   - alert: NomadKeyringBroken
     expr: |-
-      topk without (__name__) (
-        1,
-        max by (cluster, region, server, incident, __name__) (
-          label_join(
-            last_over_time(outrider_alert{cluster="demo", alert="NomadKeyringBroken"}[1d])
-              >= on (cluster, region) group_left () (
-                max by (cluster, region) (
-                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadKeyringBroken"}[1d] offset 12s)
-                )
-                or 0 * outrider:servers_expected{cluster="demo"}
-              )
-            or (
-              outrider_alert{cluster="demo", alert="NomadKeyringBroken"}
-              and idelta(outrider_alert{cluster="demo", alert="NomadKeyringBroken"}[22s]) > 0
-            ),
-            "__name__", " / ", "argument", "cause"
-          )
-        )
+      label_replace(
+        label_join(
+          topk without (text) (
+            1,
+            max without (client, node_id, driver) (
+              last_over_time(outrider:open_starting{cluster="demo", alertname="NomadKeyringBroken"}[1d]) > 0
+            )
+          ),
+          "__name__", "", "text"
+        ),
+        "text", "", "", ""
       )
     keep_firing_for: 30s
     labels:
       severity: critical
     annotations:
-      title: '{{ with reReplaceAll "(?s) / .*" "" (index $labels "__name__") }}{{ . }}{{ else }}Server {{ $labels.server }}
-        is missing a root key{{ end }}'
+      title: '{{ with reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}{{ . }}{{ else }}Server {{ $labels.server
+        }} is missing a root key{{ end }}'
       summary: A root key is missing from the keyring of Nomad server {{ $labels.server }} (cluster {{ $labels.cluster }},
         region {{ $labels.region }}).
       description: Look for `keyring` in the server's log. If the keyring is protected by a KMS or Vault, check that the server
-        has access to that service. {{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$"
-        "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} Without
-        the key, the server cannot sign workload identities or decrypt variables. If this server is the leader, new tasks
-        do not start, and clients may be marked down. `outrider why` shows an overview of the cluster's problems.
+        has access to that service. {{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }} Without the key, the server
+        cannot sign workload identities or decrypt variables. If this server is the leader, new tasks do not start, and clients
+        may be marked down. `outrider why` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadKeyringBroken&cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadKeyringBroken.md?cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}
-      dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
-        | urlquery }}&viewPanel=108733
-      __dashboardUid__: outrider-scheduler
-      __panelId__: '108733'
-
-  # A record of `outrider serve` is open unless a newer judgement lacks it.
-  - alert: NomadEvalBrokerPaused
-    expr: |-
-      topk without (__name__) (
-        1,
-        max by (cluster, region, incident, __name__) (
-          label_join(
-            last_over_time(outrider_alert{cluster="demo", alert="NomadEvalBrokerPaused"}[1d])
-              >= on (cluster, region) group_left () (
-                max by (cluster, region) (
-                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadEvalBrokerPaused"}[1d] offset 12s)
-                )
-                or 0 * outrider:servers_expected{cluster="demo"}
-              )
-            or (
-              outrider_alert{cluster="demo", alert="NomadEvalBrokerPaused"}
-              and idelta(outrider_alert{cluster="demo", alert="NomadEvalBrokerPaused"}[22s]) > 0
-            ),
-            "__name__", " / ", "argument", "cause"
-          )
-        )
-      )
-    keep_firing_for: 20s
-    labels:
-      severity: warning
-    annotations:
-      summary: Nomad has stopped scheduling because the evaluation broker is paused (cluster {{ $labels.cluster }}, region
-        {{ $labels.region }}).
-      description: Run `nomad operator scheduler set-config -pause-eval-broker=false`, unless the pause is intended. {{ with
-        reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]"
-        . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} Nomad does not place new allocations or
-        replace failed allocations. Running tasks keep running. `outrider why` shows an overview of the cluster's problems.
-      incident_url: http://127.0.0.1:4650/incident?alert=NomadEvalBrokerPaused&cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}&incident={{ $labels.incident | urlquery }}
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadEvalBrokerPaused.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=108733
@@ -2434,40 +2409,28 @@ groups:
       __dashboardUid__: outrider-scheduler
       __panelId__: '710482'
 
-  # A record of `outrider serve` is open unless a newer judgement lacks it.
+  # `serve` says so.
   - alert: NomadDriverUnhealthy
     expr: |-
-      topk without (__name__) (
-        1,
-        max by (cluster, region, client, node_id, driver, incident, together, about, __name__) (
-          label_join(
-            last_over_time(outrider_alert{cluster="demo", alert="NomadDriverUnhealthy"}[1d])
-              >= on (cluster, region) group_left () (
-                max by (cluster, region) (
-                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadDriverUnhealthy"}[1d] offset 12s)
-                )
-                or 0 * outrider:servers_expected{cluster="demo"}
-              )
-            or (
-              outrider_alert{cluster="demo", alert="NomadDriverUnhealthy"}
-              and idelta(outrider_alert{cluster="demo", alert="NomadDriverUnhealthy"}[22s]) > 0
-            ),
-            "__name__", " / ", "argument", "cause"
-          )
-        )
+      label_replace(
+        label_join(
+          topk without (text) (
+            1,
+            max without (server) (
+              last_over_time(outrider:open_starting{cluster="demo", alertname="NomadDriverUnhealthy"}[1d]) > 0
+            )
+          ),
+          "__name__", "", "text"
+        ),
+        "text", "", "", ""
       )
     labels:
       severity: warning
     annotations:
       summary: The {{ $labels.driver }} driver is unhealthy on Nomad client {{ $labels.client }} (cluster {{ $labels.cluster
         }}, region {{ $labels.region }}).
-      description: Check the driver's daemon on the client. {{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__")
-        | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{
-        end }}{{ end }} If a task needs this driver, Nomad does not place the task on this client. `nomad node status -verbose
-        {{ if match "^-" $labels.node_id }}-- {{ end }}{{ template "word" $labels.node_id }}` shows the client's drivers and
-        events. `outrider why` shows an overview of the cluster's problems.{{ define "word" }}{{ if not (match "[^\\w./-]"
-        .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$'{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}'{{ else }}{{ reReplaceAll
-        "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}
+      description: Check the driver's daemon on the client. {{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }} `outrider
+        why` shows an overview of the cluster's problems.
       affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadDriverUnhealthy&cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&node_id={{ $labels.node_id | urlquery }}&incident={{ $labels.incident | urlquery }}
@@ -2478,37 +2441,30 @@ groups:
       __dashboardUid__: outrider-clients
       __panelId__: '173775'
 
-  # A record of `outrider serve` is open unless a newer judgement lacks it.
+  # `serve` says so.
   - alert: NomadVaultSecretsUnavailable
     expr: |-
-      topk without (__name__) (
-        1,
-        max by (cluster, region, incident, together, about, __name__) (
-          label_join(
-            last_over_time(outrider_alert{cluster="demo", alert="NomadVaultSecretsUnavailable"}[1d])
-              >= on (cluster, region) group_left () (
-                max by (cluster, region) (
-                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadVaultSecretsUnavailable"}[1d] offset 12s)
-                )
-                or 0 * outrider:servers_expected{cluster="demo"}
-              )
-            or (
-              outrider_alert{cluster="demo", alert="NomadVaultSecretsUnavailable"}
-              and idelta(outrider_alert{cluster="demo", alert="NomadVaultSecretsUnavailable"}[22s]) > 0
-            ),
-            "__name__", " / ", "argument", "cause"
-          )
-        )
+      label_replace(
+        label_join(
+          topk without (text) (
+            1,
+            max without (server, client, node_id, driver) (
+              last_over_time(outrider:open_starting{cluster="demo", alertname="NomadVaultSecretsUnavailable"}[1d])
+              > 0
+            )
+          ),
+          "__name__", "", "text"
+        ),
+        "text", "", "", ""
       )
     labels:
       severity: warning
     annotations:
       summary: Several Nomad jobs cannot get their secrets from Vault (cluster {{ $labels.cluster }}, region {{ $labels.region
         }}).
-      description: Run `vault status`, and check that the Nomad clients can reach Vault. {{ with reReplaceAll "(?s)^.*? /
-        |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll
-        "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} The tasks cannot start, because they cannot log in to Vault or
-        cannot read a secret. The runbook lists all affected jobs. `outrider why` shows an overview of the cluster's problems.
+      description: Run `vault status`, and check that the Nomad clients can reach Vault. {{ reReplaceAll "(?s)\t.*" "" (index
+        $labels "__name__") }} The tasks cannot start, because they cannot log in to Vault or cannot read a secret. The runbook
+        lists all affected jobs. `outrider why` shows an overview of the cluster's problems.
       affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadVaultSecretsUnavailable&cluster={{ $labels.cluster | urlquery
         }}&region={{ $labels.region | urlquery }}&incident={{ $labels.incident | urlquery }}
@@ -2587,44 +2543,45 @@ groups:
         "scheduler", "sysbatch", "", ""
       )
 
+  # Mean duration of a scheduler run; 0 without runs.
+  - record: outrider:scheduler_run_milliseconds
+    expr: |-
+      label_replace(
+        sum by (cluster, region) (rate(nomad_nomad_worker_invoke_scheduler_service_sum{cluster="demo"}[1m]))
+        / (
+          sum by (cluster, region) (rate(nomad_nomad_worker_invoke_scheduler_service_count{cluster="demo"}[1m])) > 0
+        ),
+        "scheduler", "service", "", ""
+      )
+      or label_replace(
+        sum by (cluster, region) (rate(nomad_nomad_worker_invoke_scheduler_batch_sum{cluster="demo"}[1m]))
+        / (
+          sum by (cluster, region) (rate(nomad_nomad_worker_invoke_scheduler_batch_count{cluster="demo"}[1m]))
+          > 0
+        ),
+        "scheduler", "batch", "", ""
+      )
+      or label_replace(
+        sum by (cluster, region) (rate(nomad_nomad_worker_invoke_scheduler_system_sum{cluster="demo"}[1m]))
+        / (
+          sum by (cluster, region) (rate(nomad_nomad_worker_invoke_scheduler_system_count{cluster="demo"}[1m]))
+          > 0
+        ),
+        "scheduler", "system", "", ""
+      )
+      or label_replace(
+        sum by (cluster, region) (rate(nomad_nomad_worker_invoke_scheduler_sysbatch_sum{cluster="demo"}[1m]))
+        / (
+          sum by (cluster, region) (rate(nomad_nomad_worker_invoke_scheduler_sysbatch_count{cluster="demo"}[1m]))
+          > 0
+        ),
+        "scheduler", "sysbatch", "", ""
+      )
+      or 0 * outrider:scheduling_milliseconds{cluster="demo"}
+
   # A worker handles one evaluation at a time, so slow scheduling delays every job.
   - alert: NomadSchedulingSlow
-    expr: |-
-      (
-        label_replace(
-          sum by (cluster, region) (rate(nomad_nomad_worker_invoke_scheduler_service_sum{cluster="demo"}[1m]))
-          / (
-            sum by (cluster, region) (rate(nomad_nomad_worker_invoke_scheduler_service_count{cluster="demo"}[1m]))
-            > 0
-          ),
-          "scheduler", "service", "", ""
-        )
-        or label_replace(
-          sum by (cluster, region) (rate(nomad_nomad_worker_invoke_scheduler_batch_sum{cluster="demo"}[1m]))
-          / (
-            sum by (cluster, region) (rate(nomad_nomad_worker_invoke_scheduler_batch_count{cluster="demo"}[1m]))
-            > 0
-          ),
-          "scheduler", "batch", "", ""
-        )
-        or label_replace(
-          sum by (cluster, region) (rate(nomad_nomad_worker_invoke_scheduler_system_sum{cluster="demo"}[1m]))
-          / (
-            sum by (cluster, region) (rate(nomad_nomad_worker_invoke_scheduler_system_count{cluster="demo"}[1m]))
-            > 0
-          ),
-          "scheduler", "system", "", ""
-        )
-        or label_replace(
-          sum by (cluster, region) (rate(nomad_nomad_worker_invoke_scheduler_sysbatch_sum{cluster="demo"}[1m]))
-          / (
-            sum by (cluster, region) (
-              rate(nomad_nomad_worker_invoke_scheduler_sysbatch_count{cluster="demo"}[1m])
-            ) > 0
-          ),
-          "scheduler", "sysbatch", "", ""
-        )
-      ) > 2000
+    expr: outrider:scheduler_run_milliseconds{cluster="demo"} > 2000
     for: 2m
     keep_firing_for: 30s
     labels:
@@ -2726,6 +2683,70 @@ groups:
       )
       or sum by (cluster, region) (nomad_nomad_job_summary_queued{cluster="demo"} > bool 0)
       or clamp_min(max by (cluster, region) (nomad_nomad_blocked_evals_total_blocked{cluster="demo"}), 0)
+
+  # When `outrider serve` last confirmed each open alert of this group; 0 at its end. An alert ends when a newer
+  # evaluation by `serve` omits it.
+  - record: outrider:open_broker
+    expr: |-
+      max by (cluster, region, incident, alertname, text) (
+        label_join(
+          (
+            last_over_time(outrider_alert{cluster="demo", alert="NomadEvalBrokerPaused"}[10m])
+            unless last_over_time(outrider_alert{cluster="demo", alert="NomadEvalBrokerPaused"}[10m])
+              > 0
+              < on (cluster, region, alert) group_left () max by (cluster, region, alert) (
+                last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadEvalBrokerPaused"}[1h] offset 12s)
+              )
+          )
+          or (
+            outrider_alert{cluster="demo", alert="NomadEvalBrokerPaused"}
+            and idelta(outrider_alert{cluster="demo", alert="NomadEvalBrokerPaused"}[22s]) > 0
+          ),
+          "alertname", "", "alert"
+        )
+        or 0
+          * (
+            last_over_time(outrider:open_broker{cluster="demo"}[1d])
+            > 0
+            < on (cluster, region, alertname) group_left () max by (cluster, region, alertname) (
+              label_join(
+                last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadEvalBrokerPaused"}[10m] offset 12s),
+                "alertname", "", "alert"
+              )
+            )
+          )
+      )
+
+  # `serve` says so.
+  - alert: NomadEvalBrokerPaused
+    expr: |-
+      label_replace(
+        label_join(
+          topk without (text) (
+            1,
+            last_over_time(outrider:open_broker{cluster="demo", alertname="NomadEvalBrokerPaused"}[1d]) > 0
+          ),
+          "__name__", "", "text"
+        ),
+        "text", "", "", ""
+      )
+    keep_firing_for: 20s
+    labels:
+      severity: warning
+    annotations:
+      summary: Nomad has stopped scheduling because the evaluation broker is paused (cluster {{ $labels.cluster }}, region
+        {{ $labels.region }}).
+      description: Run `nomad operator scheduler set-config -pause-eval-broker=false`, unless the pause is intended. {{ reReplaceAll
+        "(?s)\t.*" "" (index $labels "__name__") }} Nomad does not place new allocations or replace failed allocations. Running
+        tasks keep running. `outrider why` shows an overview of the cluster's problems.
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadEvalBrokerPaused&cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&incident={{ $labels.incident | urlquery }}
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadEvalBrokerPaused.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
+      dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
+        | urlquery }}&viewPanel=108733
+      __dashboardUid__: outrider-scheduler
+      __panelId__: '108733'
 
   # Workers hold evaluations and finish none. Nomad takes an evaluation from a hung worker after a minute, and the next
   # worker hangs on it too.
@@ -3418,6 +3439,40 @@ groups:
   interval: 5s
   rules:
 
+  # When `outrider serve` last confirmed each open alert of this group; 0 at its end. An alert ends when a newer
+  # evaluation by `serve` omits it.
+  - record: outrider:open_serve
+    expr: |-
+      max by (cluster, region, instance, incident, namespace, reason, alertname, text) (
+        label_join(
+          (
+            last_over_time(outrider_alert{cluster="demo", alert=~"OutriderJobsUnwatched|OutriderNamespacesUnwatched|OutriderExporterDenied|OutriderJobsSkipped"}[10m])
+            unless last_over_time(outrider_alert{cluster="demo", alert=~"OutriderJobsUnwatched|OutriderNamespacesUnwatched|OutriderExporterDenied|OutriderJobsSkipped"}[10m])
+              > 0
+              < on (cluster, region, instance, alert) group_left () max by (cluster, region, instance, alert) (
+                last_over_time(outrider_alert_judged_seconds{cluster="demo", alert=~"OutriderJobsUnwatched|OutriderNamespacesUnwatched|OutriderExporterDenied|OutriderJobsSkipped"}[1h] offset 12s)
+              )
+          )
+          or (
+            outrider_alert{cluster="demo", alert=~"OutriderJobsUnwatched|OutriderNamespacesUnwatched|OutriderExporterDenied|OutriderJobsSkipped"}
+            and idelta(outrider_alert{cluster="demo", alert=~"OutriderJobsUnwatched|OutriderNamespacesUnwatched|OutriderExporterDenied|OutriderJobsSkipped"}[22s])
+              > 0
+          ),
+          "alertname", "", "alert"
+        )
+        or 0
+          * (
+            last_over_time(outrider:open_serve{cluster="demo"}[1d])
+            > 0
+            < on (cluster, region, instance, alertname) group_left () max by (cluster, region, instance, alertname) (
+              label_join(
+                last_over_time(outrider_alert_judged_seconds{cluster="demo", alert=~"OutriderJobsUnwatched|OutriderNamespacesUnwatched|OutriderExporterDenied|OutriderJobsSkipped"}[10m] offset 12s),
+                "alertname", "", "alert"
+              )
+            )
+          )
+      )
+
   # 1 while most servers are gone, and `serve` does not find them alive; otherwise 0.
   - record: outrider:servers_in_outage
     expr: |-
@@ -3512,28 +3567,34 @@ groups:
       __dashboardUid__: outrider-telemetry
       __panelId__: '256574'
 
-  # A record of `outrider serve` is open unless a newer judgement lacks it.
-  - alert: OutriderJobsUnwatched
+  # 1 once `outrider:jobs_unwatched_by_metrics` has lasted; otherwise 0.
+  - record: outrider:jobs_unwatched_by_metrics_held
     expr: |-
-      topk without (__name__) (
-        1,
-        max by (cluster, region, instance, incident, __name__) (
-          label_join(
-            last_over_time(outrider_alert{cluster="demo", alert="OutriderJobsUnwatched"}[1d])
-              >= on (cluster, region, instance) group_left () (
-                last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="OutriderJobsUnwatched"}[1d] offset 12s)
-                or on (cluster, region, instance) 0 * present_over_time(up{cluster="demo", role="exporter"}[37s500ms])
-              )
-            and on (cluster, region, instance) present_over_time(up{cluster="demo", role="exporter"}[37s500ms]),
-            "__name__", " / ", "argument", "cause"
-          )
-        )
-      )
-      or on (cluster, region, instance) group by (cluster, region, instance) (
+      (
         outrider:jobs_unwatched_by_metrics{cluster="demo"} == 1
         and outrider:jobs_unwatched_by_metrics{cluster="demo"} offset 1m == 1
-        unless min_over_time(outrider:jobs_unwatched_by_metrics{cluster="demo"}[1m])
-          == 0
+        unless min_over_time(outrider:jobs_unwatched_by_metrics{cluster="demo"}[1m]) == 0
+      )
+      or 0 * outrider:jobs_unwatched_by_metrics{cluster="demo"}
+
+  # `serve` says so, or else Nomad's metrics do.
+  - alert: OutriderJobsUnwatched
+    expr: |-
+      label_replace(
+        label_join(
+          topk without (text) (
+            1,
+            max without (namespace, reason) (
+              last_over_time(outrider:open_serve{cluster="demo", alertname="OutriderJobsUnwatched"}[1d]) > 0
+              and on (cluster, region, instance) present_over_time(up{cluster="demo", role="exporter"}[37s500ms])
+            )
+          ),
+          "__name__", "", "text"
+        ),
+        "text", "", "", ""
+      )
+      or on (cluster, region, instance) group by (cluster, region, instance) (
+        outrider:jobs_unwatched_by_metrics_held{cluster="demo"} == 1
         unless on (cluster, region, instance) present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="OutriderJobsUnwatched"}[1m30s])
       )
     labels:
@@ -3541,11 +3602,10 @@ groups:
     annotations:
       summary: Outrider serve (instance {{ $labels.instance }}) of Nomad cluster {{ $labels.cluster }} cannot monitor the
         jobs of region {{ $labels.region }}.
-      description: '{{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{
-        if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ else }}Upgrade and restart
-        `outrider serve` if it is older than the rules. Otherwise read its log, because it keeps restarting.{{ end }} If a
-        job goes down now, you may not be paged. Job alerts that are already firing do not resolve. `outrider why` shows an
-        overview of the cluster''s problems.'
+      description: '{{ with $text := reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}{{ $text }}{{ else }}Upgrade
+        and restart `outrider serve` if it is older than the rules. Otherwise read its log, because it keeps restarting.{{
+        end }} If a job goes down now, you may not be paged. Job alerts that are already firing do not resolve. `outrider
+        why` shows an overview of the cluster''s problems.'
       incident_url: http://127.0.0.1:4650/incident?alert=OutriderJobsUnwatched&cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderJobsUnwatched.md?cluster={{ $labels.cluster | urlquery }}&region={{
@@ -3582,33 +3642,31 @@ groups:
       __dashboardUid__: outrider-telemetry
       __panelId__: '628172'
 
-  # A record of `outrider serve` is open unless a newer judgement lacks it.
+  # `serve` says so.
   - alert: OutriderNamespacesUnwatched
     expr: |-
-      topk without (__name__) (
-        1,
-        max by (cluster, region, instance, incident, __name__) (
-          label_join(
-            last_over_time(outrider_alert{cluster="demo", alert="OutriderNamespacesUnwatched"}[1d])
-              >= on (cluster, region, instance) group_left () (
-                last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="OutriderNamespacesUnwatched"}[1d] offset 12s)
-                or on (cluster, region, instance) 0 * present_over_time(up{cluster="demo", role="exporter"}[37s500ms])
-              )
-            and on (cluster, region, instance) present_over_time(up{cluster="demo", role="exporter"}[37s500ms]),
-            "__name__", " / ", "argument", "cause"
-          )
-        )
+      label_replace(
+        label_join(
+          topk without (text) (
+            1,
+            max without (namespace, reason) (
+              last_over_time(outrider:open_serve{cluster="demo", alertname="OutriderNamespacesUnwatched"}[1d]) > 0
+              and on (cluster, region, instance) present_over_time(up{cluster="demo", role="exporter"}[37s500ms])
+            )
+          ),
+          "__name__", "", "text"
+        ),
+        "text", "", "", ""
       )
     labels:
       severity: warning
     annotations:
       summary: Outrider serve (instance {{ $labels.instance }}) of Nomad cluster {{ $labels.cluster }} monitors only some
         namespaces.
-      description: Give the serve process a token that has the policy from generated/policy.hcl. {{ with reReplaceAll "(?s)^.*?
-        / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll
-        "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} No alerts fire for jobs in the other namespaces of region {{ $labels.region
-        }}. If this is intended, set `rules.OutriderNamespacesUnwatched.enabled` to `false` in outrider.yaml. `outrider why`
-        shows an overview of the cluster's problems.
+      description: Give the serve process a token that has the policy from generated/policy.hcl. {{ reReplaceAll "(?s)\t.*"
+        "" (index $labels "__name__") }} No alerts fire for jobs in the other namespaces of region {{ $labels.region }}. If
+        this is intended, set `rules.OutriderNamespacesUnwatched.enabled` to `false` in outrider.yaml. `outrider why` shows
+        an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=OutriderNamespacesUnwatched&cluster={{ $labels.cluster | urlquery
         }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}&incident={{ $labels.incident
         | urlquery }}
@@ -3619,32 +3677,30 @@ groups:
       __dashboardUid__: outrider-telemetry
       __panelId__: '628172'
 
-  # A record of `outrider serve` is open unless a newer judgement lacks it.
+  # `serve` says so.
   - alert: OutriderExporterDenied
     expr: |-
-      topk without (__name__) (
-        1,
-        max by (cluster, region, instance, incident, __name__) (
-          label_join(
-            last_over_time(outrider_alert{cluster="demo", alert="OutriderExporterDenied"}[1d])
-              >= on (cluster, region, instance) group_left () (
-                last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="OutriderExporterDenied"}[1d] offset 12s)
-                or on (cluster, region, instance) 0 * present_over_time(up{cluster="demo", role="exporter"}[37s500ms])
-              )
-            and on (cluster, region, instance) present_over_time(up{cluster="demo", role="exporter"}[37s500ms]),
-            "__name__", " / ", "argument", "cause"
-          )
-        )
+      label_replace(
+        label_join(
+          topk without (text) (
+            1,
+            max without (namespace, reason) (
+              last_over_time(outrider:open_serve{cluster="demo", alertname="OutriderExporterDenied"}[1d]) > 0
+              and on (cluster, region, instance) present_over_time(up{cluster="demo", role="exporter"}[37s500ms])
+            )
+          ),
+          "__name__", "", "text"
+        ),
+        "text", "", "", ""
       )
     labels:
       severity: warning
     annotations:
       summary: Outrider serve (instance {{ $labels.instance }}) of Nomad cluster {{ $labels.cluster }} has a token with too
         few permissions.
-      description: Give the serve process a token that has the policy from generated/policy.hcl. {{ with reReplaceAll "(?s)^.*?
-        / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll
-        "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} Alerts that need these sources fire late or not at all. `outrider
-        check` names the missing rules. `outrider why` shows an overview of the cluster's problems.
+      description: Give the serve process a token that has the policy from generated/policy.hcl. {{ reReplaceAll "(?s)\t.*"
+        "" (index $labels "__name__") }} Alerts that need these sources fire late or not at all. `outrider check` names the
+        missing rules. `outrider why` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=OutriderExporterDenied&cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderExporterDenied.md?cluster={{ $labels.cluster | urlquery }}&region={{
@@ -3654,31 +3710,29 @@ groups:
       __dashboardUid__: outrider-telemetry
       __panelId__: '994930'
 
-  # A record of `outrider serve` is open unless a newer judgement lacks it.
+  # `serve` says so.
   - alert: OutriderJobsSkipped
     expr: |-
-      topk without (__name__) (
-        1,
-        max by (cluster, region, namespace, reason, incident, __name__) (
-          label_join(
-            last_over_time(outrider_alert{cluster="demo", alert="OutriderJobsSkipped"}[1d])
-              >= on (cluster, region, instance) group_left () (
-                last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="OutriderJobsSkipped"}[1d] offset 12s)
-                or on (cluster, region, instance) 0 * present_over_time(up{cluster="demo", role="exporter"}[37s500ms])
-              )
-            and on (cluster, region, instance) present_over_time(up{cluster="demo", role="exporter"}[37s500ms]),
-            "__name__", " / ", "argument", "cause"
-          )
-        )
+      label_replace(
+        label_join(
+          topk without (text) (
+            1,
+            max without (instance) (
+              last_over_time(outrider:open_serve{cluster="demo", alertname="OutriderJobsSkipped"}[1d]) > 0
+              and on (cluster, region, instance) present_over_time(up{cluster="demo", role="exporter"}[37s500ms])
+            )
+          ),
+          "__name__", "", "text"
+        ),
+        "text", "", "", ""
       )
     labels:
       severity: warning
     annotations:
       summary: Some jobs in namespace {{ $labels.namespace }} are not fully monitored (Nomad cluster {{ $labels.cluster }},
         region {{ $labels.region }}).
-      description: Run `outrider check`. {{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll
-        "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }}
-        If one of them fails, you may not be notified. `outrider why` shows an overview of the cluster's problems.
+      description: Run `outrider check`. {{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }} If one of them fails,
+        you may not be notified. `outrider why` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=OutriderJobsSkipped&cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&incident={{ $labels.incident | urlquery
         }}
@@ -3783,58 +3837,75 @@ groups:
       )
       unless on (cluster, region) present_over_time(outrider_jobs_left_out{cluster="demo"}[1h])
 
+  # When `outrider serve` last confirmed each open alert of this group; 0 at its end. An alert ends when a newer
+  # evaluation by `serve` omits it.
+  - record: outrider:open_warn
+    expr: |-
+      max by (cluster, region, namespace, exported_job, task_group, incident, together, about, team, severity, runbook, alertname, text) (
+        label_join(
+          label_replace(
+            label_join(
+              (
+                last_over_time(outrider_alert{cluster="demo", alert=~"NomadJobCrashLooping|NomadJobOutOfMemory|NomadDeploymentFailed|NomadDeploymentStuck|NomadAllocationNotStarting|NomadJobAllocationsMissing|NomadSystemJobMissing"}[10m])
+                unless last_over_time(outrider_alert{cluster="demo", alert=~"NomadJobCrashLooping|NomadJobOutOfMemory|NomadDeploymentFailed|NomadDeploymentStuck|NomadAllocationNotStarting|NomadJobAllocationsMissing|NomadSystemJobMissing"}[10m])
+                  > 0
+                  < on (cluster, region, alert) group_left () max by (cluster, region, alert) (
+                    last_over_time(outrider_alert_judged_seconds{cluster="demo", alert=~"NomadJobCrashLooping|NomadJobOutOfMemory|NomadDeploymentFailed|NomadDeploymentStuck|NomadAllocationNotStarting|NomadJobAllocationsMissing|NomadSystemJobMissing"}[1h] offset 12s)
+                  )
+              )
+              or (
+                outrider_alert{cluster="demo", alert=~"NomadJobCrashLooping|NomadJobOutOfMemory|NomadDeploymentFailed|NomadDeploymentStuck|NomadAllocationNotStarting|NomadJobAllocationsMissing|NomadSystemJobMissing"}
+                and idelta(outrider_alert{cluster="demo", alert=~"NomadJobCrashLooping|NomadJobOutOfMemory|NomadDeploymentFailed|NomadDeploymentStuck|NomadAllocationNotStarting|NomadJobAllocationsMissing|NomadSystemJobMissing"}[22s])
+                  > 0
+              ),
+              "chosen", "", "alert", "severity"
+            ),
+            "severity", "warning", "chosen", "NomadJobCrashLooping|NomadJobOutOfMemory|NomadDeploymentFailed|NomadDeploymentStuck|NomadAllocationNotStarting|NomadJobAllocationsMissing|NomadSystemJobMissing"
+          ),
+          "alertname", "", "alert"
+        )
+        or 0
+          * (
+            last_over_time(outrider:open_warn{cluster="demo"}[1d])
+              > 0
+              < on (cluster, region, alertname) group_left () max by (cluster, region, alertname) (
+                label_join(
+                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert=~"NomadJobCrashLooping|NomadJobOutOfMemory|NomadDeploymentFailed|NomadDeploymentStuck|NomadAllocationNotStarting|NomadJobAllocationsMissing|NomadSystemJobMissing"}[10m] offset 12s),
+                  "alertname", "", "alert"
+                )
+              )
+            or (
+              outrider:open_warn{cluster="demo"} > 0
+              and on (cluster, region, namespace, exported_job, task_group, incident, together, about, team, runbook, text) outrider_alert{cluster="demo", text!=""}
+            )
+          )
+      )
+
   # 1 while Nomad's own metrics meet the condition of NomadJobOutOfMemory; 0 afterwards. Nomad counts the kills itself.
   - record: outrider:job_out_of_memory_by_metrics
     expr: |-
       group by (cluster, region, namespace, exported_job, task_group) (outrider:group_oom_kills{cluster="demo"})
       or 0 * (outrider:job_out_of_memory_by_metrics{cluster="demo"} == 1)
 
-  # A record of `outrider serve` is open unless a newer judgement lacks it.
+  # `serve` says so.
   - alert: NomadJobCrashLooping
     expr: |-
-      topk without (__name__) (
-        1,
-        max by (cluster, region, namespace, exported_job, task_group, incident, together, about, team, severity, runbook, __name__) (
-          label_join(
-            label_replace(
-              label_join(
-                last_over_time(outrider_alert{cluster="demo", alert="NomadJobCrashLooping"}[1d])
-                  >= on (cluster, region) group_left () (
-                    max by (cluster, region) (
-                      last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadJobCrashLooping"}[1d] offset 12s)
-                    )
-                    or 0 * outrider:servers_expected{cluster="demo"}
-                  )
-                or (
-                  outrider_alert{cluster="demo", alert="NomadJobCrashLooping"}
-                  and idelta(outrider_alert{cluster="demo", alert="NomadJobCrashLooping"}[22s]) > 0
-                ),
-                "chosen", "/", "team", "severity", "runbook"
-              ),
-              "severity", "warning", "severity", ""
-            ),
-            "__name__", " / ", "argument", "cause"
-          )
-        )
+      label_replace(
+        label_join(
+          topk without (text) (
+            1,
+            last_over_time(outrider:open_warn{cluster="demo", alertname="NomadJobCrashLooping"}[1d]) > 0
+          ),
+          "__name__", "", "text"
+        ),
+        "text", "", "", ""
       )
     labels:
       severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} keeps failing (namespace {{ $labels.namespace
         }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{
-        if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} Restarts and reschedules
-        both count as failures. `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
-        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause.{{ with reReplaceAll "(?s)^.* To
-        go back, revert to version ([0-9]+)[.](\t.*)?$|^.*$" "$1" (index $labels "__name__") }} `nomad job revert -namespace
-        {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
-        }} {{ if match "^-" . }}-- {{ end }}{{ template "word" . }}` reverts the job.{{ end }}{{ if not (match "does not exist|driver
-        failure|waits for the (old|download)" (index $labels "__name__")) }} `nomad alloc logs -stderr{{ with reReplaceAll
-        "(?s) / .*" "" (index $labels "__name__") }} -task {{ template "word" . }}{{ end }} -namespace {{ template "word"
-        $labels.namespace }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
-        }}` shows the logs.{{ end }}{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]"
-        . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{
-        end }}'
+      description: '{{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}'
       affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadJobCrashLooping&cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery
@@ -3847,33 +3918,18 @@ groups:
       __dashboardUid__: outrider-job
       __panelId__: '594281'
 
-  # A record of `outrider serve` is open unless a newer judgement lacks it.
+  # `serve` says so, or else Nomad's metrics do.
   - alert: NomadJobOutOfMemory
     expr: |-
-      topk without (__name__) (
-        1,
-        max by (cluster, region, namespace, exported_job, task_group, incident, together, about, team, severity, runbook, __name__) (
-          label_join(
-            label_replace(
-              label_join(
-                last_over_time(outrider_alert{cluster="demo", alert="NomadJobOutOfMemory"}[1d])
-                  >= on (cluster, region) group_left () (
-                    max by (cluster, region) (
-                      last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadJobOutOfMemory"}[1d] offset 12s)
-                    )
-                    or 0 * outrider:servers_expected{cluster="demo"}
-                  )
-                or (
-                  outrider_alert{cluster="demo", alert="NomadJobOutOfMemory"}
-                  and idelta(outrider_alert{cluster="demo", alert="NomadJobOutOfMemory"}[22s]) > 0
-                ),
-                "chosen", "/", "team", "severity", "runbook"
-              ),
-              "severity", "warning", "severity", ""
-            ),
-            "__name__", " / ", "argument", "cause"
-          )
-        )
+      label_replace(
+        label_join(
+          topk without (text) (
+            1,
+            last_over_time(outrider:open_warn{cluster="demo", alertname="NomadJobOutOfMemory"}[1d]) > 0
+          ),
+          "__name__", "", "text"
+        ),
+        "text", "", "", ""
       )
       or on (cluster, region, namespace, exported_job, task_group) group by (cluster, region, namespace, exported_job, task_group) (
         outrider:job_out_of_memory_by_metrics{cluster="demo"}
@@ -3885,14 +3941,11 @@ groups:
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} ran out of memory (namespace {{ $labels.namespace
         }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{
-        if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ else }}In the last hour,
-        the kernel killed a task that reached its memory limit.{{ end }} `outrider why -namespace {{ template "word" $labels.namespace
+      description: '{{ with $text := reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}{{ $text }}{{ else }}In the last
+        hour, the kernel killed a task that reached its memory limit. `outrider why -namespace {{ template "word" $labels.namespace
         }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely
-        cause.{{ if not (match "does not exist|driver failure|waits for the (old|download)" (index $labels "__name__")) }}
-        `nomad alloc logs -stderr{{ with reReplaceAll "(?s) / .*" "" (index $labels "__name__") }} -task {{ template "word"
-        . }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job }}-- {{
-        end }}{{ template "word" $labels.exported_job }}` shows the logs.{{ end }} Raise `memory` in the task''s `resources`,
+        cause. `nomad alloc logs -stderr -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job
+        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs.{{ end }} Raise `memory` in the task''s `resources`,
         or fix the leak.{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{
         printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
@@ -3907,52 +3960,25 @@ groups:
       __dashboardUid__: outrider-job
       __panelId__: '170570'
 
-  # A record of `outrider serve` is open unless a newer judgement lacks it.
+  # `serve` says so.
   - alert: NomadDeploymentFailed
     expr: |-
-      topk without (__name__) (
-        1,
-        max by (cluster, region, namespace, exported_job, incident, together, about, team, severity, runbook, __name__) (
-          label_join(
-            label_replace(
-              label_join(
-                last_over_time(outrider_alert{cluster="demo", alert="NomadDeploymentFailed"}[1d])
-                  >= on (cluster, region) group_left () (
-                    max by (cluster, region) (
-                      last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadDeploymentFailed"}[1d] offset 12s)
-                    )
-                    or 0 * outrider:servers_expected{cluster="demo"}
-                  )
-                or (
-                  outrider_alert{cluster="demo", alert="NomadDeploymentFailed"}
-                  and idelta(outrider_alert{cluster="demo", alert="NomadDeploymentFailed"}[22s]) > 0
-                ),
-                "chosen", "/", "team", "severity", "runbook"
-              ),
-              "severity", "warning", "severity", ""
-            ),
-            "__name__", " / ", "argument", "cause"
-          )
-        )
+      label_replace(
+        label_join(
+          topk without (text) (
+            1,
+            last_over_time(outrider:open_warn{cluster="demo", alertname="NomadDeploymentFailed"}[1d]) > 0
+          ),
+          "__name__", "", "text"
+        ),
+        "text", "", "", ""
       )
     labels:
       severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
     annotations:
       summary: The last deployment of Nomad job {{ $labels.exported_job }} failed (namespace {{ $labels.namespace }}, cluster
         {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{
-        if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} Without `auto_revert`,
-        old and new allocations run side by side until the next deployment. `outrider why -namespace {{ template "word" $labels.namespace
-        }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely
-        cause.{{ with reReplaceAll "(?s)^.* To go back, revert to version ([0-9]+)[.](\t.*)?$|^.*$" "$1" (index $labels "__name__")
-        }} `nomad job revert -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}--
-        {{ end }}{{ template "word" $labels.exported_job }} {{ if match "^-" . }}-- {{ end }}{{ template "word" . }}` reverts
-        the job.{{ end }}{{ if not (match "does not exist|driver failure|waits for the (old|download)" (index $labels "__name__"))
-        }} `nomad alloc logs -stderr{{ with reReplaceAll "(?s) / .*" "" (index $labels "__name__") }} -task {{ template "word"
-        . }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job }}-- {{
-        end }}{{ template "word" $labels.exported_job }}` shows the logs.{{ end }}{{ define "word" }}{{ if not (match "[^\\w./-]"
-        .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll
-        "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      description: '{{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}'
       affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadDeploymentFailed&cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery
@@ -3965,48 +3991,25 @@ groups:
       __dashboardUid__: outrider-job
       __panelId__: '510759'
 
-  # A record of `outrider serve` is open unless a newer judgement lacks it.
+  # `serve` says so.
   - alert: NomadDeploymentStuck
     expr: |-
-      topk without (__name__) (
-        1,
-        max by (cluster, region, namespace, exported_job, incident, together, about, team, severity, runbook, __name__) (
-          label_join(
-            label_replace(
-              label_join(
-                last_over_time(outrider_alert{cluster="demo", alert="NomadDeploymentStuck"}[1d])
-                  >= on (cluster, region) group_left () (
-                    max by (cluster, region) (
-                      last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadDeploymentStuck"}[1d] offset 12s)
-                    )
-                    or 0 * outrider:servers_expected{cluster="demo"}
-                  )
-                or (
-                  outrider_alert{cluster="demo", alert="NomadDeploymentStuck"}
-                  and idelta(outrider_alert{cluster="demo", alert="NomadDeploymentStuck"}[22s]) > 0
-                ),
-                "chosen", "/", "team", "severity", "runbook"
-              ),
-              "severity", "warning", "severity", ""
-            ),
-            "__name__", " / ", "argument", "cause"
-          )
-        )
+      label_replace(
+        label_join(
+          topk without (text) (
+            1,
+            last_over_time(outrider:open_warn{cluster="demo", alertname="NomadDeploymentStuck"}[1d]) > 0
+          ),
+          "__name__", "", "text"
+        ),
+        "text", "", "", ""
       )
     labels:
       severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
     annotations:
       summary: The deployment of Nomad job {{ $labels.exported_job }} is stuck (namespace {{ $labels.namespace }}, cluster
         {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{
-        if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} `outrider why -namespace
-        {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
-        }}` shows the likely cause.{{ if not (match "does not exist|driver failure|waits for the (old|download)" (index $labels
-        "__name__")) }} `nomad alloc logs -stderr{{ with reReplaceAll "(?s) / .*" "" (index $labels "__name__") }} -task {{
-        template "word" . }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job
-        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs.{{ end }}{{ define "word" }}{{ if not (match
-        "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{
-        else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      description: '{{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}'
       affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadDeploymentStuck&cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery
@@ -4019,46 +4022,25 @@ groups:
       __dashboardUid__: outrider-job
       __panelId__: '510759'
 
-  # A record of `outrider serve` is open unless a newer judgement lacks it.
+  # `serve` says so.
   - alert: NomadAllocationNotStarting
     expr: |-
-      topk without (__name__) (
-        1,
-        max by (cluster, region, namespace, exported_job, task_group, incident, together, about, team, severity, runbook, __name__) (
-          label_join(
-            label_replace(
-              label_join(
-                last_over_time(outrider_alert{cluster="demo", alert="NomadAllocationNotStarting"}[1d])
-                  >= on (cluster, region) group_left () (
-                    max by (cluster, region) (
-                      last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadAllocationNotStarting"}[1d] offset 12s)
-                    )
-                    or 0 * outrider:servers_expected{cluster="demo"}
-                  )
-                or (
-                  outrider_alert{cluster="demo", alert="NomadAllocationNotStarting"}
-                  and idelta(outrider_alert{cluster="demo", alert="NomadAllocationNotStarting"}[22s]) > 0
-                ),
-                "chosen", "/", "team", "severity", "runbook"
-              ),
-              "severity", "warning", "severity", ""
-            ),
-            "__name__", " / ", "argument", "cause"
-          )
-        )
+      label_replace(
+        label_join(
+          topk without (text) (
+            1,
+            last_over_time(outrider:open_warn{cluster="demo", alertname="NomadAllocationNotStarting"}[1d]) > 0
+          ),
+          "__name__", "", "text"
+        ),
+        "text", "", "", ""
       )
     labels:
       severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} is not starting (namespace {{ $labels.namespace
         }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{
-        if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} `outrider why -namespace
-        {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
-        }}` shows the likely cause. `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-"
-        $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` lists the allocations.{{ define "word"
-        }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".."
-        "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      description: '{{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}'
       affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadAllocationNotStarting&cluster={{ $labels.cluster | urlquery
         }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job
@@ -4071,45 +4053,25 @@ groups:
       __dashboardUid__: outrider-job
       __panelId__: '520670'
 
-  # A record of `outrider serve` is open unless a newer judgement lacks it.
+  # `serve` says so.
   - alert: NomadJobAllocationsMissing
     expr: |-
-      topk without (__name__) (
-        1,
-        max by (cluster, region, namespace, exported_job, task_group, incident, together, about, team, severity, runbook, __name__) (
-          label_join(
-            label_replace(
-              label_join(
-                last_over_time(outrider_alert{cluster="demo", alert="NomadJobAllocationsMissing"}[1d])
-                  >= on (cluster, region) group_left () (
-                    max by (cluster, region) (
-                      last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadJobAllocationsMissing"}[1d] offset 12s)
-                    )
-                    or 0 * outrider:servers_expected{cluster="demo"}
-                  )
-                or (
-                  outrider_alert{cluster="demo", alert="NomadJobAllocationsMissing"}
-                  and idelta(outrider_alert{cluster="demo", alert="NomadJobAllocationsMissing"}[22s]) > 0
-                ),
-                "chosen", "/", "team", "severity", "runbook"
-              ),
-              "severity", "warning", "severity", ""
-            ),
-            "__name__", " / ", "argument", "cause"
-          )
-        )
+      label_replace(
+        label_join(
+          topk without (text) (
+            1,
+            last_over_time(outrider:open_warn{cluster="demo", alertname="NomadJobAllocationsMissing"}[1d]) > 0
+          ),
+          "__name__", "", "text"
+        ),
+        "text", "", "", ""
       )
     labels:
       severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} has too few working allocations (namespace
         {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{
-        if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} `outrider why -namespace
-        {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
-        }}` shows the likely cause.{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]"
-        . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{
-        end }}'
+      description: '{{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}'
       affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadJobAllocationsMissing&cluster={{ $labels.cluster | urlquery
         }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job
@@ -4122,45 +4084,25 @@ groups:
       __dashboardUid__: outrider-job
       __panelId__: '520670'
 
-  # A record of `outrider serve` is open unless a newer judgement lacks it.
+  # `serve` says so.
   - alert: NomadSystemJobMissing
     expr: |-
-      topk without (__name__) (
-        1,
-        max by (cluster, region, namespace, exported_job, task_group, incident, together, about, team, severity, runbook, __name__) (
-          label_join(
-            label_replace(
-              label_join(
-                last_over_time(outrider_alert{cluster="demo", alert="NomadSystemJobMissing"}[1d])
-                  >= on (cluster, region) group_left () (
-                    max by (cluster, region) (
-                      last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadSystemJobMissing"}[1d] offset 12s)
-                    )
-                    or 0 * outrider:servers_expected{cluster="demo"}
-                  )
-                or (
-                  outrider_alert{cluster="demo", alert="NomadSystemJobMissing"}
-                  and idelta(outrider_alert{cluster="demo", alert="NomadSystemJobMissing"}[22s]) > 0
-                ),
-                "chosen", "/", "team", "severity", "runbook"
-              ),
-              "severity", "warning", "severity", ""
-            ),
-            "__name__", " / ", "argument", "cause"
-          )
-        )
+      label_replace(
+        label_join(
+          topk without (text) (
+            1,
+            last_over_time(outrider:open_warn{cluster="demo", alertname="NomadSystemJobMissing"}[1d]) > 0
+          ),
+          "__name__", "", "text"
+        ),
+        "text", "", "", ""
       )
     labels:
       severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} does not run everywhere it should (namespace
         {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{
-        if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} `outrider why -namespace
-        {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
-        }}` shows the likely cause.{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]"
-        . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{
-        end }}'
+      description: '{{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}'
       affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadSystemJobMissing&cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery
@@ -4198,52 +4140,72 @@ groups:
         ) > 0
       )
 
-  # A record of `outrider serve` is open unless a newer judgement lacks it.
-  - alert: NomadJobDown
+  # When `outrider serve` last confirmed each open alert of this group; 0 at its end. An alert ends when a newer
+  # evaluation by `serve` omits it.
+  - record: outrider:open_jobs
     expr: |-
-      topk without (__name__) (
-        1,
-        max by (cluster, region, namespace, exported_job, task_group, incident, together, about, team, severity, runbook, __name__) (
-          label_join(
+      max by (cluster, region, namespace, exported_job, task_group, incident, together, about, team, severity, runbook, alertname, text) (
+        label_join(
+          label_replace(
             label_replace(
               label_join(
-                last_over_time(outrider_alert{cluster="demo", alert="NomadJobDown"}[1d])
-                  >= on (cluster, region) group_left () (
-                    max by (cluster, region) (
-                      last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadJobDown"}[1d] offset 12s)
+                (
+                  last_over_time(outrider_alert{cluster="demo", alert=~"NomadJobDown|NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown"}[10m])
+                  unless last_over_time(outrider_alert{cluster="demo", alert=~"NomadJobDown|NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown"}[10m])
+                    > 0
+                    < on (cluster, region, alert) group_left () max by (cluster, region, alert) (
+                      last_over_time(outrider_alert_judged_seconds{cluster="demo", alert=~"NomadJobDown|NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown"}[1h] offset 12s)
                     )
-                    or 0 * outrider:servers_expected{cluster="demo"}
-                  )
+                )
                 or (
-                  outrider_alert{cluster="demo", alert="NomadJobDown"}
-                  and idelta(outrider_alert{cluster="demo", alert="NomadJobDown"}[22s]) > 0
+                  outrider_alert{cluster="demo", alert=~"NomadJobDown|NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown"}
+                  and idelta(outrider_alert{cluster="demo", alert=~"NomadJobDown|NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown"}[22s])
+                    > 0
                 ),
-                "chosen", "/", "team", "severity", "runbook"
+                "chosen", "", "alert", "severity"
               ),
-              "severity", "critical", "severity", ""
+              "severity", "critical", "chosen", "NomadJobDown"
             ),
-            "__name__", " / ", "argument", "cause"
-          )
+            "severity", "warning", "chosen", "NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown"
+          ),
+          "alertname", "", "alert"
         )
+        or 0
+          * (
+            last_over_time(outrider:open_jobs{cluster="demo"}[1d])
+              > 0
+              < on (cluster, region, alertname) group_left () max by (cluster, region, alertname) (
+                label_join(
+                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert=~"NomadJobDown|NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown"}[10m] offset 12s),
+                  "alertname", "", "alert"
+                )
+              )
+            or (
+              outrider:open_jobs{cluster="demo"} > 0
+              and on (cluster, region, namespace, exported_job, task_group, incident, together, about, team, runbook, text) outrider_alert{cluster="demo", text!=""}
+            )
+          )
+      )
+
+  # `serve` says so.
+  - alert: NomadJobDown
+    expr: |-
+      label_replace(
+        label_join(
+          topk without (text) (
+            1,
+            last_over_time(outrider:open_jobs{cluster="demo", alertname="NomadJobDown"}[1d]) > 0
+          ),
+          "__name__", "", "text"
+        ),
+        "text", "", "", ""
       )
     labels:
       severity: '{{ with $labels.severity }}{{ . }}{{ else }}critical{{ end }}'
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} is down (namespace {{ $labels.namespace
         }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: The group stopped serving. {{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll
-        "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }}
-        `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end
-        }}{{ template "word" $labels.exported_job }}` shows the likely cause.{{ with reReplaceAll "(?s)^.* To go back, revert
-        to version ([0-9]+)[.](\t.*)?$|^.*$" "$1" (index $labels "__name__") }} `nomad job revert -namespace {{ template "word"
-        $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}
-        {{ if match "^-" . }}-- {{ end }}{{ template "word" . }}` reverts the job.{{ end }}{{ if not (match "does not exist|driver
-        failure|waits for the (old|download)" (index $labels "__name__")) }} `nomad alloc logs -stderr{{ with reReplaceAll
-        "(?s) / .*" "" (index $labels "__name__") }} -task {{ template "word" . }}{{ end }} -namespace {{ template "word"
-        $labels.namespace }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
-        }}` shows the logs.{{ end }}{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]"
-        . }}$'{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}'{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{
-        end }}
+      description: The group stopped serving. {{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}
       affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadJobDown&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery }}&incident={{
@@ -4256,49 +4218,25 @@ groups:
       __dashboardUid__: outrider-job
       __panelId__: '377622'
 
-  # A record of `outrider serve` is open unless a newer judgement lacks it.
+  # `serve` says so.
   - alert: NomadJobSidecarDown
     expr: |-
-      topk without (__name__) (
-        1,
-        max by (cluster, region, namespace, exported_job, task_group, incident, together, about, team, severity, runbook, __name__) (
-          label_join(
-            label_replace(
-              label_join(
-                last_over_time(outrider_alert{cluster="demo", alert="NomadJobSidecarDown"}[1d])
-                  >= on (cluster, region) group_left () (
-                    max by (cluster, region) (
-                      last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadJobSidecarDown"}[1d] offset 12s)
-                    )
-                    or 0 * outrider:servers_expected{cluster="demo"}
-                  )
-                or (
-                  outrider_alert{cluster="demo", alert="NomadJobSidecarDown"}
-                  and idelta(outrider_alert{cluster="demo", alert="NomadJobSidecarDown"}[22s]) > 0
-                ),
-                "chosen", "/", "team", "severity", "runbook"
-              ),
-              "severity", "warning", "severity", ""
-            ),
-            "__name__", " / ", "argument", "cause"
-          )
-        )
+      label_replace(
+        label_join(
+          topk without (text) (
+            1,
+            last_over_time(outrider:open_jobs{cluster="demo", alertname="NomadJobSidecarDown"}[1d]) > 0
+          ),
+          "__name__", "", "text"
+        ),
+        "text", "", "", ""
       )
     labels:
       severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} has a sidecar that is down (namespace
         {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{
-        if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} The main tasks are
-        still running. `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
-        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause.{{ if not (match "does not exist|driver
-        failure|waits for the (old|download)" (index $labels "__name__")) }} `nomad alloc logs -stderr{{ with reReplaceAll
-        "(?s) / .*" "" (index $labels "__name__") }} -task {{ template "word" . }}{{ end }} -namespace {{ template "word"
-        $labels.namespace }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
-        }}` shows the logs.{{ end }}{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]"
-        . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{
-        end }}'
+      description: '{{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}'
       affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadJobSidecarDown&cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery
@@ -4311,50 +4249,26 @@ groups:
       __dashboardUid__: outrider-job
       __panelId__: '594281'
 
-  # A record of `outrider serve` is open unless a newer judgement lacks it.
+  # `serve` says so.
   - alert: NomadJobServiceFailing
     expr: |-
-      topk without (__name__) (
-        1,
-        max by (cluster, region, namespace, exported_job, task_group, incident, together, about, team, severity, runbook, __name__) (
-          label_join(
-            label_replace(
-              label_join(
-                last_over_time(outrider_alert{cluster="demo", alert="NomadJobServiceFailing"}[1d])
-                  >= on (cluster, region) group_left () (
-                    max by (cluster, region) (
-                      last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadJobServiceFailing"}[1d] offset 12s)
-                    )
-                    or 0 * outrider:servers_expected{cluster="demo"}
-                  )
-                or (
-                  outrider_alert{cluster="demo", alert="NomadJobServiceFailing"}
-                  and idelta(outrider_alert{cluster="demo", alert="NomadJobServiceFailing"}[22s]) > 0
-                ),
-                "chosen", "/", "team", "severity", "runbook"
-              ),
-              "severity", "warning", "severity", ""
-            ),
-            "__name__", " / ", "argument", "cause"
-          )
-        )
+      label_replace(
+        label_join(
+          topk without (text) (
+            1,
+            last_over_time(outrider:open_jobs{cluster="demo", alertname="NomadJobServiceFailing"}[1d]) > 0
+          ),
+          "__name__", "", "text"
+        ),
+        "text", "", "", ""
       )
     labels:
       severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} is failing its health checks (namespace
         {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{
-        if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} The checks have been
-        failing for 5m. Outrider has never seen them pass. `outrider why -namespace {{ template "word" $labels.namespace }}
-        {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause.{{
-        if not (match "does not exist|driver failure|waits for the (old|download)" (index $labels "__name__")) }} `nomad alloc
-        logs -stderr{{ with reReplaceAll "(?s) / .*" "" (index $labels "__name__") }} -task {{ template "word" . }}{{ end
-        }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{
-        template "word" $labels.exported_job }}` shows the logs.{{ end }} Make sure that the health check uses the right port
-        and path for the task.{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" .
-        }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{
-        end }}'
+      description: The checks have been failing for 5m. Outrider has never seen them pass. {{ reReplaceAll "(?s)\t.*" "" (index
+        $labels "__name__") }} Make sure that the health check uses the right port and path for the task.
       affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadJobServiceFailing&cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery
@@ -4367,47 +4281,25 @@ groups:
       __dashboardUid__: outrider-job
       __panelId__: '184241'
 
-  # A record of `outrider serve` is open unless a newer judgement lacks it.
+  # `serve` says so.
   - alert: NomadJobAllocationsUnknown
     expr: |-
-      topk without (__name__) (
-        1,
-        max by (cluster, region, namespace, exported_job, task_group, incident, together, about, team, severity, runbook, __name__) (
-          label_join(
-            label_replace(
-              label_join(
-                last_over_time(outrider_alert{cluster="demo", alert="NomadJobAllocationsUnknown"}[1d])
-                  >= on (cluster, region) group_left () (
-                    max by (cluster, region) (
-                      last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadJobAllocationsUnknown"}[1d] offset 12s)
-                    )
-                    or 0 * outrider:servers_expected{cluster="demo"}
-                  )
-                or (
-                  outrider_alert{cluster="demo", alert="NomadJobAllocationsUnknown"}
-                  and idelta(outrider_alert{cluster="demo", alert="NomadJobAllocationsUnknown"}[22s]) > 0
-                ),
-                "chosen", "/", "team", "severity", "runbook"
-              ),
-              "severity", "warning", "severity", ""
-            ),
-            "__name__", " / ", "argument", "cause"
-          )
-        )
+      label_replace(
+        label_join(
+          topk without (text) (
+            1,
+            last_over_time(outrider:open_jobs{cluster="demo", alertname="NomadJobAllocationsUnknown"}[1d]) > 0
+          ),
+          "__name__", "", "text"
+        ),
+        "text", "", "", ""
       )
     labels:
       severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} has allocations in an unknown state
         (namespace {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{
-        if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} Nomad cannot tell
-        whether these allocations are still running, so they do not trigger NomadJobDown. `outrider why -namespace {{ template
-        "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
-        }}` shows the likely cause. `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-"
-        $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows their clients.{{ define "word"
-        }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".."
-        "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      description: '{{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}'
       affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadJobAllocationsUnknown&cluster={{ $labels.cluster | urlquery
         }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job
@@ -4425,47 +4317,69 @@ groups:
   interval: 5s
   rules:
 
-  # A record of `outrider serve` is open unless a newer judgement lacks it.
+  # When `outrider serve` last confirmed each open alert of this group; 0 at its end. An alert ends when a newer
+  # evaluation by `serve` omits it.
+  - record: outrider:open_runs
+    expr: |-
+      max by (cluster, region, namespace, exported_job, incident, together, about, team, severity, runbook, alertname, text) (
+        label_join(
+          label_replace(
+            label_join(
+              (
+                last_over_time(outrider_alert{cluster="demo", alert=~"NomadBatchJobFailed|NomadPeriodicJobMissed|NomadBatchJobSlow|NomadBatchJobNotStarting|NomadPeriodicJobBlocked"}[10m])
+                unless last_over_time(outrider_alert{cluster="demo", alert=~"NomadBatchJobFailed|NomadPeriodicJobMissed|NomadBatchJobSlow|NomadBatchJobNotStarting|NomadPeriodicJobBlocked"}[10m])
+                  > 0
+                  < on (cluster, region, alert) group_left () max by (cluster, region, alert) (
+                    last_over_time(outrider_alert_judged_seconds{cluster="demo", alert=~"NomadBatchJobFailed|NomadPeriodicJobMissed|NomadBatchJobSlow|NomadBatchJobNotStarting|NomadPeriodicJobBlocked"}[1h] offset 12s)
+                  )
+              )
+              or (
+                outrider_alert{cluster="demo", alert=~"NomadBatchJobFailed|NomadPeriodicJobMissed|NomadBatchJobSlow|NomadBatchJobNotStarting|NomadPeriodicJobBlocked"}
+                and idelta(outrider_alert{cluster="demo", alert=~"NomadBatchJobFailed|NomadPeriodicJobMissed|NomadBatchJobSlow|NomadBatchJobNotStarting|NomadPeriodicJobBlocked"}[22s])
+                  > 0
+              ),
+              "chosen", "", "alert", "severity"
+            ),
+            "severity", "warning", "chosen", "NomadBatchJobFailed|NomadPeriodicJobMissed|NomadBatchJobSlow|NomadBatchJobNotStarting|NomadPeriodicJobBlocked"
+          ),
+          "alertname", "", "alert"
+        )
+        or 0
+          * (
+            last_over_time(outrider:open_runs{cluster="demo"}[1d])
+              > 0
+              < on (cluster, region, alertname) group_left () max by (cluster, region, alertname) (
+                label_join(
+                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert=~"NomadBatchJobFailed|NomadPeriodicJobMissed|NomadBatchJobSlow|NomadBatchJobNotStarting|NomadPeriodicJobBlocked"}[10m] offset 12s),
+                  "alertname", "", "alert"
+                )
+              )
+            or (
+              outrider:open_runs{cluster="demo"} > 0
+              and on (cluster, region, namespace, exported_job, incident, together, about, team, runbook, text) outrider_alert{cluster="demo", text!=""}
+            )
+          )
+      )
+
+  # `serve` says so.
   - alert: NomadBatchJobFailed
     expr: |-
-      topk without (__name__) (
-        1,
-        max by (cluster, region, namespace, exported_job, incident, together, about, team, severity, runbook, __name__) (
-          label_join(
-            label_replace(
-              label_join(
-                last_over_time(outrider_alert{cluster="demo", alert="NomadBatchJobFailed"}[1d])
-                  >= on (cluster, region) group_left () (
-                    max by (cluster, region) (
-                      last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadBatchJobFailed"}[1d] offset 12s)
-                    )
-                    or 0 * outrider:servers_expected{cluster="demo"}
-                  )
-                or (
-                  outrider_alert{cluster="demo", alert="NomadBatchJobFailed"}
-                  and idelta(outrider_alert{cluster="demo", alert="NomadBatchJobFailed"}[22s]) > 0
-                ),
-                "chosen", "/", "team", "severity", "runbook"
-              ),
-              "severity", "warning", "severity", ""
-            ),
-            "__name__", " / ", "argument", "cause"
-          )
-        )
+      label_replace(
+        label_join(
+          topk without (text) (
+            1,
+            last_over_time(outrider:open_runs{cluster="demo", alertname="NomadBatchJobFailed"}[1d]) > 0
+          ),
+          "__name__", "", "text"
+        ),
+        "text", "", "", ""
       )
     labels:
       severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
     annotations:
       summary: A run of Nomad job {{ $labels.exported_job }} failed (namespace {{ $labels.namespace }}, cluster {{ $labels.cluster
         }}, region {{ $labels.region }}).
-      description: '{{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{
-        if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} `outrider why -namespace
-        {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
-        }}` shows the likely cause. {{ with reReplaceAll "(?s) / .*" "" (index $labels "__name__") }}`nomad alloc logs -stderr
-        -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" . }}-- {{ end }}{{ template "word" . }}`
-        shows the logs of that run.{{ end }}{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]"
-        . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{
-        end }}'
+      description: '{{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}'
       affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadBatchJobFailed&cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery
@@ -4478,46 +4392,25 @@ groups:
       __dashboardUid__: outrider-job
       __panelId__: '196478'
 
-  # A record of `outrider serve` is open unless a newer judgement lacks it.
+  # `serve` says so.
   - alert: NomadPeriodicJobMissed
     expr: |-
-      topk without (__name__) (
-        1,
-        max by (cluster, region, namespace, exported_job, incident, together, about, team, severity, runbook, __name__) (
-          label_join(
-            label_replace(
-              label_join(
-                last_over_time(outrider_alert{cluster="demo", alert="NomadPeriodicJobMissed"}[1d])
-                  >= on (cluster, region) group_left () (
-                    max by (cluster, region) (
-                      last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadPeriodicJobMissed"}[1d] offset 12s)
-                    )
-                    or 0 * outrider:servers_expected{cluster="demo"}
-                  )
-                or (
-                  outrider_alert{cluster="demo", alert="NomadPeriodicJobMissed"}
-                  and idelta(outrider_alert{cluster="demo", alert="NomadPeriodicJobMissed"}[22s]) > 0
-                ),
-                "chosen", "/", "team", "severity", "runbook"
-              ),
-              "severity", "warning", "severity", ""
-            ),
-            "__name__", " / ", "argument", "cause"
-          )
-        )
+      label_replace(
+        label_join(
+          topk without (text) (
+            1,
+            last_over_time(outrider:open_runs{cluster="demo", alertname="NomadPeriodicJobMissed"}[1d]) > 0
+          ),
+          "__name__", "", "text"
+        ),
+        "text", "", "", ""
       )
     labels:
       severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
     annotations:
       summary: Nomad job {{ $labels.exported_job }} did not start when it was due (namespace {{ $labels.namespace }}, cluster
         {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{
-        if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} `outrider why -namespace
-        {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
-        }}` shows the likely cause. `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-"
-        $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` lists the runs.{{ define "word" }}{{
-        if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0"
-        }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      description: '{{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}'
       affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadPeriodicJobMissed&cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery
@@ -4530,46 +4423,25 @@ groups:
       __dashboardUid__: outrider-job
       __panelId__: '196478'
 
-  # A record of `outrider serve` is open unless a newer judgement lacks it.
+  # `serve` says so.
   - alert: NomadBatchJobSlow
     expr: |-
-      topk without (__name__) (
-        1,
-        max by (cluster, region, namespace, exported_job, incident, together, about, team, severity, runbook, __name__) (
-          label_join(
-            label_replace(
-              label_join(
-                last_over_time(outrider_alert{cluster="demo", alert="NomadBatchJobSlow"}[1d])
-                  >= on (cluster, region) group_left () (
-                    max by (cluster, region) (
-                      last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadBatchJobSlow"}[1d] offset 12s)
-                    )
-                    or 0 * outrider:servers_expected{cluster="demo"}
-                  )
-                or (
-                  outrider_alert{cluster="demo", alert="NomadBatchJobSlow"}
-                  and idelta(outrider_alert{cluster="demo", alert="NomadBatchJobSlow"}[22s]) > 0
-                ),
-                "chosen", "/", "team", "severity", "runbook"
-              ),
-              "severity", "warning", "severity", ""
-            ),
-            "__name__", " / ", "argument", "cause"
-          )
-        )
+      label_replace(
+        label_join(
+          topk without (text) (
+            1,
+            last_over_time(outrider:open_runs{cluster="demo", alertname="NomadBatchJobSlow"}[1d]) > 0
+          ),
+          "__name__", "", "text"
+        ),
+        "text", "", "", ""
       )
     labels:
       severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
     annotations:
       summary: A run of Nomad job {{ $labels.exported_job }} is taking too long (namespace {{ $labels.namespace }}, cluster
         {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{
-        if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} `outrider why -namespace
-        {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
-        }}` shows the likely cause. `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-"
-        $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` lists the runs.{{ define "word" }}{{
-        if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0"
-        }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      description: '{{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}'
       affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadBatchJobSlow&cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery
@@ -4582,46 +4454,25 @@ groups:
       __dashboardUid__: outrider-job
       __panelId__: '587692'
 
-  # A record of `outrider serve` is open unless a newer judgement lacks it.
+  # `serve` says so.
   - alert: NomadBatchJobNotStarting
     expr: |-
-      topk without (__name__) (
-        1,
-        max by (cluster, region, namespace, exported_job, incident, together, about, team, severity, runbook, __name__) (
-          label_join(
-            label_replace(
-              label_join(
-                last_over_time(outrider_alert{cluster="demo", alert="NomadBatchJobNotStarting"}[1d])
-                  >= on (cluster, region) group_left () (
-                    max by (cluster, region) (
-                      last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadBatchJobNotStarting"}[1d] offset 12s)
-                    )
-                    or 0 * outrider:servers_expected{cluster="demo"}
-                  )
-                or (
-                  outrider_alert{cluster="demo", alert="NomadBatchJobNotStarting"}
-                  and idelta(outrider_alert{cluster="demo", alert="NomadBatchJobNotStarting"}[22s]) > 0
-                ),
-                "chosen", "/", "team", "severity", "runbook"
-              ),
-              "severity", "warning", "severity", ""
-            ),
-            "__name__", " / ", "argument", "cause"
-          )
-        )
+      label_replace(
+        label_join(
+          topk without (text) (
+            1,
+            last_over_time(outrider:open_runs{cluster="demo", alertname="NomadBatchJobNotStarting"}[1d]) > 0
+          ),
+          "__name__", "", "text"
+        ),
+        "text", "", "", ""
       )
     labels:
       severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
     annotations:
       summary: A run of Nomad job {{ $labels.exported_job }} has not started (namespace {{ $labels.namespace }}, cluster {{
         $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{
-        if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} `outrider why -namespace
-        {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
-        }}` shows the likely cause. {{ with reReplaceAll "(?s) / .*" "" (index $labels "__name__") }}`nomad job status -namespace
-        {{ template "word" $labels.namespace }} {{ if match "^-" . }}-- {{ end }}{{ template "word" . }}` shows the details.{{
-        end }}{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{ printf
-        "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      description: '{{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}'
       affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadBatchJobNotStarting&cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery
@@ -4634,47 +4485,25 @@ groups:
       __dashboardUid__: outrider-job
       __panelId__: '196478'
 
-  # A record of `outrider serve` is open unless a newer judgement lacks it.
+  # `serve` says so.
   - alert: NomadPeriodicJobBlocked
     expr: |-
-      topk without (__name__) (
-        1,
-        max by (cluster, region, namespace, exported_job, incident, together, about, team, severity, runbook, __name__) (
-          label_join(
-            label_replace(
-              label_join(
-                last_over_time(outrider_alert{cluster="demo", alert="NomadPeriodicJobBlocked"}[1d])
-                  >= on (cluster, region) group_left () (
-                    max by (cluster, region) (
-                      last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadPeriodicJobBlocked"}[1d] offset 12s)
-                    )
-                    or 0 * outrider:servers_expected{cluster="demo"}
-                  )
-                or (
-                  outrider_alert{cluster="demo", alert="NomadPeriodicJobBlocked"}
-                  and idelta(outrider_alert{cluster="demo", alert="NomadPeriodicJobBlocked"}[22s]) > 0
-                ),
-                "chosen", "/", "team", "severity", "runbook"
-              ),
-              "severity", "warning", "severity", ""
-            ),
-            "__name__", " / ", "argument", "cause"
-          )
-        )
+      label_replace(
+        label_join(
+          topk without (text) (
+            1,
+            last_over_time(outrider:open_runs{cluster="demo", alertname="NomadPeriodicJobBlocked"}[1d]) > 0
+          ),
+          "__name__", "", "text"
+        ),
+        "text", "", "", ""
       )
     labels:
       severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
     annotations:
       summary: A run of Nomad job {{ $labels.exported_job }} is blocking all later runs (namespace {{ $labels.namespace }},
         cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{
-        if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} An earlier run has
-        not finished, and the job sets `prohibit_overlap`. `outrider why -namespace {{ template "word" $labels.namespace }}
-        {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause.
-        `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{
-        end }}{{ template "word" $labels.exported_job }}` lists the runs.{{ define "word" }}{{ if not (match "[^\\w./-]" .)
-        }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll
-        "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      description: '{{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}'
       affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadPeriodicJobBlocked&cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery
@@ -4907,6 +4736,49 @@ groups:
   interval: 5s
   rules:
 
+  # When `outrider serve` last confirmed each open alert of this group; 0 at its end. An alert ends when a newer
+  # evaluation by `serve` omits it.
+  - record: outrider:open_capacity
+    expr: |-
+      max by (cluster, region, namespace, exported_job, task_group, incident, together, about, team, severity, runbook, plugin, alertname, text) (
+        label_join(
+          label_replace(
+            label_join(
+              (
+                last_over_time(outrider_alert{cluster="demo", alert=~"NomadJobAtMaximum|NomadCsiUnhealthy"}[10m])
+                unless last_over_time(outrider_alert{cluster="demo", alert=~"NomadJobAtMaximum|NomadCsiUnhealthy"}[10m])
+                  > 0
+                  < on (cluster, region, alert) group_left () max by (cluster, region, alert) (
+                    last_over_time(outrider_alert_judged_seconds{cluster="demo", alert=~"NomadJobAtMaximum|NomadCsiUnhealthy"}[1h] offset 12s)
+                  )
+              )
+              or (
+                outrider_alert{cluster="demo", alert=~"NomadJobAtMaximum|NomadCsiUnhealthy"}
+                and idelta(outrider_alert{cluster="demo", alert=~"NomadJobAtMaximum|NomadCsiUnhealthy"}[22s]) > 0
+              ),
+              "chosen", "", "alert", "severity"
+            ),
+            "severity", "warning", "chosen", "NomadJobAtMaximum"
+          ),
+          "alertname", "", "alert"
+        )
+        or 0
+          * (
+            last_over_time(outrider:open_capacity{cluster="demo"}[1d])
+              > 0
+              < on (cluster, region, alertname) group_left () max by (cluster, region, alertname) (
+                label_join(
+                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert=~"NomadJobAtMaximum|NomadCsiUnhealthy"}[10m] offset 12s),
+                  "alertname", "", "alert"
+                )
+              )
+            or (
+              outrider:open_capacity{cluster="demo"} > 0
+              and on (cluster, region, namespace, exported_job, task_group, incident, together, about, team, runbook, plugin, text) outrider_alert{cluster="demo", text!=""}
+            )
+          )
+      )
+
   # The series exists only while the work of one client would not fit on the other clients of its node pool.
   - alert: NomadNoRoomForLostClient
     expr: outrider:pool_shortage_ratio{cluster="demo"}
@@ -4963,46 +4835,26 @@ groups:
       __dashboardUid__: outrider-clients
       __panelId__: '990092'
 
-  # A record of `outrider serve` is open unless a newer judgement lacks it.
+  # `serve` says so.
   - alert: NomadJobAtMaximum
     expr: |-
-      topk without (__name__) (
-        1,
-        max by (cluster, region, namespace, exported_job, task_group, incident, together, about, team, severity, runbook, __name__) (
-          label_join(
-            label_replace(
-              label_join(
-                last_over_time(outrider_alert{cluster="demo", alert="NomadJobAtMaximum"}[1d])
-                  >= on (cluster, region) group_left () (
-                    max by (cluster, region) (
-                      last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadJobAtMaximum"}[1d] offset 12s)
-                    )
-                    or 0 * outrider:servers_expected{cluster="demo"}
-                  )
-                or (
-                  outrider_alert{cluster="demo", alert="NomadJobAtMaximum"}
-                  and idelta(outrider_alert{cluster="demo", alert="NomadJobAtMaximum"}[22s]) > 0
-                ),
-                "chosen", "/", "team", "severity", "runbook"
-              ),
-              "severity", "warning", "severity", ""
-            ),
-            "__name__", " / ", "argument", "cause"
-          )
-        )
+      label_replace(
+        label_join(
+          topk without (text) (
+            1,
+            last_over_time(outrider:open_capacity{cluster="demo", alertname="NomadJobAtMaximum"}[1d]) > 0
+          ),
+          "__name__", "", "text"
+        ),
+        "text", "", "", ""
       )
     labels:
       severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} has reached its autoscaling maximum
         (namespace {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{
-        if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} The autoscaler cannot
-        add allocations. `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
-        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the state of the job. Raise `max` in the group''s
-        `scaling` block if the cluster has capacity.{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if
-        match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]"
-        "\\$0" . }}{{ end }}{{ end }}'
+      description: '{{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }} Raise `max` in the group''s `scaling` block
+        if the cluster has capacity.'
       affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadJobAtMaximum&cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery
@@ -5015,40 +4867,28 @@ groups:
       __dashboardUid__: outrider-job
       __panelId__: '520670'
 
-  # A record of `outrider serve` is open unless a newer judgement lacks it.
+  # `serve` says so.
   - alert: NomadCsiUnhealthy
     expr: |-
-      topk without (__name__) (
-        1,
-        max by (cluster, region, plugin, incident, __name__) (
-          label_join(
-            last_over_time(outrider_alert{cluster="demo", alert="NomadCsiUnhealthy"}[1d])
-              >= on (cluster, region) group_left () (
-                max by (cluster, region) (
-                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadCsiUnhealthy"}[1d] offset 12s)
-                )
-                or 0 * outrider:servers_expected{cluster="demo"}
-              )
-            or (
-              outrider_alert{cluster="demo", alert="NomadCsiUnhealthy"}
-              and idelta(outrider_alert{cluster="demo", alert="NomadCsiUnhealthy"}[22s]) > 0
-            ),
-            "__name__", " / ", "argument", "cause"
-          )
-        )
+      label_replace(
+        label_join(
+          topk without (text) (
+            1,
+            max without (namespace, team, severity, runbook) (
+              last_over_time(outrider:open_capacity{cluster="demo", alertname="NomadCsiUnhealthy"}[1d]) > 0
+            )
+          ),
+          "__name__", "", "text"
+        ),
+        "text", "", "", ""
       )
     labels:
       severity: warning
     annotations:
       summary: CSI plugin {{ $labels.plugin }} of Nomad cluster {{ $labels.cluster }} is unhealthy in region {{ $labels.region
         }}.
-      description: Run `nomad plugin status {{ if match "^-" $labels.plugin }}-- {{ end }}{{ template "word" $labels.plugin
-        }}`, and read the logs of the allocations that it lists. {{ with reReplaceAll "(?s)^.*? / |\t.*" "" (index $labels
-        "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else
-        }}{{ . }}{{ end }}{{ end }} This has lasted longer than 10m. Tasks that need the plugin's volumes may not start. `outrider
-        why` shows an overview of the cluster's problems.{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else
-        if match "[`\\pC\\pZ]" . }}$'{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}'{{ else }}{{ reReplaceAll "[^\\w./-]"
-        "\\$0" . }}{{ end }}{{ end }}
+      description: '{{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }} This has lasted longer than 10m. Tasks that
+        need the plugin''s volumes may not start. `outrider why` shows an overview of the cluster''s problems.'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadCsiUnhealthy&cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&plugin={{ $labels.plugin | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadCsiUnhealthy.md?cluster={{ $labels.cluster | urlquery }}&region={{
@@ -5188,6 +5028,22 @@ groups:
       __dashboardUid__: outrider-telemetry
       __panelId__: '189485'
 
+  # 1 while an Alertmanager is down or has just started; otherwise 0.
+  - record: outrider:alertmanager_restarting
+    expr: |-
+      group by (cluster, region) (
+        outrider:servers_expected{cluster="demo"}
+        and on () (
+          up{job="alertmanager"} == 0
+          or (
+            process_start_time_seconds{job="alertmanager"}
+            unless process_start_time_seconds{job="alertmanager"}
+              == process_start_time_seconds{job="alertmanager"} offset 10m
+          )
+        )
+      )
+      or 0 * outrider:servers_expected{cluster="demo"}
+
   # Errors do not count while an Alertmanager is down or has just started, because the other one delivers. If none does,
   # Prometheus drops alerts. Drops do not count after a restart of Prometheus, which has to find Alertmanager.
   # Prometheus 3.10 and newer counts drops for each Alertmanager, so all counters must grow at the same time.
@@ -5196,14 +5052,7 @@ groups:
       sum by (instance) (increase(alertmanager_notification_requests_failed_total{job="alertmanager"}[5m])) >= 3
       or (
         sum by (instance) (increase(prometheus_notifications_errors_total{job="prometheus"}[5m])) >= 3
-        unless on () (
-          up{job="alertmanager"} == 0
-          or (
-            process_start_time_seconds{job="alertmanager"}
-            unless process_start_time_seconds{job="alertmanager"}
-              == process_start_time_seconds{job="alertmanager"} offset 10m
-          )
-        )
+        unless on () outrider:alertmanager_restarting{cluster="demo"} == 1
       )
       or (
         min by (instance) (increase(prometheus_notifications_dropped_total{job="prometheus"}[5m])) >= 3

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 
 from alert_rules.alerts.blindness import SEES_NO_JOB
 from alert_rules.queries.dialect import CLUSTER, EXPORTER_ROLE, INSTANCE, REGION
+from alert_rules.queries.series import OPEN
 from compose.inspection.check.check import Check, Seen, some
 from compose.inspection.check.facts import Facts, PrometheusFacts, ScrapeTarget
 from compose.inspection.check.targets import answering, from_build, of_clusters, takes, with_settings
@@ -317,7 +318,8 @@ def _sees(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
 def _release(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
     loaded = [rule.expr for rule in prometheus.rules if rule.name in BY_NAME]
     # Grafana does not list its rules, so assume that they are up to date.
-    reads_records = not loaded or any(verdicts.ALERT_JUDGED.name in expr for expr in loaded)
+    of_records = (verdicts.ALERT_JUDGED, *OPEN.values())
+    reads_records = not loaded or any(series.name in expr for series in of_records for expr in loaded)
     for each in exporters_of(prometheus, facts):
         place, judges = f"{prometheus.url}, {each.place}", bool(each.of(verdicts.ALERT_JUDGED))
         is_blind = any(_label(reason, "reason") in SEES_NO_JOB.split("|") for reason in each.of(workload.BLIND))

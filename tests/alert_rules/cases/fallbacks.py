@@ -38,6 +38,10 @@ def _judged(name):
     return f'outrider_alert_judged_seconds{{alert="{name}",instance="e"}}'
 
 
+def _disproof(alert):
+    return f'{DISPROVED[alert].name}{{alert="{alert.name}"}}'
+
+
 def _holding(alert, yes, no, step=5):
     shown, hold = _of(BY_METRICS, alert), _HOLDS[alert]
 
@@ -73,9 +77,8 @@ def _of_alert(alert):
     rows = _holding(alert, 1, False, step) if is_held else (row("open", 1), row("closed", False, {shown: 0}))
     target = {'up{role="exporter",instance="e"}': 1} if alert.is_own else {}
     left = row("a dead serve left it open", 8, record(alert, 5, 10, zone="x", incident="2"), target)
-    yield from table(alert.name, usual, *rows, left, *_giving_way(alert, 1, False), seconds=hold + 150, **options)
-    if alert in _PAGES:
-        yield from table(alert.name, usual, *_stalling(alert, 1, False), seconds=_HISTORY, gap_seconds=60, **options)
+    giving_way = () if alert in FALLBACK else _giving_way(alert, 1, False)  # `_of_state` has the others.
+    yield from table(alert.name, usual, *rows, left, *giving_way, seconds=hold + 150, **options)
 
 
 def _yielding(other, yes, no):
@@ -85,7 +88,7 @@ def _yielding(other, yes, no):
         yield row(f"{other.name}: {name}", no if is_open else yes, later)
     if other in DISPROVED:
         left = record(other, 5, 10)
-        yield row("a leader disproved the other record", yes, left, {DISPROVED[other].name: until(50, 60)})
+        yield row("a leader disproved the other record", yes, left, {_disproof(other): until(50, 60)})
 
 
 def _ended(alert, seconds=90):
@@ -199,12 +202,12 @@ def _forgetting(alert, other):
     usual = given({_of(BY_METRICS, alert): since(240)}, client_loss_confirmed=1, client_loss_lasts=0)
     usual |= given(servers_up=3, servers_quorum=2, leader_signals=1, servers_blind=0, clients_connected=0)
     usual |= {_of(each, other): None for each in (BY_METRICS, FALLBACK, DISPROVED) if other in each}
-    ends = [judged, *([DISPROVED[other].name] if other in DISPROVED else [])]
+    ends = [judged, *([_disproof(other)] if other in DISPROVED else [])]
     return table(
         FALLBACK[alert].name,
         usual,
         *window("the record was confirmed", left, 86_400, (no, 1)),
-        *(each for end in ends for each in window(f"{end} ended it", end, 86_400, (1, no), {left: 1}, value=9)),
+        *(each for end in ends for each in window(f"{end} ended it", end, 3_600, (1, no), {left: 1}, value=9)),
         seconds=112_800,
         interval=240,
     )
@@ -217,9 +220,9 @@ def _disproved(alert):
     yield from table(
         alert.name,
         dict.fromkeys(record(alert, 0), 3) | {FALLBACK[alert].name: None},
-        *window("a leader disproved the record", name, 86_400, (False, 3), value=9),
-        seconds=115_200,
-        interval=7_200,
+        *window("a leader disproved the record", _disproof(alert), 3_600, (False, 3), value=9),
+        seconds=7_200,
+        interval=240,
         severity="critical",
     )
     yield from table(name, led, *_stalling(alert, time - 60, None), seconds=_HISTORY, gap_seconds=60)

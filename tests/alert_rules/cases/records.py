@@ -4,7 +4,7 @@ from dataclasses import replace
 
 from alert_rules.alerts import BY_NAME
 from alert_rules.choices.settings import SHIPPED
-from alert_rules.queries.series import BY_METRICS, DISPROVED, FALLBACK, labels_of, subject_of
+from alert_rules.queries.series import BY_METRICS, DISPROVED, FALLBACK, labels_of, record_labels, subject_of
 from alert_rules.rule_set import rule_set
 from telemetry.judging import alerts
 from tests.alert_rules.case import Case, fires
@@ -26,7 +26,7 @@ def judges(alert, since=0, until=END + 5, process="e", **clock):
 
 def record(alert, since, until=END + 5, process="e", behind=0, **labels):
     subject = {"exported_job" if name == "job" else name: "x" for name in alert.subject}
-    labels = {"alert": alert.name, "instance": process, "cause": f"Seen by {process}."} | subject | labels
+    labels = {"alert": alert.name, "instance": process, "text": f"Seen by {process}."} | subject | labels
     text = ",".join(f'{name}="{value}"' for name, value in labels.items())
     return {f"outrider_alert{{{text}}}": f"{_times(since, until, behind=behind)} stale"}
 
@@ -41,7 +41,7 @@ def _of_records(alert):
     first = judges(alert, 0, 50) | record(alert, 20, 50)
     second = judges(alert, 0, 40, "f", behind=2) | record(alert, 25, 40, "f", behind=2)
     yield _case(alert, "two processes report it, and both die", first | second, (20, 30, 45, 150), (15,))
-    same = record(alert, 20, 50, "f", cause="Seen by e.")
+    same = record(alert, 20, 50, "f", text="Seen by e.")
     yield _case(alert, "two processes have the same record", first | same, (30,))
     ahead = judges(alert, 0, 10, "f", behind=-600) | judges(alert) | record(alert, 20)
     yield _case(alert, "a process died whose clock was ahead", ahead, (30, 150))
@@ -74,7 +74,7 @@ def edges(alert):
     yield "one of two processes died earlier", judges(alert, 0, 10, "f") | judged | record(alert, 20, 50), 65, False
     yield "both processes died", dead | judges(alert, 0, 20, "f"), 120, True
     yield "a process hangs, and still exports its record", judges(alert, process="f") | _with(its, "3x60"), 50, False
-    yield "serve died before its first complete evaluation", _with(its, "0 stale"), 120, True
+    yield "serve died before its first complete evaluation", _with(its, "1 stale"), 120, True
     yield "the record is confirmed after two missed scrapes", ahead | _with(its, "_x7 38 _ _ 39"), 50, True
     yield "the record is confirmed after five missed scrapes", ahead | _with(its, "_x4 23 _x5 53"), 50, False
     yield "the record has expired while no process judges it", _with(its, "3x5 -1x3 stale"), 120, False
@@ -93,24 +93,30 @@ def _of_edges(alert):
 
 
 def _of_days(alert):
-    """Yield cases with a sample every two hours."""
-    its, judged, day, next_day = record(alert, 0), judges(alert), (79_200,), (108_000,)
-    ahead = _with(judges(alert, process="f"), "999999 stale")
+    """Yield cases with a sample every nine minutes."""
+    its, judged, day, next_day = record(alert, 0), judges(alert), (86_400,), (88_560,)
+    ahead, dead = _with(judges(alert, process="f"), "999999 stale"), _with(its | judged, "3 stale")
     for case in (
-        _case(alert, "it outlasts serve by a day", _with(its | judged, "3 stale"), day, next_day),
-        _case(alert, "an ended alert stays ended", _with(its, "3 stale") | _with(judged, "3 7203 stale"), quiet=day),
-        _case(alert, "a wrong clock is forgotten after a day", ahead | _with(its | judged, "_x14 100803"), next_day),
+        _case(alert, "it outlasts serve by a day", dead, day, next_day),
+        _case(alert, "an ended alert stays ended", dead | _with(judged, "3 543 stale"), quiet=(1_620, 5_400, *day)),
+        _case(alert, "serve returns late without it", dead | _with(judged, "3 _x150 81543 stale"), (81_000,), day),
+        _case(alert, "a wrong clock is forgotten", ahead | _with(its | judged, "_x8 4323"), (4_320,)),
     ):
-        yield replace(case, interval=7_200.0)
+        yield replace(case, interval=540.0)
 
 
 def _of_labels(alert):
-    newest = record(alert, 20, argument="t")
-    older = record(alert, 20, process="f", behind=1) | record(alert, 20, END, "g", 2, argument="t", cause="Seen by e.")
-    said = {"value": 33, "carries": "t / Seen by e."}
+    newest = record(alert, 20)
+    older = record(alert, 20, process="f", behind=1) | record(alert, 20, END, "g", 2, text="Seen by e.")
+    said = {"value": 33, "carries": "Seen by e."}
     yield _case(alert, "the newest record gives the cause", judges(alert) | newest | older, (30,), **said)
     ahead = judges(alert, 0, 10, "f", behind=-600)
     yield _case(alert, "a confirmed record keeps its time", ahead | newest | older, (30,), **said)
+    theirs = [name for name in ("namespace", "team", "client", "server") if name not in record_labels(alert)]
+    targets = record(alert, 20, **dict.fromkeys(theirs, "a")) | record(
+        alert, 20, END, "f", **dict.fromkeys(theirs, "b")
+    )
+    yield _case(alert, "the targets of serve have more labels", targets, (30,))
     if alert.can_share:
         shared = {"together": "yes", "about": "node"}
         yield _case(alert, "it is part of a shared incident", record(alert, 20, **shared), (30,), **shared)
@@ -119,7 +125,7 @@ def _of_labels(alert):
         yield _case(alert, "the owner chose its labels", record(alert, 20, **chosen), (30,), **chosen)
     if "datacenter" in labels_of(alert):
         both = record(alert, 20, zone="x", server="", datacenter="a")
-        both |= record(alert, 20, END, "f", 1, zone="x", server="", datacenter="b", cause="Seen by e.")
+        both |= record(alert, 20, END, "f", 1, zone="x", server="", datacenter="b", text="Seen by e.")
         yield _case(alert, "two processes run in other datacenters", both, (30,), value=33, datacenter="x")
 
 
@@ -174,24 +180,24 @@ def _of_own(alert):
         subject = dict.fromkeys(alert.subject, "x") | named | labels
         return _without_fallback(alert, replace(made, fires=tuple(fires(at, **subject) for at in loud)))
 
-    yield case("it is open", e | judges(alert) | its, (30,), (15,), value=33, carries=" / Seen by e.")
-    yield case("serve has no complete judgement yet", e | _with(its, "0 stale"), (5, 120))
+    yield case("it is open", e | judges(alert) | its, (30,), (15,), value=33, carries="Seen by e.")
+    yield case("serve has no complete judgement yet", e | _with(its, "1 stale"), (5, 120))
     yield case("the process ends it", e | judges(alert) | record(alert, 20, 50), (60,), (65, 150))
     yield case("the process restarts", e | dead, (150,))
     yield case("another process sees no fault", e | f | dead | judges(alert, process="f"), (150,))
     yield case("only another alert is still evaluated", e | dead | judges(replace(alert, name="Other")), (150,))
     yield case("another alert is open", e | judges(alert) | record(replace(alert, name="Other"), 20), quiet=(50,))
     yield case("the process has moved", _with(e, "1x9 stale") | f | dead, (80,), (90,))
-    newer = record(alert, 20, 50) | record(alert, 50, argument="t", cause="Expired.")
-    yield case("the newest series gives the cause", e | newer, (60,), value=63, carries="t / Expired.")
+    newer = record(alert, 20, 50) | record(alert, 50, text="Expired.")
+    yield case("the newest series gives the cause", e | newer, (60,), value=63, carries="Expired.")
     yield case("the record has expired", e | _with(its, "3x5 -1x3 stale"), quiet=(120,))
     yield case("only the other process has judged", e | f | _with(its, "3 stale") | judges(alert, process="f"), (150,))
     yield case("Prometheus misses five scrapes", _with(e, "1x9 _x5 1x40") | dead, (70,))
     yield case("only a server has its name", {'up{role="server",instance="e"}': "1x60"} | dead, quiet=(100,))
-    days = _with(e, "1x20") | _with(its | judges(alert), "3 stale")
-    yield replace(case("it outlasts serve by a day", days, (79_200,), (108_000,)), interval=7_200.0)
-    days = _with(e, "1x20") | _with(its, "3 stale") | _with(judges(alert), "3 7203 stale")
-    yield replace(case("an ended alert stays ended", days, quiet=(79_200,)), interval=7_200.0)
+    days = _with(e, "1x170") | _with(its | judges(alert), "3 stale")
+    yield replace(case("it outlasts serve by a day", days, (86_400,), (87_480,)), interval=540.0)
+    days = _with(e, "1x170") | _with(its, "3 stale") | _with(judges(alert), "3 543 stale")
+    yield replace(case("an ended alert stays ended", days, quiet=(86_400,)), interval=540.0)
 
 
 _SHARED = [alert for alert in alerts.BY_NAME.values() if not alert.is_own]

@@ -102,7 +102,7 @@ class Firing(NamedTuple):
 
 
 class Prometheus:
-    """Evaluates `open_records` and `record_rule` of alert_rules/model/records.py."""
+    """Evaluates `DEFINITION` of tests/alert_rules/test_open_records.py, with which the rules are compared there."""
 
     def __init__(self):
         self._records = {}
@@ -134,7 +134,7 @@ class Prometheus:
             )
             judged = max((each for at, each in judgements if now - at < MEMORY_SECONDS + OVERLAP_SECONDS), default=0)
             if value >= judged or (at == now and increase > 0 and not is_own):
-                labels = dict(zip(ALERT.labels, values, strict=True), instance=instance * is_own, argument="")
+                labels = dict(zip(ALERT.labels, values, strict=True), instance=instance * is_own, argument="", text="")
                 cause = labels.pop("cause")
                 firing[frozenset(each for each in labels.items() if each[1])] = cause
         return firing

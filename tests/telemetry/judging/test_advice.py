@@ -1,0 +1,58 @@
+"""The sentences and commands that `serve` writes for a record."""
+
+import subprocess
+from random import Random
+
+import pytest
+
+from telemetry.judging.advice import shell_word
+from telemetry.judging.alerts import BY_NAME
+from telemetry.judging.incidents import JOBS_BYTES_MAX
+from telemetry.judging.records import LABEL_BYTES_MAX, Record, Shared
+
+LETTERS = "ab-./ `'\"\\$(){};*~#!=\n\t\x1bü\u202e😀"
+
+
+def text(cause, argument="", job="web"):
+    return Record("NomadJobDown", ("shop", job, "g"), 1, 1, cause=cause, argument=argument).labels[-1]
+
+
+def test_a_bad_version_gets_every_command():
+    assert text("It failed. To go back, revert to version 4.", "app", "-a;b") == (
+        r"It failed. To go back, revert to version 4. `outrider why -namespace shop -- -a\;b` shows the likely cause."
+        r" `nomad job revert -namespace shop -- -a\;b 4` reverts the job."
+        r" `nomad alloc logs -stderr -task app -namespace shop -job -- -a\;b` shows the logs."
+    )
+
+
+def test_a_task_that_never_ran_has_no_logs():
+    expected = "Image ?x? does not exist. `outrider why -namespace shop web` shows the likely cause."
+
+    assert expected == text("Image `x` does not exist", "app")
+
+
+def test_a_shell_reads_each_name_as_one_word(tmp_path):
+    random = Random(1)
+    names = ["".join(random.choices(LETTERS, k=random.randint(1, 5))) for _ in range(500)]
+
+    command = "printf '%s\\0' " + " ".join(map(shell_word, names))
+
+    assert names == subprocess.check_output(["bash", "-c", command], cwd=tmp_path).decode().split("\0")[:-1]
+
+
+@pytest.mark.parametrize("name", BY_NAME)
+def test_a_text_fits_into_a_label_with_whole_commands_and_all_affected_jobs(name):
+    random, alert = Random(name), BY_NAME[name]
+    for _ in range(30):
+        word, cause = ("".join(random.choices(LETTERS, k=random.choice((1, 40, 500)))) for _ in range(2))
+        jobs = "j" * random.choice((0, JOBS_BYTES_MAX)) * alert.can_share
+        shared = Shared("1", "title", "key", 1, 1, is_page=True, jobs=jobs) if jobs else None
+
+        whole = Record(name, (word,) * len(alert.subject), 1, 1, cause=cause, argument=word, shared=shared).labels[-1]
+
+        sentences = whole.partition("\t")[0]
+        assert len(whole.encode()) <= LABEL_BYTES_MAX
+        assert whole.endswith(jobs)
+        assert sentences.isprintable()
+        assert sentences.endswith(".")
+        assert 0 == sentences.count("`") % 2
