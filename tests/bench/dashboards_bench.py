@@ -5,12 +5,14 @@ that fall silent and alerts in it (`history.py`). promtool makes blocks of it, a
 every query of every panel and mark is asked one after the other, with Grafana's step on a page of 1,920 pixels. What is
 told is the time that Prometheus itself counts for a query. The baseline of a query is one plain selector over the same
 range, `up` of all targets; that of their sum is what is promised. A query without an answer fails the run.
+With AGAINST=COMMIT, each query alternates with that commit's query, which is then the baseline. A different result is named.
 Run: `python -m tests.bench.dashboards_bench [CLIENTS]`; prints `name value unit [baseline ratio]` lines.
 """
 
 import re
 import shutil
 import statistics
+import subprocess
 import sys
 import tempfile
 import time
@@ -31,7 +33,7 @@ from dashboards.preview.model import GRID_WIDTH, read_board
 from dashboards.preview.times import Range, steps
 from dashboards.preview.variables import Chosen, in_query
 from dashboards.render import render
-from tests.bench.figures import figure, progress, sized, spread
+from tests.bench.figures import AGAINST, figure, progress, sized, spread
 from tests.bench.history import (
     CLIENTS,
     CLUSTER,
@@ -45,7 +47,7 @@ from tests.bench.history import (
 )
 from tests.bench.history import JOB as ASKED_JOB
 from tests.harness.monitoring import run_prometheus
-from tests.tools import Program, find
+from tests.tools import ROOT, Program, find
 
 PAGE_PIXELS = 1_920
 PROMISED_MS = {CLUSTER_OVERVIEW: 300.0, JOBS: 1_000.0, JOB: 1_000.0}
@@ -64,17 +66,19 @@ class Question:
 
 @dataclass(frozen=True)
 class Answer:
-    """What Prometheus counted for a query, in milliseconds and samples, and how many series came."""
+    """What Prometheus counted for a query, in milliseconds and samples, and the series of its result."""
 
     milliseconds: float
     samples: int
-    series: int
+    series: frozenset[str]
 
 
-def questions(dashboard: Dashboard, end: float) -> list[Question]:
+def questions(dashboard: Dashboard, end: float, commit: str = "") -> list[Question]:
     """Return what Grafana asks for *dashboard* over the 6 h before Unix seconds *end*, marks on the time lines too."""
     settings = RuleSettings(cluster=CLUSTER, regions=(ExpectedRegion(name=REGION, expected_servers=SERVERS),))
-    board = read_board(dashboard.uid, render(dashboard, settings))
+    show = ["git", "show", f"{commit}:compose/generated/dashboards/{dashboard.uid}.json"]
+    text = subprocess.check_output(show, cwd=ROOT, text=True) if commit else render(dashboard, settings)
+    board = read_board(dashboard.uid, text)
     shown = Range(end - RANGE_SECONDS, end, "now-6h", "now")
     values = {"cluster": CLUSTER, "region": REGION, "namespace": NAMESPACE, "job": ASKED_JOB, "alias": ""}
     chosen = {
@@ -126,7 +130,7 @@ class Asking:
         return Answer(
             stats["timings"]["execTotalTime"] * 1_000,
             stats["samples"]["totalQueryableSamples"],
-            len(body["data"]["result"]),
+            frozenset(map(str, body["data"]["result"])),
         )
 
 
@@ -176,6 +180,27 @@ def measure(
     return [question.name for question in asked if not first[question.name].series]
 
 
+def compare(
+    prometheus: Program, blocks: Path, folder: Path, asked: Sequence[Question], end: float, dashboard: Dashboard
+) -> list[str]:
+    """Like `measure`, with the queries of the commit `AGAINST` as the baseline."""
+    sides = [{each.name: each for each in side} for side in (asked, questions(dashboard, end, AGAINST))]
+    start, sums, silent = f"{dashboard.uid}.{prometheus.version}", [0.0, 0.0], []
+    with prometheus_on(prometheus, blocks, folder) as (port, _):
+        asking, absent = Asking(port, end), Answer(0, 0, frozenset())
+        for name in sides[0] | sides[1]:
+            turns = [[asking.ask(side[name]) if name in side else absent for side in sides] for _ in range(ROUNDS)]
+            ours, theirs = (statistics.median(each.milliseconds for each in side) for side in zip(*turns, strict=True))
+            sums = [sums[0] + ours, sums[1] + theirs]
+            print(figure(f"{start}.{name}", ours, "ms", theirs))
+            if turns[0][0].series != turns[0][1].series:
+                print(f"{name} has a different result in {AGAINST}")
+            if name in sides[0] and not turns[0][0].series:
+                silent.append(name)
+    print(figure(f"{start}.sum", sums[0], "ms", sums[1]))
+    return silent
+
+
 def main() -> int:
     """Print the figures for every Prometheus that is found."""
     clients = int(sys.argv[1]) if len(sys.argv) > 1 else sized(CLIENTS, 12)
@@ -183,7 +208,7 @@ def main() -> int:
     if not promtools or not prometheuses:
         print("neither promtool nor prometheus is found: `make tools` brings them", file=sys.stderr)
         return 1
-    silent = set()
+    silent, run = set(), compare if AGAINST else measure
     for dashboard in PROMISED_MS:
         with tempfile.TemporaryDirectory() as name:
             folder = Path(name)
@@ -192,9 +217,7 @@ def main() -> int:
             asked = questions(dashboard, end)
             for each in sized(prometheuses, prometheuses[-1:]):
                 progress(f"sending the {len(asked)} queries of {dashboard.uid} to {each}")
-                silent |= {
-                    f"{each}: {name}" for name in measure(each, folder / "blocks", folder, asked, end, dashboard)
-                }
+                silent |= {f"{each}: {name}" for name in run(each, folder / "blocks", folder, asked, end, dashboard)}
     for each in sorted(silent):
         print(f"no answer: {each}", file=sys.stderr)
     return int(bool(silent))

@@ -4,6 +4,8 @@ import os
 import statistics
 
 TINY_VARIABLE = "OUTRIDER_BENCH_TINY"
+AGAINST = os.environ.get("AGAINST", "")
+"""The commit that a benchmark compares this code with, in the same run."""
 
 
 def sized(full, tiny):

@@ -6,21 +6,31 @@ and counts the time until no evaluation is pending.
 
 Baseline: three servers of a real Nomad 1.11.3, which get each run in turns with ours. A shared machine may be half as fast
 from one minute to the next, and all figures with it: `_processor` says how fast it is meanwhile.
+
+With AGAINST=COMMIT, the baseline is that commit's agent, in many short turns with one connection and with eight.
 """
 
 import argparse
 import asyncio
+import itertools
 import json
 import statistics
+import tempfile
 import time
+from collections import defaultdict
+from pathlib import Path
 
-from tests.bench.figures import figure, progress, sized
-from tests.bench.servers import real_nomad, three_servers
+from tests.bench.figures import AGAINST, figure, progress, sized
+from tests.bench.servers import cpu_seconds, real_nomad, three_servers
 from tests.harness.agents import Agent, batch_job
+from tests.integration.upgrade import code_of
 
 CONNECTIONS = 8
 CASES = (("leader", 0), ("follower", 0), ("leader", 2), ("follower", 2))
 """The server that gets the jobs, and the number of schedulers."""
+
+CLUSTERS, TURNS, TURN_JOBS = sized((3, 6, 80), (1, 1, 8))
+"""For a comparison: pairs of new clusters, turns of each case in a pair, and jobs in a turn."""
 
 LOOP_SECONDS = 0.25
 """What `processor` takes on such a machine while its neighbours are quiet; up to 0.45 was seen when they were not."""
@@ -35,6 +45,10 @@ def main() -> None:
     parser.add_argument("--jobs", type=int, default=sized(2_000, 8))
     parser.add_argument("--runs", type=int, default=sized(3, 1))
     options = parser.parse_args()
+    if AGAINST:
+        with tempfile.TemporaryDirectory() as folder:
+            compare(code_of(AGAINST, Path(folder)))
+        return
     for role, schedulers in sized(CASES, CASES[-1:]):
         progress(f"registering {options.jobs} jobs through the {role}, with {schedulers} schedulers")
         name, before = f"register.{'evaluated_' if schedulers else ''}{role}", processor()
@@ -51,18 +65,41 @@ def processor() -> float:
     return time.perf_counter() - began
 
 
+def run(agents: list[Agent], role: str, schedulers: int, number: int, jobs: int, connections: int = CONNECTIONS) -> Run:
+    """Register *jobs* through a server with *role*. With *schedulers*, wait for the evaluations too."""
+    began, port = time.perf_counter(), agents[0 if role == "leader" else 1].ports.http
+    _, latencies = asyncio.run(register(port, role, number, jobs, connections))
+    while schedulers and agents[0].get("/v1/evaluations?status=pending&per_page=1").json():
+        time.sleep(min(0.1, (time.perf_counter() - began) / 50))
+    return time.perf_counter() - began, latencies
+
+
+def compare(command: tuple[str, ...]) -> None:
+    """Print the rate and the servers' CPU time for a registration with its evaluation. *command* runs the baseline."""
+    cases = list(itertools.product(("leader", "follower"), (1, CONNECTIONS)))
+    rates, cpu, numbers = defaultdict(list), defaultdict(list), itertools.count()
+    for pair in range(CLUSTERS):
+        progress(f"alternating with {AGAINST} on pair {pair + 1} of {CLUSTERS} of clusters")
+        with three_servers() as ours, three_servers(command=command) as theirs:
+            for turn, (role, connections) in itertools.product(range(TURNS), cases):
+                for agents in (ours, theirs) if turn % 2 else (theirs, ours):
+                    key, before = (role, connections, agents is ours), cpu_seconds(*agents)
+                    seconds, _ = run(agents, role, 2, next(numbers), TURN_JOBS, connections)
+                    rates[key].append(TURN_JOBS / seconds)
+                    cpu[key].append(1000 * (cpu_seconds(*agents) - before) / TURN_JOBS)
+    for role, connections in cases:
+        for suffix, values, unit, mean in (
+            ("", rates, "jobs/s", statistics.median),
+            ("_cpu", cpu, "ms", statistics.mean),
+        ):
+            new, old = (mean(values[role, connections, is_ours]) for is_ours in (True, False))
+            print(figure(f"register.{role}_{connections}{suffix}", new, unit, old))
+
+
 def measure(role: str, schedulers: int, runs: int, jobs: int) -> tuple[list[Run], list[Run]]:
     """Return the runs of a new cluster of ours, and those of a new cluster of Nomad."""
-
-    def run(agents: list[Agent], number: int) -> Run:
-        began = time.perf_counter()
-        _, latencies = asyncio.run(register(agents[0 if role == "leader" else 1].ports.http, role, number, jobs))
-        while schedulers and agents[0].get("/v1/evaluations?status=pending&per_page=1").json():
-            time.sleep(0.1)
-        return time.perf_counter() - began, latencies
-
     with three_servers(schedulers) as ours, three_servers(schedulers, real_nomad()) as nomad:
-        turns = [(run(ours, number), run(nomad, number)) for number in range(runs)]
+        turns = [[run(agents, role, schedulers, number, jobs) for agents in (ours, nomad)] for number in range(runs)]
     return [turn[0] for turn in turns], [turn[1] for turn in turns]
 
 
@@ -81,12 +118,12 @@ def show(name: str, ours: list[Run], nomad: list[Run]) -> None:
     print(figure(name, rate(ours), "jobs/s", rate(nomad)), flush=True)
 
 
-async def register(port: int, role: str, run: int, jobs: int) -> Run:
+async def register(port: int, role: str, run: int, jobs: int, connections: int = CONNECTIONS) -> Run:
     """Return the seconds that *jobs* took, and those of each answer."""
     bodies = [json.dumps(batch_job(f"{role}-{run}-{number}")).encode() for number in range(jobs)]
     latencies: list[float] = []
     began = time.perf_counter()
-    await asyncio.gather(*(_connection(port, bodies, latencies) for _ in range(CONNECTIONS)))
+    await asyncio.gather(*(_connection(port, bodies, latencies) for _ in range(connections)))
     return time.perf_counter() - began, latencies
 
 

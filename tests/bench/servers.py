@@ -29,15 +29,15 @@ def for_nomad(config):
 
 
 @contextlib.contextmanager
-def three_servers(schedulers=2, nomad=""):
-    """Yield the servers of a new cluster, the leader first. With *nomad*, they run that program."""
+def three_servers(schedulers=2, nomad="", command=()):
+    """Yield the servers of a new cluster, the leader first. They run the program *nomad*, or our *command*, if given."""
     with tempfile.TemporaryDirectory() as folder:
         agents = server_agents(Path(folder), 3)
         for agent in agents:
             config = agent.file.read_text().replace("server {", f"server {{ num_schedulers = {schedulers}")
             agent.file.write_text(for_nomad(config) if nomad else config)
-            if nomad:
-                agent.command = lambda: [nomad]
+            if nomad or command:
+                agent.command = lambda: command or [nomad]
         with running(*agents):
             leader = agents[0].get("/v1/status/leader").json()
             yield sorted(agents, key=lambda agent: not leader.endswith(f":{agent.ports.rpc}"))
