@@ -31,21 +31,24 @@ _JOB = ("namespace", "exported_job")
 _BY_JOB = ", ".join(_JOB)
 _ALL = f'{WHERE}, namespace=~"$namespace"'
 _MISSING = f"outrider:job_missing{{{_ALL}}}"
+_RUN = ".+/(periodic|dispatch)-.+"
+_RUNS = f'{_ALL}, exported_job=~"{_RUN}"'
+_NOT_RUNS = f'{_ALL}, exported_job!~"{_RUN}"'
 
-
-_ROWS = (
-    f"group by ({_BY_JOB}) (outrider_job_wanted{{{_ALL}}}"
-    f' or nomad_nomad_job_summary_running{{parent_id="", {_ALL}}} {LED})'
-)
+_WATCHED = f"outrider_job_wanted{{{_ALL}}}"
+_SUMMARIZED = f'nomad_nomad_job_summary_running{{parent_id="", {_ALL}}} {LED}'
+_ROWS = f"group by ({_BY_JOB}) ({_WATCHED} or on ({_BY_JOB}) {_SUMMARIZED})"
 """Every job by its ID, without the runs of periodic and parameterized jobs."""
 
 _column = partial(column, rows=_ROWS, by=_BY_JOB)
+_watched_column = partial(column, rows=f"group by ({_BY_JOB}) ({_SUMMARIZED})", by=_BY_JOB)
+"""A column whose query already has a value for every job that `serve` watches."""
 
 
 def _each(expr: str) -> str:
     """Return PromQL for the sum of *expr* for each job. Runs count under their parent, which the job dashboard lists."""
     # Without a distinguishing label, the runs of one job would be duplicate series.
-    apart = f'label_replace({expr}, "run", "$1", "exported_job", "(.+/(periodic|dispatch)-.+)")'
+    apart = f'label_replace({expr}, "run", "$1", "exported_job", "({_RUN})")'
     return f'sum by ({_BY_JOB}) (label_replace({apart}, "exported_job", "$1", "run", "(.+?)/(periodic|dispatch)-.+"))'
 
 
@@ -54,30 +57,36 @@ def _as_name(expr: str) -> str:
 
 
 def _by_id(expr: str) -> str:
-    """Return PromQL for *expr* by the ID of each job. Clients label their series with the job's name, which may differ."""
+    """Return PromQL for *expr* by each job's ID and `name`. Clients label their series with the name, which may differ."""
     names = f"group by ({_BY_JOB}, name) (outrider_job_name{{{_ALL}}}) or {_as_name(_ROWS)}"
-    return f"max by ({_BY_JOB}) ({_as_name(expr)} * on (namespace, name) group_right () ({names}))"
+    return f"{_as_name(expr)} * on (namespace, name) group_right () ({names})"
 
 
 def _share(used: str, reserved: str) -> str:
-    """Return PromQL for each job's usage as a share of its reservation."""
-    return _by_id(" / ".join(_each(f"sum by ({_BY_JOB}) ({series}{{{_ALL}}})") for series in (used, reserved)))
+    """Return PromQL for each job's usage as a share of its reservation. Only runs need the slow relabeling of `_each`."""
+    jobs = " / ".join(f"sum by ({_BY_JOB}) ({name}{{{_NOT_RUNS}}})" for name in (used, reserved))
+    runs = " / ".join(_each(f"{name}{{{_RUNS}}}") for name in (used, reserved))
+    return _by_id(f"{jobs} or {runs}")
 
 
 def _restarts() -> str:
     """Return PromQL for each job's restarts. It is 0 only if restarts could be matched to the job by ID or name."""
-    reported = f"0 * outrider:task_memory_reserved_bytes{{{_ALL}}}"
-    counts = _by_id(_each(f"{restarts(_ALL, _BY_JOB)} or {reported}"))
-    return f"{counts} or 0 * group by ({_BY_JOB}) (outrider_job_wanted{{{_ALL}}})"
+    jobs, runs = (f"outrider:task_memory_reserved_bytes{{{of}}}" for of in (_NOT_RUNS, _RUNS))
+    counts = _each(f"{restarts(_ALL, _BY_JOB)} or 0 * {runs}") + f" or 0 * group by ({_BY_JOB}) ({jobs})"
+    return f"{_by_id(counts)} or on ({_BY_JOB}) 0 * {_WATCHED}"
 
 
 def _peak(series: str) -> str:
     return f"max_over_time({series}[$__range] @ end())"
 
 
-def _most(series: str) -> str:
-    """Return PromQL for the jobs with the highest values of *series* in the time range."""
-    return foremost(_each(series), _each(_peak(series)), _BY_JOB)
+def _most(name: str) -> str:
+    """Return PromQL for the jobs with the highest values of the metric *name* in the time range."""
+    series = f"{name}{{{_ALL}}}"
+    peaks = _each(_peak(series))
+    # Drop the other jobs first, because `_each` works on every series at every step. Runs match only after `_each`.
+    candidates = f"{foremost(series, peaks, _BY_JOB)} or {name}{{{_RUNS}}}"
+    return foremost(_each(candidates), peaks, _BY_JOB)
 
 
 _FAILING = " or ".join(f"last_over_time(nomad_client_allocs_{event}{{{_ALL}}}[10m])" for event in ("restart", "failed"))
@@ -142,8 +151,8 @@ _TABLE = Row(
                 _column(Series(_each(_MISSING), "missing", steps=none_is_good(Color.BAD)), otherwise=0),
                 Series(_each(running(_ALL)), "running"),
                 Series(_each(wanted(_ALL)), "wanted"),
-                _column(Series(_restarts(), "restarts", steps=none_is_good(Color.CAUTION))),
-                _column(Series(deployment(_ALL), "last deployment", words=DEPLOYMENT_WORDS)),
+                _watched_column(Series(_restarts(), "restarts", steps=none_is_good(Color.CAUTION))),
+                _watched_column(Series(deployment(_ALL), "last deployment", words=DEPLOYMENT_WORDS)),
                 _column(
                     Series(
                         _share("nomad_client_allocs_cpu_total_ticks", "nomad_client_allocs_cpu_allocated"),
@@ -179,7 +188,7 @@ _TIME = Row(
                 f"Allocations that do not run although their job asks for them, of the {SHOWN_MAX} jobs that lack most. "
                 "The first to rise is closest to the cause."
             ),
-            series=(Series(_most(_MISSING), "{{namespace}} {{exported_job}}"),),
+            series=(Series(_most("outrider:job_missing"), "{{namespace}} {{exported_job}}"),),
             when_empty="none",
         ),
         Panel(
@@ -188,7 +197,7 @@ _TIME = Row(
                 f"Restarts of tasks in a row, of the {SHOWN_MAX} jobs with most. If many jobs restart at once, look for "
                 "what they share."
             ),
-            series=(Series(_most(f"nomad_client_allocs_restart{{{_ALL}}}"), "{{namespace}} {{exported_job}}"),),
+            series=(Series(_most("nomad_client_allocs_restart"), "{{namespace}} {{exported_job}}"),),
             when_empty="none",
         ),
         Panel(

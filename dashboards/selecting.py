@@ -104,7 +104,7 @@ def column(series: Series, *, rows: str, by: str, otherwise: int = UNKNOWN) -> S
     has no labels, so Grafana would compare every row with every other row.
     """
     words = (*series.words, (UNKNOWN, "-", Color.PLAIN)) if otherwise == UNKNOWN else series.words
-    return replace(series, expr=f"max by ({by}) ({series.expr} or {otherwise} * {rows})", words=words)
+    return replace(series, expr=f"max by ({by}) ({series.expr} or on ({by}) {otherwise} * {rows})", words=words)
 
 
 def out_of(part: str, whole: str, verdict: str, otherwise: str) -> Series:
@@ -200,7 +200,7 @@ def oom_kills(of: str, seen: Seen = _as_it_is) -> str:
 
 
 def _of_groups(exporters: str, nomads: str) -> str:
-    return f"max by ({_GROUP}) ({exporters}) or max by ({_GROUP}) ({nomads} {LED})"
+    return f"max by ({_GROUP}) ({exporters} or on ({_GROUP}) {nomads} {LED})"
 
 
 def task_memory(of: str, seen: Seen = _as_it_is) -> str:

@@ -157,6 +157,26 @@ def test_a_job_uses_a_share_of_what_all_its_tasks_reserve(answers):
     answers(column("memory"), [*told, LISTED], {"1m": [(ROW, 0.25)]})
 
 
+def test_runs_count_under_their_parent(answers):
+    """In the table and in the history, where only their sum outranks the other jobs."""
+    runs = [OF.replace('"job"', f'"job/{run}"') for run in ("periodic-1", "dispatch-2")]
+    values = {"cpu_total_ticks": (10, 40), "cpu_allocated": (100, 100), "restart": (20, 20)}
+    told = [
+        series(f"nomad_client_allocs_{name}", f"{value} {value}", run)
+        for name, pair in values.items()
+        for run, value in zip(runs, pair, strict=True)
+    ]
+    told += [series("nomad_client_allocs_restart", f"{n} {n}", OF.replace('"job"', f'"{n}"')) for n in range(21, 34)]
+    highest = [(ROW, 40), *((ROW.replace('"job"', f'"{n}"'), n) for n in range(23, 34))]
+    reserved = series("outrider:task_memory_reserved_bytes", "1 1", runs[0])
+    without_serve = [series("nomad_nomad_job_summary_running", "0 0", OF), series("outrider:leader", "1 1")]
+
+    answers(column("CPU"), [*told, LISTED], {"1m": [(ROW, 0.25)]})
+    answers(exprs(JOBS, "Task restarts by job")[0], told, {"1m": highest})
+    answers(column("restarts"), [*without_serve, reserved], {"1m": [(ROW, 0)]})
+    answers(column("restarts"), without_serve, {"1m": [(ROW, -1)]})
+
+
 @pytest.mark.parametrize(("rss", "used"), [("30 30", 30), ("0 0", 50), ("_ _", 50)])
 def test_memory_is_the_usage_where_nomad_reports_no_rss(answers, rss, used):
     """Under cgroup v2 the RSS is missing or 0 before Nomad 1.10.1."""
