@@ -16,6 +16,11 @@ TEMPLATES_FILE = "outrider.tmpl"
 
 _LABEL = re.compile(r"(?:Labels\.|%2C)(cluster|region|instance)\b")
 _LACKED = "outrider_lacks_"
+_SOURCE_COMMENT = re.compile(
+    r"(?<=\n)\{\{/\* (?!---- )[^*]*\*/\}\}\n+(?=\{\{ define |\{\{/\* ---- )"  # Between two templates.
+    r"|\n *\{\{- /\* [^*]*\*/\}\}(?=\s*\{\{- )"  # Within a template, where the space around it is trimmed.
+)
+"""Comments that the generated file leaves out. It keeps its header and the headings."""
 
 _LIMITS = {"plain": 12_000, "html": 12_000, "slack": 7_000, "markdown": 3_500, "telegram": 3_500}
 """Maximum bytes in a message about jobs, excluding its fixed text.
@@ -35,6 +40,7 @@ _SIGNS = {
 _PLAIN_INSTEAD = {
     **{f"{name}.title": '{{ template "outrider.title" . }}' for name in _SIGNS},
     **dict.fromkeys(("slack.text", "markdown", "telegram", "html"), '{{ template "outrider.text" . }}'),
+    "html.silence_url": '{{ template "outrider.silence_url" . }}',
     "slack.color": "warning",
 }
 """For the files that `build` does not see. A call to a missing template would lose the notification."""
@@ -116,6 +122,7 @@ def message_templates(settings: RuleSettings, callers: str | None = None) -> str
     if missing := [name for name in _PLAIN_INSTEAD if name.partition(".")[0] in unused]:
         text += "\n{{/* ---- Formats that no receiver uses are plain text, so that a call never fails ---- */}}\n\n"
         text += "".join(f'{{{{ define "outrider.{name}" }}}}{_PLAIN_INSTEAD[name]}{{{{ end }}}}\n' for name in missing)
+    text = _SOURCE_COMMENT.sub("", text)
     return _LABEL.sub(called, _VARIABLE.sub(lambda found: _VARIABLES[found[1]], text))
 
 

@@ -245,5 +245,5 @@ inhibit_rules:
   - cluster
   - region
 time_intervals:
-- name: outrider/demo/built-dd2a8b3e
+- name: outrider/demo/built-9427c45d
   time_intervals: []

@@ -96,6 +96,14 @@ def test_one_webhook_gets_only_plain_text():
     assert {"outrider.slack.text", "outrider.html", *CALLED.findall(text)} <= set(DEFINED.findall(text))
 
 
+def test_the_file_for_one_webhook_is_small_and_keeps_the_names_that_an_unseen_file_may_call():
+    text = own_templates(parse_settings(WEBHOOK))
+
+    assert len(text.encode()) <= 30_000
+    for name in ("pagerduty.severity", "opsgenie.priority", "firing", "html.silence_url"):
+        assert f"outrider.{name}" in DEFINED.findall(text)
+
+
 def test_every_template_that_an_operator_calls_is_written_with_all_that_it_needs(tmp_path):
     settings, theirs = parse_settings(WEBHOOK), tmp_path / "alertmanager.yml"
     theirs.write_text("templates: ['*.tmpl']")
