@@ -12,6 +12,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 import yaml
 
+from alert_rules.queries.series import OPEN
 from compose.install.builder import generate
 from compose.settings.file import parse_settings
 from tests.alert_rules.asking import rules_in
@@ -114,7 +115,7 @@ class World:
     def write_prometheus(self):
         """Write the shipped rules of these alerts, so that they end at once."""
         rules = yaml.safe_load((self.home(self.alertmanagers[0]) / "rules" / "nomad.yml").read_text())
-        names = {name for name, _, _ in (CAUSE, *AGAIN)}
+        names = {name for name, _, _ in (CAUSE, *AGAIN)} | {each.name for each in OPEN.values()}
         for group in rules["groups"]:
             group["rules"] = [each for each in group["rules"] if each.get("record", each.get("alert")) in names]
         for rule in rules_in(rules):
