@@ -246,7 +246,8 @@ class AlertSpec:
             labels = {"role": self.judged.role, **labels} if self.judged.role else labels
             expr = record_rule(self.judged, self.group, labels)
             otherwise = self.fallback.operand(self.judged, hold_seconds) if self.fallback else ""
-            parts += filter(None, [self.fallback and self.fallback.part(self.judged, hold_seconds)])
+            if self.fallback and (held := self.fallback.part(self.judged, hold_seconds)):
+                parts.append(held)
             condition = f"max by ({', '.join(record_labels(self.judged))}) ({expr}){otherwise}"
             expr, why = expr + otherwise, records.WHY_WITH_FALLBACK if otherwise else records.WHY
         return AlertRule(

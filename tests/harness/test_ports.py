@@ -25,6 +25,8 @@ def test_a_port_in_use_is_skipped(ports, kind):
     """Gossip needs its port for both protocols."""
     first, used = ports.take(2)
     with socket.socket(type=kind) as holder:
+        # A free TCP port can still have closed connections of an earlier test.
+        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, kind == socket.SOCK_STREAM)
         holder.bind(("127.0.0.1", used))
         if kind == socket.SOCK_STREAM:
             holder.listen()

@@ -9,7 +9,7 @@ from alert_rules.queries.dialect import INCIDENT
 
 _DIRECT = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 _VALUE = re.compile(r"\{\{\s*\$(labels\.(\w+)|value)[^}]*\}\}")
-_OF_SERVE = re.compile(r"\{\{ with reReplaceAll [^}]*\}\}\{\{ \. \}\}\{\{ else \}\}(.*?)\{\{ end \}\}")
+_OF_SERVE = re.compile(r"\{\{ with [^}]*__name__.\) \}\}\{\{ \S+ \}\}\{\{ else \}\}(.*?)\{\{ end \}\}")
 """A text that `serve` writes, and the rule's own text for when `serve` is away."""
 
 

@@ -191,4 +191,4 @@ def test_an_open_page_keeps_its_labels_across_a_restart_and_a_change_of_meta():
     stage.after(160)
     stage.crash()
     stage.after(35)
-    assert [("2", "", "shop")] == [each[-8:-5] for each in watcher.pages]
+    assert [("2", "", "shop")] == [each[-9:-6] for each in watcher.pages]

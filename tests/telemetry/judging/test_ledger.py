@@ -99,7 +99,7 @@ def firing(ledger, now):
     """Return the cause of each series that the rule takes for open."""
     samples = ledger.samples(now, 75)
     last = max((value for metric, value, _ in samples if metric is ALERT_JUDGED), default=0)
-    return [labels[-3] for metric, value, labels in samples if metric is ALERT and value >= last]
+    return [labels[ALERT.labels.index("cause")] for metric, value, labels in samples if metric is ALERT and value >= last]
 
 
 @pytest.mark.parametrize("ending", [each for each in Ending if each is not Ending.EXPIRED])
@@ -200,4 +200,4 @@ def test_two_processes_give_each_outage_one_new_identity(seed):
         outages[-1] |= shown
 
     assert {1} == {len(each) for each in outages[:-1]}
-    assert len(outages) - 1 == len({labels[-8] for each in outages[:-1] for labels in each})
+    assert len(outages) - 1 == len({labels[ALERT.labels.index("incident")] for each in outages[:-1] for labels in each})
