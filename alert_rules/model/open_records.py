@@ -33,7 +33,8 @@ def step(group: Group, severities: Mapping[Alert, str]) -> Recorded:
     name, chosen = _series(group).name, "{" + one_of("alert", (alert.name for alert in severities)) + "}"
     labels = _series(group).labels
     # Only the process itself can end a record about itself.
-    judges = "cluster, region, instance" if all(alert.is_own for alert in severities) else "cluster, region"
+    is_own = all(alert.is_own for alert in severities)
+    judges = "cluster, region, instance" if is_own else "cluster, region"
 
     def judged(within: str) -> str:
         last = [f"last_over_time(outrider_alert_judged_seconds{chosen}[{within}] offset $overlap)"]
@@ -42,10 +43,9 @@ def step(group: Group, severities: Mapping[Alert, str]) -> Recorded:
 
     record = f"outrider_alert{chosen}"
     exported = f"last_over_time({record}[{_EXPORTED}])"
-    records = f"""(
-      ({exported} unless ({exported} > 0) < on ({judges}, alert) group_left () max by ({judges}, alert) ({judged(_JUDGED)}))
-      or ({record} and idelta({record}[$window]) > 0)
-    )"""
+    outdated = f"({exported} > 0) < on ({judges}, alert) group_left () max by ({judges}, alert) ({judged(_JUDGED)})"
+    confirmed = "" if is_own else f"or ({record} and idelta({record}[$window]) > 0)"
+    records = f"(({exported} unless {outdated}) {confirmed})"
     ended = f"""
       (last_over_time({name}[$memory]) > 0)
       < on ({judges}, alertname) group_left () max by ({judges}, alertname) ({_with_alertname(judged(_EXPORTED))})

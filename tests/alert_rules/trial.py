@@ -212,7 +212,7 @@ class CaseTrial:
             left = [sample.labels for sample in samples if sample.labels.get("alertname") == alert and part.has(sample)]
             for fires in (each for each in part.case.fires if each.at == at):
                 wanted = {"severity": part.case.severity, **part.place.moved(fires.labels)}
-                match = next((labels for labels in left if wanted.items() <= labels.items()), None)
+                match = next((labels for labels in left if _has(labels, wanted)), None)
                 if match is None:
                     yield part.case, f"wants {wanted}, fires: {left}"
                 else:
@@ -221,13 +221,18 @@ class CaseTrial:
                 yield part.case, f"wants no more, fires: {left}"
 
 
+def _has(labels: Mapping[str, str], wanted: Mapping[str, str]) -> bool:
+    """Return whether *labels* has the *wanted* values. As in PromQL, an empty value means that the label is absent."""
+    return all(labels.get(name, "") == value for name, value in wanted.items())
+
+
 def _of(part: Part, said: Fires | Recorded, samples: Sequence[Sample]) -> Iterator[tuple[Case, str]]:
     """Yield what is wrong with the value of an alert or of a recorded series."""
     labels = part.place.moved(said.labels)
     if isinstance(said, Fires) and said.carries:
         labels["__name__"] = said.carries
     here = [sample for sample in samples if part.has(sample)]
-    found = [sample for sample in here if labels.items() <= sample.labels.items()]
+    found = [sample for sample in here if _has(sample.labels, labels)]
     what = f"{said.name} {said.labels}" if isinstance(said, Recorded) else f"the value of {said.labels}"
     if said.value is None:
         if found:

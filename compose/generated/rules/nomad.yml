@@ -3445,19 +3445,12 @@ groups:
     expr: |-
       max by (cluster, region, instance, incident, namespace, reason, alertname, text) (
         label_join(
-          (
-            last_over_time(outrider_alert{cluster="demo", alert=~"OutriderJobsUnwatched|OutriderNamespacesUnwatched|OutriderExporterDenied|OutriderJobsSkipped"}[10m])
-            unless last_over_time(outrider_alert{cluster="demo", alert=~"OutriderJobsUnwatched|OutriderNamespacesUnwatched|OutriderExporterDenied|OutriderJobsSkipped"}[10m])
-              > 0
-              < on (cluster, region, instance, alert) group_left () max by (cluster, region, instance, alert) (
-                last_over_time(outrider_alert_judged_seconds{cluster="demo", alert=~"OutriderJobsUnwatched|OutriderNamespacesUnwatched|OutriderExporterDenied|OutriderJobsSkipped"}[1h] offset 12s)
-              )
-          )
-          or (
-            outrider_alert{cluster="demo", alert=~"OutriderJobsUnwatched|OutriderNamespacesUnwatched|OutriderExporterDenied|OutriderJobsSkipped"}
-            and idelta(outrider_alert{cluster="demo", alert=~"OutriderJobsUnwatched|OutriderNamespacesUnwatched|OutriderExporterDenied|OutriderJobsSkipped"}[22s])
-              > 0
-          ),
+          last_over_time(outrider_alert{cluster="demo", alert=~"OutriderJobsUnwatched|OutriderNamespacesUnwatched|OutriderExporterDenied|OutriderJobsSkipped"}[10m])
+          unless last_over_time(outrider_alert{cluster="demo", alert=~"OutriderJobsUnwatched|OutriderNamespacesUnwatched|OutriderExporterDenied|OutriderJobsSkipped"}[10m])
+            > 0
+            < on (cluster, region, instance, alert) group_left () max by (cluster, region, instance, alert) (
+              last_over_time(outrider_alert_judged_seconds{cluster="demo", alert=~"OutriderJobsUnwatched|OutriderNamespacesUnwatched|OutriderExporterDenied|OutriderJobsSkipped"}[1h] offset 12s)
+            ),
           "alertname", "", "alert"
         )
         or 0

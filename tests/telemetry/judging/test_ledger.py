@@ -99,7 +99,9 @@ def firing(ledger, now):
     """Return the cause of each series that the rule takes for open."""
     samples = ledger.samples(now, 75)
     last = max((value for metric, value, _ in samples if metric is ALERT_JUDGED), default=0)
-    return [labels[ALERT.labels.index("cause")] for metric, value, labels in samples if metric is ALERT and value >= last]
+    return [
+        labels[ALERT.labels.index("cause")] for metric, value, labels in samples if metric is ALERT and value >= last
+    ]
 
 
 @pytest.mark.parametrize("ending", [each for each in Ending if each is not Ending.EXPIRED])
