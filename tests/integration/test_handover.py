@@ -107,6 +107,10 @@ def test_old_alerts_end_in_silence_and_their_successors_arrive(tmp_path, hook):
             handover.finish(settings)
             assert [True] == ['"Same"' in line for line in said if 'rack="b"' in line]
 
+            # The fault is repaired, and the first labels return. The next fault must not meet their silence.
+            silenced_after(rules(alert("Labelled", "vector(1) > 1", rack="b")))
+            assert "Labelled" not in silenced_after(rules(alert("Labelled", "vector(1) > 1")))
+
 
 def test_a_resolved_alert_of_another_incident_is_not_silenced():
     """Its "resolved" may still be waiting in Alertmanager."""

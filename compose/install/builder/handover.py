@@ -72,6 +72,8 @@ class Handover:
     def __init__(self, file: str, say: Callable[[str], object]) -> None:
         self._file, self._say = file, say
         self._changed: dict[str, _Rule] = {}
+        self._rewritten: set[str] = set()
+        """The names of the new rules that differ from the loaded ones."""
         self._holds: dict[str, _Alert | None] = {}
         """The open alert of each silence, by its id; None for an alert that had resolved before."""
 
@@ -83,7 +85,9 @@ class Handover:
         """
         with self._reporting():
             prometheus, loaded, alerts = self._read(settings)
-            changed, api = _changed(loaded, set(_written(rules))), _alertmanagers(settings)
+            written, api = set(_written(rules)), _alertmanagers(settings)
+            changed = _changed(loaded, written)
+            self._rewritten = changed & {each.name for each in written}
             if not reloads:
                 self._changed = {each.name: each for each in loaded if each.name in changed}
             elif held := [each for each in alerts if each.notifies and each.rule.name in changed]:
@@ -128,7 +132,9 @@ class Handover:
         external = load_values(prometheus.read("status/config")["yaml"])["global"].get("external_labels", {})
         for silence in earlier:
             labels = {each.name: each.value for each in silence.matchers if each.value and not each.is_regex}
-            if all(each.labels != labels for each in alerts):
+            # A rewritten rule may give these labels to a new fault. Once the old fault is over, its "resolved" is true.
+            is_over = labels.get("alertname") in self._rewritten and not _has_successor(labels, alerts)
+            if not is_over and all(each.labels != labels for each in alerts):
                 # The new rules may add labels that the silence does not exclude yet.
                 api.add_silence(replace(silence, matchers=_only(labels, loaded, alerts, external)))
             api.end_silence(silence.id)
@@ -210,6 +216,12 @@ def _resent(prometheus: Prometheus, alerts: Sequence[_Alert]) -> list[Labels]:
     series = f'ALERTS{{alertstate="firing", {names}}}'
     query = f"group without (alertstate) (last_over_time({series}[15m]) unless {series})"
     return [each.labels for each in prometheus.query(query, SystemClock().wall()) if each.labels.get(ABOUT) in titles]
+
+
+def _has_successor(old: Labels, alerts: Iterable[_Alert]) -> bool:
+    """Return whether an active alert can be about the same fault as *old*."""
+    names = [name for name in ("alertname", "region", "instance", "namespace", "exported_job") if name in old]
+    return any(all(each.labels.get(name, old[name]) == old[name] for name in names) for each in alerts)
 
 
 def _only(old: Labels, rules: Iterable[_Rule], alerts: Iterable[_Alert], external: Labels) -> tuple[Matcher, ...]:
