@@ -47,7 +47,8 @@ _UNWITNESSED = Recorded(
     )
     or 0 * outrider:servers_expected
     """,
-    "A scraper that dies with its host reports no failure. A back end that was down itself gets two minutes to receive"
+    "Without remote write, `* 0 > 0` turns this rule off."
+    " A scraper that dies with its host reports no failure. A back end that was down itself gets two minutes to receive"
     " samples again.",
 )
 _TOO_FEW = "outrider:servers_up < outrider:servers_quorum"

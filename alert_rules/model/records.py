@@ -10,8 +10,8 @@ from alert_rules.queries.series import BY_METRICS, DISPROVED, FALLBACK, judges_o
 from telemetry.judging.definition import Alert
 from telemetry.scrape.duration import format_duration
 
-WHY = "`serve` says so."
-WHY_WITH_FALLBACK = "`serve` says so, or else Nomad's metrics do."
+WHY = "`serve` decides this alert."
+WHY_WITH_FALLBACK = "`serve` reports the fault, or else Nomad's metrics do."
 
 _TEXT = '(index $labels "__name__")'
 """The label `text` of a record. Only `__name__` reaches the templates and is then dropped by Prometheus and vmalert."""

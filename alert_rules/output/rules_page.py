@@ -21,6 +21,7 @@ with the default settings. [Alerts](alerts.md) has the thresholds of each alert.
 
 - The file has {alerts} alerts and {records} recording rules, in {groups} groups. A comment above each rule gives its reason.
 - Your file has one more recording rule for each further region. Every [back end](../operate/back-ends.md) gets the same rules.
+- Odd ranges, such as `[22s]`, are computed from the intervals, so that no sample lies on their edge.
 - No rule reads `ALERTS`, and no template calls `query`.
 - Every recorded series begins with `outrider:`. No rule writes to any other series.
 - Selectors of Nomad's series match the `cluster` of outrider.yaml, so the rules ignore your other targets.
@@ -41,6 +42,7 @@ just recorded.
 
 Prometheus evaluates each group at its own offset, so a rule sees another group's series up to one interval late.
 A critical alert detects its fault from scraped series and the rules of its own group, so the offsets do not delay it.
+From other groups it reads only values that may be late, such as the expected number of servers.
 Warnings may read
 other groups, and their promised times include that delay.
 
@@ -56,13 +58,14 @@ The second column of [Recorded series](#recorded-series) shows how many series e
 `outrider serve` exports one `outrider_alert` series for each open alert. The value is the last time at which `serve`
 found the condition true. **The alert fires until a newer evaluation by `serve` no longer includes it.**
 
-One generated step decides that. Each group has a copy of it, such as `outrider:open_jobs`, so that no page waits for
+One recording rule, called the step below, decides that. Each group has a copy of it, such as `outrider:open_jobs`, so that no page waits for
 another group. The step records the time of each open alert, and a single 0 at its end.
 
 | part of the step | reason |
 |---|---|
 | `outrider_alert[10m]` | The step stops writing ten minutes after `serve` dies. It writes no 0 then. |
-| `outrider_alert_judged_seconds[1h]` | An evaluation overrules older alerts. If no process has evaluated for an hour, an alert that a process still exports fires again. |
+| `outrider_alert_judged_seconds[1h]` | The last evaluation by any `serve` ends each alert with an earlier time. If no process has evaluated for an hour, an alert that a process still exports fires again. |
+| `X > 0 < Y` | This selects the alerts with a time before that evaluation. `serve` exports -1 for an alert that has expired. |
 | `offset 12s` | Two `serve` processes are scraped at different moments. An alert that ended during a restart of Prometheus fires once more, so that its "resolved" is sent. |
 | `idelta(...) > 0` | An alert stays open while `serve` keeps confirming it, even if remote write delays the samples. |
 | `chosen` | The default severity applies unless the job's owner chose one. |
@@ -72,7 +75,7 @@ another group. The step records the time of each open alert, and a single 0 at i
 |---|---|
 | `last_over_time(...[1d]) > 0` | The alert stays open for a day after the step's last sample, also if Prometheus cannot write. |
 | `topk without (text)` | If two `serve` processes report the same alert, it fires once, with the newer text. |
-| `__name__` | This label passes the text to the description. `serve` has written its sentences and quoted its commands. The ruler drops the label from the alert. |
+| `__name__` | This label passes the text to the description. `serve` has written its sentences and quoted its commands. The title or the affected jobs follow after a tab. The ruler drops the label from the alert. |
 
 ## The fall-back
 

@@ -108,7 +108,8 @@ _SIZES: list[Recorded] = [
         or max by (cluster, region, instance) {current('up{role="server"}')}
         """,
         why="When a scrape job is removed, the last `up` of its targets stays for five minutes. The range leaves"
-        " those out. With remote write, the last `up` of a host that died with its scraper is 1, so `serve` overrules it.",
+        " those out. With remote write, the last `up` of a host that died with its scraper is 1, so `serve` overrules it."
+        " Without remote write, `* 0 > 0` turns that off.",
     ),
     Recorded(
         recorded.SERVERS_UP,

@@ -24,7 +24,7 @@ groups:
 
   # `up` of each server that is still a target. When a scrape job is removed, the last `up` of its targets stays for
   # five minutes. The range leaves those out. With remote write, the last `up` of a host that died with its scraper is
-  # 1, so `serve` overrules it.
+  # 1, so `serve` overrules it. Without remote write, `* 0 > 0` turns that off.
   - record: outrider:server_up
     expr: |-
       0
@@ -416,7 +416,7 @@ groups:
       )
       or 0 * outrider:servers_expected{cluster="demo"}
 
-  # `serve` says so, or else Nomad's metrics do.
+  # `serve` reports the fault, or else Nomad's metrics do.
   - alert: NomadQuorumLost
     expr: |-
       label_replace(
@@ -449,7 +449,7 @@ groups:
       __dashboardUid__: outrider-cluster
       __panelId__: '233708'
 
-  # `serve` says so, or else Nomad's metrics do.
+  # `serve` reports the fault, or else Nomad's metrics do.
   - alert: NomadNoLeader
     expr: |-
       label_replace(
@@ -481,7 +481,7 @@ groups:
       __dashboardUid__: outrider-cluster
       __panelId__: '178990'
 
-  # `serve` says so, or else Nomad's metrics do.
+  # `serve` reports the fault, or else Nomad's metrics do.
   - alert: NomadTwoLeaders
     expr: |-
       label_replace(
@@ -861,7 +861,7 @@ groups:
       )
       or 0 * outrider:servers_expected{cluster="demo"}
 
-  # `serve` says so, or else Nomad's metrics do.
+  # `serve` reports the fault, or else Nomad's metrics do.
   - alert: NomadZoneDown
     expr: |-
       label_replace(
@@ -897,7 +897,7 @@ groups:
       __dashboardUid__: outrider-cluster
       __panelId__: '829603'
 
-  # `serve` says so, or else Nomad's metrics do.
+  # `serve` reports the fault, or else Nomad's metrics do.
   - alert: NomadManyClientsDown
     expr: |-
       label_replace(
@@ -1080,7 +1080,7 @@ groups:
       )
       or 0 * (outrider:drain_stuck_by_metrics{cluster="demo"} == 1)
 
-  # `serve` says so, or else Nomad's metrics do.
+  # `serve` reports the fault, or else Nomad's metrics do.
   - alert: NomadClientDown
     expr: |-
       label_replace(
@@ -1118,7 +1118,7 @@ groups:
       __dashboardUid__: outrider-clients
       __panelId__: '491490'
 
-  # `serve` says so, or else Nomad's metrics do.
+  # `serve` reports the fault, or else Nomad's metrics do.
   - alert: NomadDrainStuck
     expr: |-
       label_replace(
@@ -1552,7 +1552,7 @@ groups:
       )
       or 0 * outrider:servers_expected{cluster="demo"}
 
-  # `serve` says so, or else Nomad's metrics do.
+  # `serve` reports the fault, or else Nomad's metrics do.
   - alert: NomadQuorumAtRisk
     expr: |-
       label_replace(
@@ -1589,7 +1589,7 @@ groups:
       __dashboardUid__: outrider-cluster
       __panelId__: '829603'
 
-  # `serve` says so, or else Nomad's metrics do.
+  # `serve` reports the fault, or else Nomad's metrics do.
   - alert: NomadClusterShrunk
     expr: |-
       label_replace(
@@ -1626,7 +1626,7 @@ groups:
       __dashboardUid__: outrider-cluster
       __panelId__: '233708'
 
-  # `serve` says so, or else Nomad's metrics do.
+  # `serve` reports the fault, or else Nomad's metrics do.
   - alert: NomadServerUnhealthy
     expr: |-
       label_replace(
@@ -1834,9 +1834,9 @@ groups:
           )
       )
 
-  # 1 while remote write delivers no samples from a majority of the servers, and no verdict from `serve`; otherwise 0. A
-  # scraper that dies with its host reports no failure. A back end that was down itself gets two minutes to receive
-  # samples again.
+  # 1 while remote write delivers no samples from a majority of the servers, and no verdict from `serve`; otherwise 0.
+  # Without remote write, `* 0 > 0` turns this rule off. A scraper that dies with its host reports no failure. A back
+  # end that was down itself gets two minutes to receive samples again.
   - record: outrider:servers_and_exporter_gone
     expr: |-
       group by (cluster, region) (
@@ -1927,7 +1927,7 @@ groups:
       __dashboardUid__: outrider-fleet
       __panelId__: '846591'
 
-  # `serve` says so, or else Nomad's metrics do.
+  # `serve` reports the fault, or else Nomad's metrics do.
   - alert: NomadServerDown
     expr: |-
       label_replace(
@@ -2347,7 +2347,7 @@ groups:
           )
       )
 
-  # `serve` says so.
+  # `serve` decides this alert.
   - alert: NomadKeyringBroken
     expr: |-
       label_replace(
@@ -2409,7 +2409,7 @@ groups:
       __dashboardUid__: outrider-scheduler
       __panelId__: '710482'
 
-  # `serve` says so.
+  # `serve` decides this alert.
   - alert: NomadDriverUnhealthy
     expr: |-
       label_replace(
@@ -2441,7 +2441,7 @@ groups:
       __dashboardUid__: outrider-clients
       __panelId__: '173775'
 
-  # `serve` says so.
+  # `serve` decides this alert.
   - alert: NomadVaultSecretsUnavailable
     expr: |-
       label_replace(
@@ -2717,7 +2717,7 @@ groups:
           )
       )
 
-  # `serve` says so.
+  # `serve` decides this alert.
   - alert: NomadEvalBrokerPaused
     expr: |-
       label_replace(
@@ -3570,7 +3570,7 @@ groups:
       )
       or 0 * outrider:jobs_unwatched_by_metrics{cluster="demo"}
 
-  # `serve` says so, or else Nomad's metrics do.
+  # `serve` reports the fault, or else Nomad's metrics do.
   - alert: OutriderJobsUnwatched
     expr: |-
       label_replace(
@@ -3635,7 +3635,7 @@ groups:
       __dashboardUid__: outrider-telemetry
       __panelId__: '628172'
 
-  # `serve` says so.
+  # `serve` decides this alert.
   - alert: OutriderNamespacesUnwatched
     expr: |-
       label_replace(
@@ -3670,7 +3670,7 @@ groups:
       __dashboardUid__: outrider-telemetry
       __panelId__: '628172'
 
-  # `serve` says so.
+  # `serve` decides this alert.
   - alert: OutriderExporterDenied
     expr: |-
       label_replace(
@@ -3703,7 +3703,7 @@ groups:
       __dashboardUid__: outrider-telemetry
       __panelId__: '994930'
 
-  # `serve` says so.
+  # `serve` decides this alert.
   - alert: OutriderJobsSkipped
     expr: |-
       label_replace(
@@ -3880,7 +3880,7 @@ groups:
       group by (cluster, region, namespace, exported_job, task_group) (outrider:group_oom_kills{cluster="demo"})
       or 0 * (outrider:job_out_of_memory_by_metrics{cluster="demo"} == 1)
 
-  # `serve` says so.
+  # `serve` decides this alert.
   - alert: NomadJobCrashLooping
     expr: |-
       label_replace(
@@ -3911,7 +3911,7 @@ groups:
       __dashboardUid__: outrider-job
       __panelId__: '594281'
 
-  # `serve` says so, or else Nomad's metrics do.
+  # `serve` reports the fault, or else Nomad's metrics do.
   - alert: NomadJobOutOfMemory
     expr: |-
       label_replace(
@@ -3953,7 +3953,7 @@ groups:
       __dashboardUid__: outrider-job
       __panelId__: '170570'
 
-  # `serve` says so.
+  # `serve` decides this alert.
   - alert: NomadDeploymentFailed
     expr: |-
       label_replace(
@@ -3984,7 +3984,7 @@ groups:
       __dashboardUid__: outrider-job
       __panelId__: '510759'
 
-  # `serve` says so.
+  # `serve` decides this alert.
   - alert: NomadDeploymentStuck
     expr: |-
       label_replace(
@@ -4015,7 +4015,7 @@ groups:
       __dashboardUid__: outrider-job
       __panelId__: '510759'
 
-  # `serve` says so.
+  # `serve` decides this alert.
   - alert: NomadAllocationNotStarting
     expr: |-
       label_replace(
@@ -4046,7 +4046,7 @@ groups:
       __dashboardUid__: outrider-job
       __panelId__: '520670'
 
-  # `serve` says so.
+  # `serve` decides this alert.
   - alert: NomadJobAllocationsMissing
     expr: |-
       label_replace(
@@ -4077,7 +4077,7 @@ groups:
       __dashboardUid__: outrider-job
       __panelId__: '520670'
 
-  # `serve` says so.
+  # `serve` decides this alert.
   - alert: NomadSystemJobMissing
     expr: |-
       label_replace(
@@ -4180,7 +4180,7 @@ groups:
           )
       )
 
-  # `serve` says so.
+  # `serve` decides this alert.
   - alert: NomadJobDown
     expr: |-
       label_replace(
@@ -4211,7 +4211,7 @@ groups:
       __dashboardUid__: outrider-job
       __panelId__: '377622'
 
-  # `serve` says so.
+  # `serve` decides this alert.
   - alert: NomadJobSidecarDown
     expr: |-
       label_replace(
@@ -4242,7 +4242,7 @@ groups:
       __dashboardUid__: outrider-job
       __panelId__: '594281'
 
-  # `serve` says so.
+  # `serve` decides this alert.
   - alert: NomadJobServiceFailing
     expr: |-
       label_replace(
@@ -4274,7 +4274,7 @@ groups:
       __dashboardUid__: outrider-job
       __panelId__: '184241'
 
-  # `serve` says so.
+  # `serve` decides this alert.
   - alert: NomadJobAllocationsUnknown
     expr: |-
       label_replace(
@@ -4354,7 +4354,7 @@ groups:
           )
       )
 
-  # `serve` says so.
+  # `serve` decides this alert.
   - alert: NomadBatchJobFailed
     expr: |-
       label_replace(
@@ -4385,7 +4385,7 @@ groups:
       __dashboardUid__: outrider-job
       __panelId__: '196478'
 
-  # `serve` says so.
+  # `serve` decides this alert.
   - alert: NomadPeriodicJobMissed
     expr: |-
       label_replace(
@@ -4416,7 +4416,7 @@ groups:
       __dashboardUid__: outrider-job
       __panelId__: '196478'
 
-  # `serve` says so.
+  # `serve` decides this alert.
   - alert: NomadBatchJobSlow
     expr: |-
       label_replace(
@@ -4447,7 +4447,7 @@ groups:
       __dashboardUid__: outrider-job
       __panelId__: '587692'
 
-  # `serve` says so.
+  # `serve` decides this alert.
   - alert: NomadBatchJobNotStarting
     expr: |-
       label_replace(
@@ -4478,7 +4478,7 @@ groups:
       __dashboardUid__: outrider-job
       __panelId__: '196478'
 
-  # `serve` says so.
+  # `serve` decides this alert.
   - alert: NomadPeriodicJobBlocked
     expr: |-
       label_replace(
@@ -4828,7 +4828,7 @@ groups:
       __dashboardUid__: outrider-clients
       __panelId__: '990092'
 
-  # `serve` says so.
+  # `serve` decides this alert.
   - alert: NomadJobAtMaximum
     expr: |-
       label_replace(
@@ -4860,7 +4860,7 @@ groups:
       __dashboardUid__: outrider-job
       __panelId__: '520670'
 
-  # `serve` says so.
+  # `serve` decides this alert.
   - alert: NomadCsiUnhealthy
     expr: |-
       label_replace(
