@@ -23,6 +23,7 @@ from collections.abc import Callable, Collection, Generator, Iterator, Mapping, 
 from contextlib import closing, contextmanager
 from dataclasses import dataclass, field, fields, replace
 from email.utils import parsedate_to_datetime
+from functools import lru_cache
 from http.client import LineTooLong
 from typing import Any, BinaryIO, Self
 from urllib.parse import urlencode, urlsplit
@@ -31,6 +32,7 @@ import requests
 import urllib3
 
 from telemetry.apis import answer_time
+from telemetry.apis.quick_reads import QuickReads
 from telemetry.apis.tokens import can_be_sent, token_in, without_token
 from telemetry.shared.clock import Clock, SystemClock
 
@@ -51,6 +53,7 @@ BODY_BYTES_MAX = 256 * 1024 * 1024
 
 RETRY_PAUSE_SECONDS = 0.25
 _TOKEN_LETTERS_MAX = 1_000
+_REAL_TIME = SystemClock()
 
 Params = Mapping[str, str | int]
 
@@ -198,6 +201,7 @@ class NomadApi:
         self._clock = clock or SystemClock()
         self._pause = pause or threading.Event().wait
         self._session = _session(self.settings)
+        self._quick = QuickReads(self.settings.address, self.settings.credentials, _REAL_TIME)
 
     def __enter__(self) -> Self:
         return self
@@ -207,6 +211,7 @@ class NomadApi:
 
     def close(self) -> None:
         """Close the connections."""
+        self._quick.close()
         self._session.close()
 
     def get(
@@ -362,9 +367,14 @@ class NomadApi:
         self, method: str, path: str, query: Mapping[str, str | int], data: bytes | None, timeout: float
     ) -> "_Raw":
         url = self.settings.address.rstrip("/") + path
-        limit = answer_time.within(timeout)
+        began = _REAL_TIME.monotonic()
         try:
+            if method == "GET" and (reply := self._quick.get(path, urlencode(query), timeout)):
+                status, headers, body = reply
+                return _Raw(status, headers, self._redacted(status, body), f"{method} {url}")
+            limit = answer_time.within(max(timeout - (_REAL_TIME.monotonic() - began), 0.001))
             with self._request(method, url, query, data, limit) as response:
+                self._quick.share(response)
                 body = self._body(response, f"{method} {url}")
                 return _Raw(response.status_code, response.headers, body, f"{method} {url}")
         except (requests.RequestException, urllib3.exceptions.HTTPError, OSError) as error:
@@ -409,12 +419,15 @@ class NomadApi:
         return adapter.send(request, stream=True, timeout=timeout, verify=session.verify or False, cert=session.cert)
 
     def _body(self, response: requests.Response, request: str) -> bytes:
-        """Return the body. Redact the token in error responses, because a proxy may echo it."""
         try:
             body = answer_time.body_of(response, BODY_BYTES_MAX)
         except answer_time.AnswerTooLarge as error:
             raise ApiMalformed(f"{request}: {error}") from error
-        if response.status_code == 200:
+        return self._redacted(response.status_code, body)
+
+    def _redacted(self, status: int, body: bytes) -> bytes:
+        """Redact the token in an error response, because a proxy may echo it."""
+        if status == 200:
             return body
         return without_token(body.decode("latin-1"), self.settings.token).encode("latin-1")
 
@@ -522,6 +535,7 @@ def _answer(raw: _Raw, accept: Collection[int] = (), decode: Callable[[bytes], A
     )
 
 
+@lru_cache(maxsize=8)
 def _moment(text: str | None) -> float | None:
     """Return a Date header as Unix seconds, or None if it is missing or invalid."""
     try:

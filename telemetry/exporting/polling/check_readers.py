@@ -12,8 +12,7 @@ from functools import partial
 from itertools import islice
 from urllib.parse import quote
 
-from telemetry.apis.nomad_api import ApiFailure, ApiUnreachable
-from telemetry.apis.quick_reads import QuickReads
+from telemetry.apis.nomad_api import ApiFailure, ApiUnreachable, NomadApi
 from telemetry.exporting.polling.consul import ConsulChecks
 from telemetry.exporting.polling.forwarding import Forwarding
 from telemetry.exporting.polling.probes import address_of, is_alive
@@ -64,10 +63,7 @@ class NomadChecksReader:
     def __init__(self, settings: ExporterSettings, reading: Reading) -> None:
         self._settings = settings
         self._reading = reading
-        self._lanes = [
-            {name: QuickReads(api) for name, api in Sessions(settings, settings.timeout_seconds, reading.clock).items()}
-            for _ in range(LANES)
-        ]
+        self._lanes = [Sessions(settings, settings.timeout_seconds, reading.clock) for _ in range(LANES)]
         self._threads = ThreadPoolExecutor(LANES, thread_name_prefix="checks")
         self._lock = threading.Lock()
         self._rota: Rota[GroupKey] = Rota()
@@ -82,8 +78,7 @@ class NomadChecksReader:
         """Close the connections."""
         self._threads.shutdown()
         for lane in self._lanes:
-            for each in lane.values():
-                each.close()
+            lane.close()
 
     def step(self) -> float:
         """Run one second's worth of reads."""
@@ -113,7 +108,7 @@ class NomadChecksReader:
         return max(0.0, began + (TICK_SECONDS if keys else READ_SECONDS) - clock.monotonic())
 
     def _read_groups(
-        self, workload: Workload, due: deque[GroupKey], servers: list[str], began: float, apis: dict[str, QuickReads]
+        self, workload: Workload, due: deque[GroupKey], servers: list[str], began: float, apis: Sessions
     ) -> None:
         reads = 0
         while True:
@@ -125,7 +120,7 @@ class NomadChecksReader:
                 self._rota.read_at[key] = began
             reads = self._read_group(workload, key, server, apis.get(server))
 
-    def _read_group(self, workload: Workload, key: GroupKey, server: str, api: QuickReads | None) -> int:
+    def _read_group(self, workload: Workload, key: GroupKey, server: str, api: NomadApi | None) -> int:
         """Read the group's due checks, and return the number of requests."""
         clock, reads = self._reading.clock, 0
         for _ in range(READS_IN_A_TURN):
@@ -145,13 +140,13 @@ class NomadChecksReader:
         address = address_of(self._settings, self._reading, target, client)
         return bool(address and is_alive(self._settings, address))
 
-    def _read(self, server: str, api: QuickReads, namespace: str, allocation: str, client: str) -> Passes | None:
+    def _read(self, server: str, api: NomadApi, namespace: str, allocation: str, client: str) -> Passes | None:
         try:
             path = f"/v1/client/allocation/{allocation}/checks"
             if self._forwarding.is_full(server) and not self._is_alive(server, client):
                 raise ApiUnreachable(f"{server} waits for many frozen clients, and this one does not answer directly")
             with self._forwarding.counting(server, client):
-                passes = decode_checks(api.get(path, {"namespace": namespace, "stale": ""}))
+                passes = decode_checks(api.get(path, {"namespace": namespace}, stale=True, decode=bytes).value or b"")
         except (ApiFailure, BodyError) as error:
             if isinstance(error, ApiUnreachable):
                 self._silent[client] = self._reading.clock.monotonic() + CLIENT_PAUSE_SECONDS

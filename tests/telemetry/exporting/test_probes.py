@@ -6,7 +6,6 @@ from contextlib import closing
 import pytest
 
 from telemetry.apis.nomad_api import NomadApi
-from telemetry.apis.quick_reads import QuickReads
 from telemetry.catalogue import verdicts
 from telemetry.exporting.polling.check_readers import NomadChecksReader
 from telemetry.exporting.polling.forwarding import ABANDONED_MAX, HELD_SECONDS
@@ -142,7 +141,7 @@ def test_beside_many_frozen_clients_checks_are_read_only_from_clients_that_answe
     server, path = world.servers[0], "/v1/client/allocation/{}/checks".format
     server.answers |= {path(each): (0, b"") for each in range(30)} | {path("well"): (200, b"{}")}
     server.answers["/v1/node/well"] = (200, json.dumps({"HTTPAddr": client.target.address}).encode())
-    api = QuickReads(NomadApi(world.settings.api_of(server.target, 5.0)))
+    api = NomadApi(world.settings.api_of(server.target, 5.0))
 
     with closing(api), closing(NomadChecksReader(world.settings, world.reading)) as reader:
         found = [reader._read("s1", api, "default", str(each), str(each)) for each in (*range(30), "well")]

@@ -15,7 +15,6 @@ import msgspec
 
 from telemetry.apis import nomad_api
 from telemetry.apis.nomad_api import ApiUnreachable, NomadApi
-from telemetry.apis.quick_reads import QuickReads
 from telemetry.exporting.polling import job_reader
 
 CONSUL = "192.0.2.100:8500"
@@ -66,8 +65,6 @@ class Network:
             (socket.socket, "connect", _refuse_sockets),
             (nomad_api, "_session", lambda _: SimpleNamespace(close=lambda: None)),
             (NomadApi, "_send_once", lambda api, _, path, query, *__: self._send(api.settings.address, path, query)),
-            (nomad_api, "_moment", lru_cache(1)(nomad_api._moment)),
-            (QuickReads, "_get", lambda *_: None),
             (job_reader, "Stream", lambda api, namespace, _: _Stream(self, api.settings.address, namespace)),
             *((each, "ThreadPoolExecutor", _Inline) for each in pooling),
         ]
