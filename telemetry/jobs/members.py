@@ -252,6 +252,9 @@ class Member:
 
     def _take_faults(self, allocation: Allocation, roles: Mapping[str, Role]) -> None:
         faults = diagnose(allocation)
+        if not faults:
+            self.ended_by, self.restarts = "", ()
+            return
         counted = (Failure(each.counted_at, each.task, each.reason) for each in faults if each.counted_at)
         # Keep the first diagnosis of a failure, because Nomad drops the causing event before the restart event.
         self.failures = sorted({each[:2]: each for each in (*counted, *self.failures)}.values())[-HISTORY_MAX:]

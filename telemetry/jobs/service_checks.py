@@ -55,6 +55,11 @@ class Checks:
     """The recent times at which a service went from passing to failing on one allocation."""
     _results: dict[tuple[str, str], _Results] = field(default_factory=dict)
     """The results, keyed by allocation and provider."""
+    _providers: tuple[str, ...] = ()
+
+    def __post_init__(self) -> None:
+        if self.services:
+            self.specify(self.services)
 
     @property
     def proven_from(self) -> float:
@@ -75,10 +80,11 @@ class Checks:
         if {each.Name for each in self.services} - {each.Name for each in services}:
             self._results.clear()
         self.services = services
+        self._providers = tuple({each.provider for each in services})
 
     def uses(self, provider: str) -> bool:
         """Return whether *provider*, "nomad" or "consul", runs checks of the group."""
-        return any(each.provider == provider for each in self.services)
+        return provider in self._providers
 
     def keep_only(self, members: Mapping[str, Member]) -> None:
         """Forget the results of allocations that are not in *members*."""
@@ -233,6 +239,8 @@ class Checks:
 
     def failing(self, members: Mapping[str, Member]) -> dict[str, int]:
         """Return the services that pass on no serving allocation, each with its number of failing allocations."""
+        if all(all(each.passes.values()) for each in self._results.values()):
+            return {}
         fails, passes = Counter[str](), set[str]()
         for (name, _), results in self._results.items():
             if members[name].serves:

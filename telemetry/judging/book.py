@@ -86,6 +86,9 @@ class Book:
         self, said: Sequence[Judgement], limits: Thresholds, defer: float, now: float, stamp: int
     ) -> list[Finding]:
         """Apply one evaluation, and return the findings that open a record now."""
+        if not (said or self.open or self.pending or self.unproven or self._expired):
+            self.judged_at, self.complete_at = now, stamp
+            return []
         found = {e.subject: e for e in said if isinstance(e, Finding) and not 0 < e.basis.expires_at <= now}
         if self.open:
             verdicts: dict[Subject, Judgement] = {each.subject: each for each in said} | found

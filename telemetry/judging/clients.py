@@ -211,6 +211,8 @@ class Clients:
 
     def _find_replacements(self, lost: list[ListedClient], clients: Collection[ListedClient]) -> None:
         """A new client replaces one lost client of its name or its node pool. *lost* has the latest loss first."""
+        if not lost:
+            return
         pools: dict[str, list[tuple[float, str]]] = {}
         names: dict[str, list[tuple[float, str]]] = {}
         for each in sorted(clients, key=lambda each: self.known[each.node_id].joined_at):

@@ -161,7 +161,7 @@ def _placed(server: Server, peers: Sequence[RaftPeer], pilot: Autopilot | None) 
     peer = next((each for each in peers if each.raft_id == server.raft_id), None)
     if peer is not None and server.answer in GONE and peer.address not in {"", server.address}:
         return replace(server, answer=Answer.MOVED, address=peer.address)
-    return replace(server, is_removed=peer is None)
+    return server if server.is_removed == (peer is None) else replace(server, is_removed=peer is None)
 
 
 def _tolerated(quorum: Quorum, voters: int, pilot: Autopilot | None) -> int:

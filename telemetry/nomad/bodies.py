@@ -504,7 +504,7 @@ class RaftConfiguration(msgspec.Struct, frozen=True):
     Servers: list[_Peer] | None = None
 
 
-class _Driver(msgspec.Struct, frozen=True):
+class _Driver(msgspec.Struct, frozen=True, gc=False):
     Detected: bool = False
     Healthy: bool = False
     HealthDescription: str = ""
@@ -515,7 +515,7 @@ class _Drain(msgspec.Struct, frozen=True):
     Status: str = ""
 
 
-class Node(msgspec.Struct, frozen=True):
+class Node(msgspec.Struct, frozen=True, gc=False):
     """A client in the node list."""
 
     Status: str
@@ -549,8 +549,10 @@ class Node(msgspec.Struct, frozen=True):
         detected = tuple(name for name, each in drivers.items() if each.Detected)
         unhealthy = tuple(name for name in detected if not drivers[name].Healthy)
         is_eligible = self.SchedulingEligibility != "ineligible"
-        listed = ListedClient(*self.client, self.Address, zone, self.NodePool, self.Status, self.takes_work)
-        return listed._replace(detected=detected, undetected=undetected, unhealthy=unhealthy, is_eligible=is_eligible)
+        place = self.Address, zone, self.NodePool
+        return ListedClient(
+            *self.client, *place, self.Status, self.takes_work, detected, undetected, unhealthy, is_eligible
+        )
 
     @property
     def client(self) -> Client:
@@ -570,7 +572,7 @@ class NodeDetails(msgspec.Struct, frozen=True):
     HTTPAddr: str
 
 
-class _WithStatus(msgspec.Struct, frozen=True):
+class _WithStatus(msgspec.Struct, frozen=True, gc=False):
     Status: str
     ID: str | None = None
     Namespace: str | None = None

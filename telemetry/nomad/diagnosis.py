@@ -21,6 +21,8 @@ from telemetry.nomad.job_bodies import (
     seconds_of,
 )
 
+_ROUTINE = frozenset({"Received", "Task Setup", "Driver", "Downloading Artifacts", "Started"})
+"""The events of a start without trouble. Most tasks have no others."""
 _RESTARTS = frozenset({"Restarting", "Not Restarting"})
 _REQUESTED = frozenset({None, "", "User requested task to restart"})
 """The `RestartReason` of a requested restart. Nomad gives none; the text is from clients of Outrider 0.2.0."""
@@ -192,6 +194,8 @@ def is_about_vault(message: str) -> bool:
 
 
 def _of_task(allocation: Allocation, task: str, state: TaskState) -> list[Fault]:
+    if all(event.Type in _ROUTINE and not event.FailsTask for event in state.Events or ()):
+        return []
     # An "Alloc Unhealthy" event can come between a task's exit and its restart.
     events = [event for event in state.Events or () if event.Type != "Alloc Unhealthy"]
     found: list[Fault] = []

@@ -2,7 +2,7 @@
 
 Pure. They are decoded directly from bytes, because 20,000 allocations are 50 MB of JSON and few fields are used. Lists
 write null where events omit a field. Source: recorded streams of Nomad 1.3.14 and 1.11.3; nomad/structs/structs.go
-(TaskEvent).
+(TaskEvent). Decoded JSON has no reference cycles, so the garbage collector does not track these types.
 """
 
 import re
@@ -22,7 +22,7 @@ _LOST = "alloc is lost since its node is down"
 T = TypeVar("T")
 
 
-class TaskEvent(msgspec.Struct, frozen=True):
+class TaskEvent(msgspec.Struct, frozen=True, gc=False):
     """Something that happened to a task; a client keeps the last ten."""
 
     Type: str
@@ -35,7 +35,7 @@ class TaskEvent(msgspec.Struct, frozen=True):
     FailsTask: bool = False
 
 
-class TaskState(msgspec.Struct, frozen=True):
+class TaskState(msgspec.Struct, frozen=True, gc=False):
     """A task of an allocation."""
 
     State: str = ""
@@ -51,13 +51,13 @@ class TaskState(msgspec.Struct, frozen=True):
         return self.Paused in {"scheduled_pause", "force_pause"}
 
 
-class Transition(msgspec.Struct, frozen=True):
+class Transition(msgspec.Struct, frozen=True, gc=False):
     """What servers want to happen to an allocation."""
 
     Migrate: bool | None = None
 
 
-class AllocationHealth(msgspec.Struct, frozen=True):
+class AllocationHealth(msgspec.Struct, frozen=True, gc=False):
     """An allocation's deployment health."""
 
     Healthy: bool | None = None
@@ -65,11 +65,11 @@ class AllocationHealth(msgspec.Struct, frozen=True):
     Canary: bool = False
 
 
-class Reschedules(msgspec.Struct, frozen=True):
+class Reschedules(msgspec.Struct, frozen=True, gc=False):
     """An allocation's reschedule history; only its presence matters."""
 
 
-class Allocation(msgspec.Struct, frozen=True):
+class Allocation(msgspec.Struct, frozen=True, gc=False):
     """An allocation from a list or an event."""
 
     ID: str
@@ -137,14 +137,14 @@ STEADY_SECONDS = 10.0
 """How long a task must run to count as having served: Nomad's default `min_healthy_time`."""
 
 
-class Limits(msgspec.Struct, frozen=True):
+class Limits(msgspec.Struct, frozen=True, gc=False):
     """A group's autoscaling limits."""
 
     Max: int = 0
     Enabled: bool = False
 
 
-class TaskLifecycle(msgspec.Struct, frozen=True):
+class TaskLifecycle(msgspec.Struct, frozen=True, gc=False):
     """The `lifecycle` block of a task. Main tasks have none."""
 
     Hook: str = ""
@@ -159,13 +159,13 @@ class Role(Enum):
     OTHER = "other"
 
 
-class Check(msgspec.Struct, frozen=True):
+class Check(msgspec.Struct, frozen=True, gc=False):
     """A check of a service."""
 
     OnUpdate: str = ""
 
 
-class Service(msgspec.Struct, frozen=True):
+class Service(msgspec.Struct, frozen=True, gc=False):
     """A service of a group or task."""
 
     Name: str
@@ -190,7 +190,7 @@ class Service(msgspec.Struct, frozen=True):
         return all(check.OnUpdate != "ignore" for check in self.Checks or ())
 
 
-class Strategy(msgspec.Struct, frozen=True):
+class Strategy(msgspec.Struct, frozen=True, gc=False):
     """The `update` or `migrate` block of a group."""
 
     MaxParallel: int = 1
@@ -199,7 +199,7 @@ class Strategy(msgspec.Struct, frozen=True):
     ProgressDeadline: int = 0
 
 
-class Template(msgspec.Struct, frozen=True):
+class Template(msgspec.Struct, frozen=True, gc=False):
     """A template of a task."""
 
     DestPath: str = ""
@@ -215,7 +215,7 @@ class Template(msgspec.Struct, frozen=True):
             msgspec.structs.force_setattr(self, "EmbeddedTmpl", "")
 
 
-class Task(msgspec.Struct, frozen=True):
+class Task(msgspec.Struct, frozen=True, gc=False):
     """A task of a group."""
 
     Name: str
@@ -225,11 +225,11 @@ class Task(msgspec.Struct, frozen=True):
     Templates: list[Template] | None = None
 
 
-class _Disconnection(msgspec.Struct, frozen=True):
+class _Disconnection(msgspec.Struct, frozen=True, gc=False):
     LostAfter: int = 0
 
 
-class TaskGroup(msgspec.Struct, frozen=True):
+class TaskGroup(msgspec.Struct, frozen=True, gc=False):
     """A group of a job."""
 
     Name: str
@@ -300,7 +300,7 @@ class TaskGroup(msgspec.Struct, frozen=True):
         return self.Scaling is not None and self.Scaling.Enabled and 0 < self.Scaling.Max <= self.Count
 
 
-class Schedule(msgspec.Struct, frozen=True):
+class Schedule(msgspec.Struct, frozen=True, gc=False):
     """The `periodic` block of a job."""
 
     Enabled: bool = False
@@ -310,11 +310,11 @@ class Schedule(msgspec.Struct, frozen=True):
     ProhibitOverlap: bool = False
 
 
-class Parameters(msgspec.Struct, frozen=True):
+class Parameters(msgspec.Struct, frozen=True, gc=False):
     """The `parameterized` block of a job; only its presence matters."""
 
 
-class Job(msgspec.Struct, frozen=True):
+class Job(msgspec.Struct, frozen=True, gc=False):
     """A job as it was registered."""
 
     ID: str
@@ -340,20 +340,20 @@ class Job(msgspec.Struct, frozen=True):
     NodePool: str = ""
 
 
-class JobVersions(msgspec.Struct, frozen=True):
+class JobVersions(msgspec.Struct, frozen=True, gc=False):
     """The versions of a job, newest first, and on request the differences between them."""
 
     Versions: list[Job] | None = None
     Diffs: list[dict[str, Any]] | None = None
 
 
-class Namespace(msgspec.Struct, frozen=True):
+class Namespace(msgspec.Struct, frozen=True, gc=False):
     """An entry of the namespace list."""
 
     Name: str
 
 
-class CheckResult(msgspec.Struct, frozen=True):
+class CheckResult(msgspec.Struct, frozen=True, gc=False):
     """The last result of one of Nomad's own checks."""
 
     Service: str
@@ -363,13 +363,13 @@ class CheckResult(msgspec.Struct, frozen=True):
     StatusCode: int = 0
 
 
-class Registration(msgspec.Struct, frozen=True):
+class Registration(msgspec.Struct, frozen=True, gc=False):
     """An entry in Nomad's catalog of services."""
 
     AllocID: str
 
 
-class GroupSummary(msgspec.Struct, frozen=True):
+class GroupSummary(msgspec.Struct, frozen=True, gc=False):
     """A group's allocation counts. The counts of ended allocations are cumulative."""
 
     Queued: int = 0
@@ -381,7 +381,7 @@ class GroupSummary(msgspec.Struct, frozen=True):
     Unknown: int = 0
 
 
-class ChildrenSummary(msgspec.Struct, frozen=True):
+class ChildrenSummary(msgspec.Struct, frozen=True, gc=False):
     """How many children of a job are in each state. `Dead` includes those that Nomad has collected."""
 
     Dead: int = 0
@@ -389,7 +389,7 @@ class ChildrenSummary(msgspec.Struct, frozen=True):
     Pending: int = 0
 
 
-class Summaries(msgspec.Struct, frozen=True):
+class Summaries(msgspec.Struct, frozen=True, gc=False):
     """How many allocations of each group are in which state."""
 
     Summary: dict[str, GroupSummary] | None = None
@@ -397,7 +397,7 @@ class Summaries(msgspec.Struct, frozen=True):
     ModifyIndex: int = 0
 
 
-class JobStub(msgspec.Struct, frozen=True):
+class JobStub(msgspec.Struct, frozen=True, gc=False):
     """An entry of the job list."""
 
     ID: str
@@ -413,7 +413,7 @@ class JobStub(msgspec.Struct, frozen=True):
     Type: str = ""
 
 
-class DeploymentGroup(msgspec.Struct, frozen=True):
+class DeploymentGroup(msgspec.Struct, frozen=True, gc=False):
     """A deployment's progress for one group."""
 
     DesiredTotal: int = 0
@@ -428,7 +428,7 @@ class DeploymentGroup(msgspec.Struct, frozen=True):
         return seconds_of(self.RequireProgressBy)
 
 
-class Deployment(msgspec.Struct, frozen=True):
+class Deployment(msgspec.Struct, frozen=True, gc=False):
     """A deployment of a job."""
 
     ID: str
@@ -445,7 +445,7 @@ class Deployment(msgspec.Struct, frozen=True):
     """The `JobModifyIndex` of the job version that it deploys."""
 
 
-class PlacementFailure(msgspec.Struct, frozen=True):
+class PlacementFailure(msgspec.Struct, frozen=True, gc=False):
     """Why the scheduler found no client for a group."""
 
     NodesEvaluated: int = 0
@@ -465,7 +465,7 @@ class PlacementFailure(msgspec.Struct, frozen=True):
         return "; ".join(reasons) or ("" if self.NodesEvaluated else "no eligible client in its datacenters and pool")
 
 
-class Evaluation(msgspec.Struct, frozen=True):
+class Evaluation(msgspec.Struct, frozen=True, gc=False):
     """The result of a scheduler evaluation."""
 
     Namespace: str
@@ -479,7 +479,7 @@ class Evaluation(msgspec.Struct, frozen=True):
     TriggeredBy: str = ""
 
 
-class Payload(msgspec.Struct, frozen=True, rename="pascal"):
+class Payload(msgspec.Struct, frozen=True, gc=False, rename="pascal"):
     """The subject of an event. At most one field is set."""
 
     job: Job | None = None
@@ -488,7 +488,7 @@ class Payload(msgspec.Struct, frozen=True, rename="pascal"):
     evaluation: Evaluation | None = None
 
 
-class Event(msgspec.Struct, frozen=True):
+class Event(msgspec.Struct, frozen=True, gc=False):
     """Something that changed in a Nomad's state."""
 
     Type: str
@@ -498,7 +498,7 @@ class Event(msgspec.Struct, frozen=True):
     """Not from Nomad: namespace and ID, in place of a payload that cannot be decoded."""
 
 
-class _Envelope(msgspec.Struct, frozen=True):
+class _Envelope(msgspec.Struct, frozen=True, gc=False):
     Type: str
     Index: int
     Payload: msgspec.Raw
@@ -515,7 +515,7 @@ class _Envelope(msgspec.Struct, frozen=True):
             return Event(self.Type, self.Index, Payload(), (self.Namespace, self.Key))
 
 
-class _Line(msgspec.Struct, frozen=True):
+class _Line(msgspec.Struct, frozen=True, gc=False):
     """A line of the stream; one without events is a heartbeat."""
 
     Events: list[_Envelope] | None = None
