@@ -1,8 +1,9 @@
 """What `outrider serve` costs with 5,000 clients, 20,000 jobs, 80,000 allocations and 2,000 groups with Nomad checks.
 
 The baseline is a tenth of that size. CPU is measured from the end of one comparison with the lists to the end of the next,
-with a scrape every 5 s. Run: `python -m tests.bench.workload_bench [nomad|consul] [--against COMMIT]`.
+with a scrape every 5 s. Run: `python -m tests.bench.workload_bench [nomad|consul|rest] [--against COMMIT]`.
 With `--against`, the baseline is that release at the full size, which runs at the same time.
+`rest` measures an idle real Nomad with three servers and three clients. It needs root, and runs only if it is named.
 """
 
 import argparse
@@ -19,10 +20,17 @@ from pathlib import Path
 import psutil
 import requests
 
+from compose.lab.drill.jobs import job, with_job
+from compose.lab.drill.pause import Pause
+from compose.lab.drill.ports import BLOCK
+from compose.lab.drill.randomized.stage import Stage, StageSettings
 from compose.lab.local.settings import default_agent_command
+from compose.tools import TOOLS_FOLDER
 from telemetry.history.store import Store
+from telemetry.shared.clock import SystemClock
 from tests.bench.figures import figure, progress, sized
 from tests.bench.large_cluster import ALLOCATIONS_EACH, CHECKS, FAILS, LISTS, serve
+from tests.bench.servers import real_nomad
 from tests.harness.ports import free_ports
 from tests.harness.waiting import wait_until
 from tests.integration.upgrade import code_of
@@ -31,6 +39,7 @@ JOBS = sized((2_000, 20_000), (8,))
 """The first size is the baseline of the last."""
 SCRAPE_SECONDS = sized(5.0, 0.5)
 WAIT_SECONDS_MAX = 900.0
+REST_SCRAPES = sized(18, 2)
 
 
 def measure(jobs: int, process: subprocess.Popen, port: int, counts) -> dict[tuple[str, str], float]:
@@ -122,19 +131,56 @@ def run(provider: str, jobs: int, commit: str = "") -> dict[tuple[str, str], flo
         cluster.start()
         stack.callback(cluster.terminate)
         nomad, consul = addresses.get(timeout=60)
-        file, [port] = folder / "outrider.yaml", free_ports(1)
+        file = folder / "outrider.yaml"
         lines = ["cluster: bench", f'servers: [{{name: s1, address: "{nomad}"}}]']
         lines += sized([], ["jobs: [{down_after: 1s}]"])
         file.write_text("\n".join(lines + [f'consul_checks: {{server: "{consul}"}}'] * (provider == "consul")))
-        options = ["-f", str(file), "-listen", f"127.0.0.1:{port}", "-log-level", "WARNING"]
-        options += ["-state-dir", str(folder)]
-        command = code_of(commit, folder / "code") if commit else default_agent_command()
-        process = stack.enter_context(subprocess.Popen([*command, "serve", *options]))
-        stack.callback(process.terminate)
+        process, port = stack.enter_context(_serving(commit, folder, "-f", file))
         found = measure(jobs, process, port, counts)
         history = Store(folder / "history@bench@global.sqlite")
         wait_until(lambda: history.read("default", "purged-1", time.time()).allocations, 120, "a failure is saved")
         return found | ({("check_to_alert", "s"): _seconds_to_alert(port, counts)} if provider == "nomad" else {})
+
+
+@contextlib.contextmanager
+def _serving(commit: str, folder: Path, *options):
+    """Run the `serve` of *commit*, or today's, with its state in *folder*. Yield its process and port."""
+    [port] = free_ports(1)
+    command = code_of(commit, folder / "code") if commit else default_agent_command()
+    options += ("-listen", f"127.0.0.1:{port}", "-log-level", "WARNING", "-state-dir", folder)
+    with subprocess.Popen([*command, "serve", *options]) as process:
+        try:
+            yield process, port
+        finally:
+            process.terminate()
+
+
+def at_rest(commits: list[str]) -> list[dict[tuple[str, str], float]]:
+    """Return the figures of each of *commits*, which watch one idle cluster at the same time."""
+    progress("starting the cluster")
+    with tempfile.TemporaryDirectory() as name, ThreadPoolExecutor() as pool:
+        folder, nomad, clock = Path(name), Path(real_nomad()).absolute(), SystemClock()
+        settings = StageSettings(
+            directory=folder, ports=free_ports(BLOCK)[0], tools=TOOLS_FOLDER.absolute(), nomad=nomad
+        )
+        with contextlib.closing(Stage(settings, Pause(clock), clock)) as stage:
+            stage.open()
+            stage.send("exporter", signal.SIGINT)
+            stage.ask(lambda api: api.put("/v1/jobs", with_job(job("idle"), Datacenters=["*"])))
+            progress("measuring at rest")
+            return list(pool.map(_rest, commits, [folder] * len(commits)))
+
+
+def _rest(commit: str, cluster: Path) -> dict[tuple[str, str], float]:
+    options = "-f", cluster / "outrider.yaml", "-token-file", cluster / "secrets" / "token"
+    with _serving(commit, Path(tempfile.mkdtemp(dir=cluster)), *options) as (process, port):
+        wait_until(lambda: "outrider_job_running{" in scrape(port)[0], 120, "`serve` reads the jobs")
+        time.sleep(3 * SCRAPE_SECONDS)  # The job's deployment takes 10 s.
+        watched = psutil.Process(process.pid)
+        used, since = sum(watched.cpu_times()[:2]), time.monotonic()
+        for _ in range(REST_SCRAPES):
+            time.sleep(max(0.0, SCRAPE_SECONDS - scrape(port)[1]))
+        return {("cpu", "%"): 100 * (sum(watched.cpu_times()[:2]) - used) / (time.monotonic() - since)}
 
 
 def main() -> None:
@@ -144,7 +190,9 @@ def main() -> None:
     parser.add_argument("--against", metavar="COMMIT")
     given = parser.parse_args()
     for provider in given.provider or ("nomad", "consul"):
-        if given.against:
+        if provider == "rest":
+            runs = at_rest([given.against, ""] if given.against else [""])
+        elif given.against:
             with ThreadPoolExecutor() as pool:
                 runs = list(pool.map(run, [provider] * 2, JOBS[-1:] * 2, (given.against, "")))
         else:
