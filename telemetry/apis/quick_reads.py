@@ -9,7 +9,7 @@ import re
 import socket
 import zlib
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, BinaryIO
 
 import requests
 from requests.structures import CaseInsensitiveDict
@@ -81,7 +81,7 @@ class QuickReads:
             return _reply(file)
 
 
-def _reply(file: io.BufferedReader) -> Reply:
+def _reply(file: BinaryIO) -> Reply:
     """Read a response. Raises EOFError if it is cut off, and ValueError or zlib.error if it is unusual."""
     if not (status := _STATUS.fullmatch(_line(file))):
         raise ValueError("unusual status")
@@ -95,7 +95,7 @@ def _reply(file: io.BufferedReader) -> Reply:
     raise ValueError("too many headers")
 
 
-def _body(file: io.BufferedReader, fields: Mapping[str, str]) -> bytes:
+def _body(file: BinaryIO, fields: Mapping[str, str]) -> bytes:
     match fields.get("transfer-encoding"), fields.get("content-length"):
         case None, str(length):
             body = _exactly(file, int(length), BYTES_MAX)
@@ -112,7 +112,7 @@ def _body(file: io.BufferedReader, fields: Mapping[str, str]) -> bytes:
     return body
 
 
-def _chunks(file: io.BufferedReader) -> bytes:
+def _chunks(file: BinaryIO) -> bytes:
     body = bytearray()
     while _CHUNK.fullmatch(line := _line(file)):
         body += (chunk := _exactly(file, int(line, 16), BYTES_MAX - len(body)))
@@ -123,14 +123,14 @@ def _chunks(file: io.BufferedReader) -> bytes:
     raise ValueError("unusual chunk")
 
 
-def _line(file: io.BufferedReader) -> bytes:
+def _line(file: BinaryIO) -> bytes:
     line = file.readline(_LINE_BYTES_MAX)
     if not line.endswith(_END):
         raise ValueError("unusual line") if line else EOFError
     return line
 
 
-def _exactly(file: io.BufferedReader, size: int, size_max: int) -> bytes:
+def _exactly(file: BinaryIO, size: int, size_max: int) -> bytes:
     if not 0 <= size <= size_max:
         raise ValueError("unusual size")
     if len(data := file.read(size)) < size:
