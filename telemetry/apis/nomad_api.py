@@ -188,7 +188,7 @@ class ApiAnswer:
 
 
 class NomadApi:
-    """A session with one agent. Like a `requests` session, it is not thread-safe."""
+    """A session with one agent. Several threads may read at once, and each then takes its own connection."""
 
     def __init__(
         self,

@@ -1,9 +1,11 @@
 """Reads the job, allocation and deployment lists from one server, and checks which namespaces the token may read."""
 
 import logging
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from functools import partial
+from itertools import takewhile
 from typing import Any, TypeVar
 from urllib.parse import quote
 
@@ -31,6 +33,8 @@ from telemetry.nomad.source import index_only
 log = logging.getLogger(__name__)
 
 PAGE_ITEMS = 500
+LANES, BATCH_JOBS = 3, 100
+"""Each job takes one request. More than one batch is read over several connections, so that the waits overlap."""
 CATCH_UP_SECONDS = 2.0
 EXPLAINED_MAX = 200
 """Maximum number of unplaced jobs whose evaluations are read in one pass."""
@@ -162,6 +166,28 @@ class JobLists:
             self._explained[key] = queued[key]
 
     def _jobs(self, workload: Workload, stubs: list[JobStub], now: float) -> Iterator[Job]:
+        """Yield the jobs in order. Those read before a failure are yielded too, so the next attempt skips them."""
+        failures: list[ApiFailure] = []
+
+        def read(start: int) -> list[Job]:
+            jobs: list[Job] = []
+            batch = takewhile(lambda _: not failures, stubs[start : start + BATCH_JOBS])
+            try:
+                jobs.extend(self._one_by_one(workload, batch, now))
+            except ApiFailure as error:
+                failures.append(error)
+            return jobs
+
+        if len(stubs) <= BATCH_JOBS:
+            yield from self._one_by_one(workload, stubs, now)
+            return
+        with ThreadPoolExecutor(LANES, thread_name_prefix="jobs") as pool:
+            for jobs in pool.map(read, range(0, len(stubs), BATCH_JOBS)):
+                yield from jobs
+        if failures:
+            raise failures[0]
+
+    def _one_by_one(self, workload: Workload, stubs: Iterable[JobStub], now: float) -> Iterator[Job]:
         for stub in stubs:
             key, found = (stub.Namespace, stub.ID), []
             with self._alone(workload, key, now):

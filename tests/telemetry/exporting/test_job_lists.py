@@ -1,0 +1,50 @@
+"""Many jobs are read over a few connections at once."""
+
+import threading
+from contextlib import closing
+
+import pytest
+
+from telemetry.apis.nomad_api import ApiError, ApiSettings, NomadApi
+from telemetry.exporting.polling import job_lists
+from telemetry.jobs.workload import Workload
+from tests.bench.large_cluster import LargeNomad
+
+JOBS = 24
+
+
+@pytest.fixture
+def region(monkeypatch):
+    """A server, a workload, and a function that reads the lists into the workload."""
+    monkeypatch.setattr(job_lists, "BATCH_JOBS", 4)
+    with closing(LargeNomad("nomad", JOBS)) as server, NomadApi(ApiSettings(address=server.url)) as api:
+        workload, lists = Workload(), job_lists.JobLists(api, lambda: False)
+        yield server, workload, lambda: lists.read_into(workload, {"default"}, 0.0)
+
+
+def test_batches_are_read_at_once_and_only_an_unreadable_job_is_skipped(region):
+    server, workload, read = region
+    usual, together = server.answer, threading.Barrier(job_lists.LANES, timeout=20)
+
+    def answer(path, query):
+        if path.endswith(("-00000", "-00004", "-00008")):
+            together.wait()
+        return usual(path, query)
+
+    server.answer, server.answers = answer, {"/v1/job/job-00013": (500, b"")}
+
+    read()
+
+    assert [name for name in server.jobs if name != "job-00013"] == [name for _, name in workload.submitted()]
+    assert job_lists.LANES == len(server.connections)
+
+
+def test_a_failing_server_fails_the_read_and_the_jobs_read_so_far_are_kept(region):
+    server, workload, read = region
+    server.answers = dict.fromkeys(("/v1/job/job-00002", "/v1/namespaces"), (500, b""))
+
+    with pytest.raises(ApiError):
+        read()
+
+    assert ("default", "job-00001") in workload.submitted()
+    assert "/v1/allocations" not in server.paths()
