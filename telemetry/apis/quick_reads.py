@@ -4,13 +4,13 @@ This module opens no connection, and accepts only a complete, ordinary response.
 the request with `requests`, which therefore decides about TLS and words the errors.
 """
 
-import io
 import re
 import socket
 import zlib
 from collections.abc import Mapping
-from typing import Any, BinaryIO
+from typing import Any
 
+import httptools
 import requests
 from requests.structures import CaseInsensitiveDict
 
@@ -18,14 +18,10 @@ from telemetry.shared.clock import Clock
 from telemetry.shared.timed_reader import TimedReader
 
 BYTES_MAX = 32 * 1024 * 1024
-_LINE_BYTES_MAX = 8 * 1024
-_HEADERS_MAX = 64
+_READ_BYTES = 16 * 1024
 _ADDRESS = re.compile(r"https?://([\w.:\[\]-]+)((?:/[\w-]+)*)/*", re.ASCII)
 _PATH = re.compile(r"(?:/(?!\.\.?(?:/|$))(?:[\w.~-]|%[0-9A-F]{2})+)+", re.ASCII)
 """Addresses and paths that need no login, quoting or normalisation."""
-_STATUS = re.compile(rb"HTTP/1\.1 (200|[45]\d\d) .*\r\n")
-_CHUNK = re.compile(rb"[0-9a-fA-F]+\r\n")
-_END = b"\r\n"
 
 Reply = tuple[int, Mapping[str, str], bytes]
 """Status, headers and decompressed body."""
@@ -65,7 +61,7 @@ class QuickReads:
             raise
         except (OSError, EOFError):
             pass
-        except (ValueError, zlib.error):
+        except (ValueError, zlib.error, httptools.HttpParserError, httptools.HttpParserUpgrade):
             self._is_usable = False  # Otherwise an unusual proxy would get every request twice.
         finally:
             if reply is None or "close" in reply[1].get("Connection", "").lower():
@@ -76,63 +72,51 @@ class QuickReads:
     def _exchange(self, sock: socket.socket, request: bytes, seconds: float) -> Reply:
         if sock.gettimeout() != seconds:
             sock.settimeout(seconds)
-        with io.BufferedReader(TimedReader(sock, seconds, self._clock, "the answer did not come in time")) as file:
+        response, size = _Response(), 0
+        parser = httptools.HttpResponseParser(response)
+        with TimedReader(sock, seconds, self._clock, "the answer did not come in time") as reader:
             sock.sendall(request)
-            return _reply(file)
+            while not response.is_complete:
+                if not (data := reader.read(_READ_BYTES)):
+                    is_cut = not size or response.fields.keys() & {"content-length", "transfer-encoding"}
+                    raise EOFError if is_cut else ValueError("unusual framing")
+                parser.feed_data(data)
+                size += len(data)
+                if size > (BYTES_MAX if response.has_head else _READ_BYTES):
+                    raise ValueError("unusual size")
+        status = parser.get_status_code()
+        if parser.get_http_version() != "1.1" or not (status == 200 or status >= 400):
+            raise ValueError("unusual status")
+        return status, CaseInsensitiveDict(response.fields), response.unpacked()
 
 
-def _reply(file: BinaryIO) -> Reply:
-    """Read a response. Raises EOFError if it is cut off, and ValueError or zlib.error if it is unusual."""
-    if not (status := _STATUS.fullmatch(_line(file))):
-        raise ValueError("unusual status")
-    fields: dict[str, str] = {}
-    for _ in range(_HEADERS_MAX):
-        if (line := _line(file)) == _END:
-            return int(status[1]), CaseInsensitiveDict(fields), _body(file, fields)
-        name, value = line.decode("latin-1").split(":", 1)
-        name, value = name.lower(), value.lstrip(" \t").rstrip("\r\n")
-        fields[name] = f"{fields[name]}, {value}" if name in fields else value
-    raise ValueError("too many headers")
+class _Response:
+    """Collects what the parser finds."""
 
+    def __init__(self) -> None:
+        self.fields: dict[str, str] = {}
+        self.has_head = self.is_complete = False
+        self._body = bytearray()
+        self.on_body = self._body.extend
 
-def _body(file: BinaryIO, fields: Mapping[str, str]) -> bytes:
-    match fields.get("transfer-encoding"), fields.get("content-length"):
-        case None, str(length):
-            body = _exactly(file, int(length), BYTES_MAX)
-        case "chunked", None:
-            body = _chunks(file)
-        case _:
-            raise ValueError("unusual framing")
-    if "content-encoding" not in fields:
+    def on_header(self, raw_name: bytes, raw_value: bytes) -> None:
+        if self.has_head:
+            raise ValueError("a trailer, or a second response")
+        name, value = raw_name.decode("latin-1").lower(), raw_value.decode("latin-1")
+        self.fields[name] = f"{self.fields[name]}, {value}" if name in self.fields else value
+
+    def on_headers_complete(self) -> None:
+        self.has_head = True
+
+    def on_message_complete(self) -> None:
+        self.is_complete = True
+
+    def unpacked(self) -> bytes:
+        """Return the body. Raises ValueError or zlib.error unless it is plain, or one whole gzip stream."""
+        if "content-encoding" not in self.fields:
+            return bytes(self._body)
+        unpacker = zlib.decompressobj(16 + zlib.MAX_WBITS)
+        body = unpacker.decompress(self._body, BYTES_MAX)
+        if self.fields["content-encoding"] != "gzip" or not unpacker.eof or unpacker.unused_data:
+            raise ValueError("unusual compression")
         return body
-    unpacker = zlib.decompressobj(16 + zlib.MAX_WBITS)
-    body = unpacker.decompress(body, BYTES_MAX)
-    if fields["content-encoding"] != "gzip" or not unpacker.eof or unpacker.unused_data:
-        raise ValueError("unusual compression")
-    return body
-
-
-def _chunks(file: BinaryIO) -> bytes:
-    body = bytearray()
-    while _CHUNK.fullmatch(line := _line(file)):
-        body += (chunk := _exactly(file, int(line, 16), BYTES_MAX - len(body)))
-        if _line(file) != _END:
-            break
-        if not chunk:
-            return bytes(body)
-    raise ValueError("unusual chunk")
-
-
-def _line(file: BinaryIO) -> bytes:
-    line = file.readline(_LINE_BYTES_MAX)
-    if not line.endswith(_END):
-        raise ValueError("unusual line") if line else EOFError
-    return line
-
-
-def _exactly(file: BinaryIO, size: int, size_max: int) -> bytes:
-    if not 0 <= size <= size_max:
-        raise ValueError("unusual size")
-    if len(data := file.read(size)) < size:
-        raise EOFError
-    return data

@@ -77,7 +77,7 @@ def test_a_response_has_the_same_outcome_on_an_open_connection(secured, monkeypa
     server, connect = secured
     server.events = []
     monkeypatch.setattr(fake_nomad._Handler, "_stream", respond)
-    monkeypatch.setattr(quick_reads, "BYTES_MAX", 100)
+    monkeypatch.setattr(quick_reads, "BYTES_MAX", 150)
     with connect() as new, connect() as used:
         used.get("/small")
         with patch.object(used, "_request", wraps=used._request) as slow:
