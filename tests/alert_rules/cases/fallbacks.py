@@ -86,6 +86,9 @@ def _yielding(other, yes, no):
     for name, series, at, is_open in edges(other):
         later = {selector: "_ " * ((_HISTORY - at) // 5) + values for selector, values in series.items()}
         yield row(f"{other.name}: {name}", no if is_open else yes, later)
+    group = [spec.judged for spec in BY_NAME.values() if spec.judged and spec.group is BY_NAME[other.name].group]
+    sibling = next(each for each in reversed(group) if each is not other)
+    yield row("another alert of its group is open", yes, record(sibling, 5, 10))
     if other in DISPROVED:
         left = record(other, 5, 10)
         yield row("a leader disproved the other record", yes, left, {_disproof(other): until(50, 60)})

@@ -47,6 +47,9 @@ class _Step:
         yield case("another group has a record", record(replace(alert, name="Other"), 5), {20: None}, **quiet)
         yield case("it expires after the last evaluation", _with(its, "3x5 -1x3") | _with(judged, "3x30"), **quiet)
         yield case("the earliest time is outdated too", _with(its, "1x30") | judged, {120: None}, **quiet)
+        textless = record(alert, 0, text="")
+        yield case("it expires without a text", _with(textless, "3x5 -1x3") | _with(judged, "3x30"), **quiet)
+        yield case("it is outdated without a text", _with(textless, "1x30") | judged, **quiet)
         stepped = "603 8+5x3 stale"
         yield case("the clock is set back", _with(judged, stepped) | record(alert, 10, 25), {120: 23}, **loud)
         yield case("it ends on a set-back clock", _with(judged, "603 8+5x30") | _with(its, stepped), **quiet)
@@ -106,15 +109,21 @@ def _of_reader(spec):
         f'{step.name}{{alertname="{name}",text="{text}"{labels}}}': value
         for name, text, value in ((alert.name, "Old.", "1"), (alert.name, "New.", "2"), ("Other", "Other.", "3"))
     }
-    if other := next((label for label in others if label != "instance"), None):
+    for other in others:
         selector = next(each for each in series if "New." in each)
         series[selector.replace(f'{other}="e"', f'{other}="f"')] = "1"
     return Case(
         name="it takes the newest text, and only its own labels",
         alert=alert.name,
         severity=spec.severity.value,
-        series=_UP | series | {each[alert].name: "_x1" for each in (BY_METRICS, FALLBACK) if alert in each},
-        fires=(fires(5, 2, "New.", **{label: "" for label in (*others, "text") if label != "severity"}),),
+        series=_UP
+        | {'up{role="exporter",instance="f"}': "1x5"}
+        | series
+        | {each[alert].name: "_x1" for each in (BY_METRICS, FALLBACK) if alert in each},
+        fires=(
+            fires(0, role=alert.role),
+            fires(5, 2, "New.", **{label: "" for label in (*others, "text") if label != "severity"}),
+        ),
     )
 
 
