@@ -545,10 +545,10 @@ class Group:
             served = without(served, union(span for spans in dark.values() for span in spans))
         if self.verdict.state.is_paged or any(spans[-1].end == OPEN for spans in dark.values()):
             now = min(now, self.checks.known_until(self.members))  # Old results neither open a page nor end one.
-        was_healthy = any(each.has_forgotten and each.healthy_at < each.failed_at for each in members)
+        was_healthy = any(each.forgotten_until and each.healthy_at < each.failed_at for each in members)
         # `Stable` proves nothing for a system job: Nomad sets it even if the job matches no client.
         was_deployed = bool(self.was_stable) and not self.is_system
-        signs = (each.failed_at if each.has_forgotten else each.standing.created_at for each in members)
+        signs = (each.first_sign_at for each in members)
         unknown_since = min((each.since for each in members if each.is_unknown), default=OPEN)
         if unknown_since != OPEN and self.checks.lacked_since(self.members) + self.down_after_seconds <= now:
             unknown_since = OPEN

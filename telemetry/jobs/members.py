@@ -84,8 +84,8 @@ class Member:
     """Whether Nomad collected it before the exporter saw why it ended."""
     is_stopped_by_revert: bool = False
     """Whether a revert stopped the job and so ended the allocation. That is not a replacement, so no grace applies."""
-    has_forgotten: bool = False
-    """Whether Nomad dropped some of the allocation's events before the exporter saw them."""
+    forgotten_until: float = 0.0
+    """Nomad dropped a main task's events before this time, and the exporter never saw them. 0 if none are missing."""
     stopped_at: float = OPEN
     """The earliest known time at which Nomad stopped the allocation."""
     healthy_at: float = OPEN
@@ -159,6 +159,11 @@ class Member:
         """When it first failed, or was lost or found unhealthy; `OPEN` if it never was."""
         ended = self.since if self.client_status in {"failed", "lost"} else OPEN
         return min(self.failures[0].at / NANOSECONDS if self.failures else OPEN, self.unhealthy_at, ended)
+
+    @property
+    def first_sign_at(self) -> float:
+        """From when it can show an outage. It may have served until its forgotten events, despite an older failure."""
+        return max(self.failed_at, self.forgotten_until) if self.forgotten_until else self.standing.created_at
 
     def ran_until(self, moment: float) -> bool:
         """Return whether it is still wanted, or was lost with its client after *moment*."""
@@ -278,8 +283,8 @@ class Member:
         """
         created_at, changed_at = allocation.CreateTime / NANOSECONDS, allocation.ModifyTime / NANOSECONDS
         for name, state in main.items():
-            if name not in self._runs and state.Restarts and len(state.Events or ()) >= EVENTS_KEPT:
-                self.has_forgotten = True
+            if name not in self._runs and state.Restarts and state.Events and len(state.Events) >= EVENTS_KEPT:
+                self.forgotten_until = max(self.forgotten_until, state.Events[0].Time / NANOSECONDS)
             self._runs[name] = _runs(self._runs.get(name, []), state, self.since, created_at)
         if main:
             spans = reduce(overlap, (_with_pauses(self._runs[name], state, changed_at) for name, state in main.items()))

@@ -351,3 +351,23 @@ def test_down_time_is_true_in_all_time_that_was_seen(tmp_path, seed):
             assert near(sum(end - start for start, end in unseen)) == found.unknown_seconds
             assert near(found.down_seconds) == sum(each.down_seconds for each in found.slices)
             assert near(found.down_seconds) == sum(each.down_seconds for each in past.outages(job))
+
+
+@pytest.mark.parametrize("is_restarted", [True, False])
+def test_an_outage_whose_start_nomad_has_forgotten_leaves_the_time_before_it_up(past, is_restarted):
+    """Nomad keeps ten events for each task, so the old failure of another task outlasts the outage's first one."""
+    job = past.job(tasks=("main", "proxy"), restarts=1_000)
+    job.live()[0].crash("proxy")
+    past.run(300)
+    if is_restarted:
+        past.world.first.stop()
+    for _ in range(6):
+        job.live()[0].crash(delay=15)
+        past.run(20) if is_restarted else past.region.advance(20)
+    job.live()[0].crash(delay=200)
+    if is_restarted:
+        past.start()
+    past.run(50)
+
+    assert (near(300, SLACK), State.DOWN) == (past.of(job).up_seconds, past.of(job).state)
+    assert past.world.records({"alert": "NomadJobDown"})
