@@ -120,6 +120,8 @@ def _new(alert: Alert, case: JobCase, covered: Container[tuple[Subject, str]]) -
         if alert in {alerts.OUT_OF_MEMORY, alerts.DEPLOYMENT_FAILED}:
             note_reported(case)
         return None
+    if alert is alerts.ALLOCATIONS_MISSING and (case.key, _shortfall(case)) in covered:
+        return None
     return _covering(alert, case, found, None)
 
 
@@ -129,8 +131,15 @@ def _covering(alert: Alert, case: JobCase, found: Finding, record: Record | None
         return found
     parts = [case] if isinstance(case, GroupCase) else [case, *groups_of(case)]
     faults = {fault for each in parts for fault in _faults(each).values()}
+    faults.update(filter(None, map(_shortfall, parts)))
     covers = tuple(sorted(faults if record is None else faults.intersection(record.basis.covers)))
     return replace(found, basis=msgspec.structs.replace(found.basis, covers=covers))
+
+
+def _shortfall(case: JobCase) -> str:
+    """Name all that a group is missing. Unlike its failures, this stays the same when Nomad collects an allocation."""
+    short = case.group.shortfall - case.group.unknown if isinstance(case, GroupCase) else 0
+    return f"{case.subject[-1]} is short of {short}" if short > 0 else ""
 
 
 def _faults(case: JobCase) -> dict[Alert, str]:
