@@ -43,6 +43,8 @@ RECONNECT_SECONDS = 90.0
 
 The client must then respond through a server, and it can take 40 s to give up on a hung server.
 """
+STRANDED_SECONDS = 30.0
+"""How long after its loss a client that answers still shows that its zone is up. It may be waiting for a hung server."""
 DOUBTED_MAX = 500
 """Maximum clients probed after an election."""
 VISIT_SECONDS = 3.0
@@ -90,16 +92,17 @@ class Clients:
         self._servers = servers
         self._nodes: NodeCounts | None = None
         self._ready: dict[str, list[str]] = {}
+        self._just_lost: dict[str, list[str]] = {}
         self.missing: list[ListedClient] = []
         self.replaced: set[Subject] = set()
         """The target names of the lost clients that have a replacement."""
 
     def suspects(self) -> dict[str, list[str]]:
-        """Return the ready clients of each zone with no responding server.
+        """Return the ready clients of each zone with no responding server, or else those that were just lost.
 
         If the zone had the leader, Nomad lists its dead clients as ready for five minutes.
         """
-        return {zone: self._ready.get(zone, []) for zone in self._servers.dark_zones()}
+        return {zone: self._ready.get(zone) or self._just_lost.get(zone, []) for zone in self._servers.dark_zones()}
 
     def asked(self, reached: Mapping[str, bool | None], now: float, *, has_route: bool) -> None:
         """Record which unconfirmed clients responded. *has_route* means that this process reaches another client."""
@@ -241,8 +244,12 @@ class Clients:
             zone: each.shared.since for (zone,), each in self._ledger.open(alerts.ZONE_DOWN).items() if each.shared
         }
         before, self._dark_since = self._dark_since | paged, {}
+        recent = [each for each in self.missing if now - self._lost_at(each) <= STRANDED_SECONDS] if dark else []
+        self._just_lost = {zone: [each.node_id for each in recent if each.zone == zone] for zone in dark}
         for zone, servers in dark.items():
-            is_reached = self.reached.get(zone) if self._ready.get(zone) else False
+            is_reached = self.reached.get(zone)
+            if not self._ready.get(zone):
+                is_reached = bool(is_reached and self._just_lost[zone])
             gone = self._gone_in(zone, now)
             is_proven = is_reached is False and bool(gone) and self._servers.tolerated is not None
             if not is_reached:

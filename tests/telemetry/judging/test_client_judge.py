@@ -249,3 +249,13 @@ def test_an_election_starts_the_probes_also_after_the_term_has_gone_back():
     region.clients.asked(dict.fromkeys(TEN.split(), True), region.now, has_route=True)
 
     assert 10 == len(region.view("s1", leads=True, term=3).wait().clients.doubted)
+
+
+def test_clients_that_wait_for_their_hung_server_are_no_zone_at_once(region):
+    """Their agents answer, and they connect to another server within 40 s."""
+    region.clients.reached = {"z2": True}
+    region.see("L-L", 15).listed("c d", "down")
+
+    assert {} == region.see("L-L", 28).open(ZONE_DOWN)
+    assert 2 == len(region.clients.suspects()["z2"])
+    assert ["z2"] == [*region.see("L-L", 20).open(ZONE_DOWN)]
