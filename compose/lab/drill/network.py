@@ -23,6 +23,8 @@ _TABLES = (Path("/proc/net/tcp"), Path("/proc/net/tcp6"))
 _LOOPBACK_IN_PROC = ("0100007F", "0000000000000000FFFF00000100007F")
 """127.0.0.1 in the IPv4 and IPv6 socket tables of /proc. gRPC opens IPv6 sockets even for IPv4 addresses."""
 _NOBODY = ""
+_SEVERAL = "?"
+"""Linux gives one source port to connections with different destinations. Such a connection must not pass a cut."""
 
 CallersOf = Callable[[Collection[int]], Mapping[int, str]]
 """Maps source ports to the agents that own the connections. Unknown or closed connections are omitted."""
@@ -60,7 +62,8 @@ class AdvertisedRelays(Relays):
             nobody = self._links[_NOBODY, server]
             if all(self._links[caller, server].cut is None for caller in self._callers):
                 return nobody
-            return self._links.get((await self._caller_from(port), server), nobody)
+            caller = await self._caller_from(port)
+            return Link(Cut.REFUSE) if caller == _SEVERAL else self._links.get((caller, server), nobody)
 
         return find
 
@@ -84,7 +87,9 @@ class AdvertisedRelays(Relays):
         callers = await asyncio.to_thread(self._callers_of, {connection.port for _, connection in unknown})
         for server, connection in unknown:
             caller = callers.get(connection.port)
-            if (caller, server) in self._links and connection in self._links[_NOBODY, server].connections:
+            if caller == _SEVERAL:
+                connection.end()
+            elif (caller, server) in self._links and connection in self._links[_NOBODY, server].connections:
                 connection.move(self._links[caller or _NOBODY, server])
 
 
@@ -256,8 +261,13 @@ class Network:
 
     def _callers_of(self, ports: Collection[int]) -> dict[int, str]:
         sockets = _sockets_on(ports)
+        if missing := set(ports).difference(sockets.values()):
+            sockets |= _sockets_on(missing)  # A table that changes while it is read can skip a row.
         held = {socket: name for name, pid in self._pids().items() for socket in sockets.keys() & _sockets_of(pid)}
-        return {sockets[socket]: name for socket, name in held.items()}
+        callers: dict[int, str] = {}
+        for socket, name in held.items():
+            callers[sockets[socket]] = name if callers.get(sockets[socket], name) == name else _SEVERAL
+        return callers
 
 
 def _sockets_on(ports: Collection[int]) -> dict[str, int]:

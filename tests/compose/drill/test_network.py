@@ -261,3 +261,15 @@ def test_no_two_relays_share_a_port(world):
 
     assert len(ports) == len(set(ports))
     assert network.ports_end == max(ports) + 1
+
+
+def test_a_source_port_of_two_agents_does_not_pass_a_cut(world, monkeypatch):
+    """Taking it for the wrong agent can let two servers elect a leader while all are cut."""
+    _, network = world
+    network.isolate(["client-1"], Cut.BLACKHOLE)
+    monkeypatch.setattr(network, "_pids", lambda: {"client-1": 1, "server-2": 2})
+    monkeypatch.setattr("compose.lab.drill.network._sockets_on", lambda ports: dict.fromkeys("12", min(ports)))
+    monkeypatch.setattr("compose.lab.drill.network._sockets_of", lambda pid: {str(pid)})
+
+    with socket.create_connection(("127.0.0.1", network.routes.rpc["server-1"]), ANSWER_SECONDS) as connection:
+        assert b"" == connection.recv(1)
