@@ -170,3 +170,5 @@ class Rule(Generic[_Case]):
     """Takes the subject's open record too, if it has one."""
     good: Callable[[_Case, Record], bool | Ending]
     """Returns True for a recovery. It needs evidence that the subject works: the absence of a fault is none."""
+    repaired: Callable[[_Case, Record], bool] | None = None
+    """For a rule whose *good* needs the whole group: whether the record's own fault is over."""

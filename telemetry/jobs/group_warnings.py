@@ -1,8 +1,11 @@
 """When each warning about a task group or a deployment is bad, and when it is good again. Pure."""
 
+from collections.abc import Iterable
+
 from telemetry.jobs.cases import GroupCase, JobCase, Rule, groups_of
 from telemetry.jobs.group_series import templates_of, wait_of
 from telemetry.jobs.groups import CATALOG, OOM_SECONDS, UNREGISTERED
+from telemetry.jobs.members import Member
 from telemetry.jobs.streaks import WELL_SECONDS
 from telemetry.judging import alerts
 from telemetry.judging.records import NAMES_MAX, Basis, Ending, Finding, Record, duration
@@ -26,14 +29,28 @@ def _is_whole(case: GroupCase, _: Record | None = None) -> bool:
     return case.group.serving >= case.group.asked
 
 
-def _sidecar_down(case: GroupCase, _: Record | None) -> Finding | None:
+def _slots_of(members: Iterable[Member], record: Record | None) -> Basis:
+    """Return every slot that has had the fault. More than `NAMES_MAX` names mean that the list is incomplete."""
+    slots = {each.standing.slot for each in members}.union(record.basis.names if record else ())
+    return Basis(tuple(sorted(slots)[: NAMES_MAX + 1]))
+
+
+def _slots_serve(case: GroupCase, record: Record) -> bool:
+    slots = set(record.basis.names)
+    serving = {each.standing.slot for each in case.group.members.values() if each.serves}
+    waiting = {each.standing.slot for each in case.group.unstarted()}
+    return 0 < len(slots) <= NAMES_MAX and slots <= serving - waiting
+
+
+def _sidecar_down(case: GroupCase, record: Record | None) -> Finding | None:
     if not (dead := case.group.dead_sidecars):
         return None
     task, streak, limits = min(dead), case.group.worst_streak(), case.moment.limits
     is_looping = streak is not None and streak.failed >= limits.number(alerts.SIDECAR_DOWN, "failures")
     text = f"Sidecar {task} is not running. Allocations affected: {dead[task]}."
     is_reported = is_looping and limits.is_enabled(alerts.CRASH_LOOPING)
-    return case.found(text, case.failure, argument=task, may_open=not is_reported)
+    basis = _slots_of((each for each in case.group.members.values() if each.runs and each.dead_sidecars), record)
+    return case.found(text, case.failure, argument=task, basis=basis, may_open=not is_reported)
 
 
 def _service_failing(case: GroupCase, _: Record | None) -> Finding | None:
@@ -49,8 +66,14 @@ def _service_passes(case: GroupCase, record: Record) -> bool:
 
 
 def _unknown(case: GroupCase, _: Record | None) -> Finding | None:
-    count = case.group.unknown
-    return case.found(f"Allocations on disconnected clients: {count}.") if count else None
+    if not (names := sorted(name for name, each in case.group.members.items() if each.is_unknown)):
+        return None
+    return case.found(f"Allocations on disconnected clients: {len(names)}.", basis=Basis(tuple(names[:NAMES_MAX])))
+
+
+def _is_reconnected(case: GroupCase, record: Record) -> bool:
+    members, names = case.group.members, record.basis.names
+    return bool(names) and all(name in members and members[name].is_heard for name in names)
 
 
 def _crash_looping(case: GroupCase, record: Record | None) -> Finding | None:
@@ -95,13 +118,14 @@ def _has_enough_memory(case: GroupCase, record: Record) -> bool:
     return _is_memory_fixed(case, killed_at) or (case.moment.now - killed_at >= OOM_SECONDS and case.group.serving > 0)
 
 
-def _not_starting(case: GroupCase, _: Record | None) -> Finding | None:
+def _not_starting(case: GroupCase, record: Record | None) -> Finding | None:
     seconds = case.group.pending_seconds(case.moment.now)
     if seconds <= case.moment.limits.number(alerts.NOT_STARTING, "patience"):
         return None
     text = f"An allocation was placed {over(seconds)} ago, but one of its main tasks has not started."
     secrets = "One of the job's tasks cannot get its secrets from Vault." * case.job.lacks_secrets
-    return case.found(text, wait_of(case.group), secrets, argument=case.failed_task)
+    basis = _slots_of(case.group.unstarted(), record)
+    return case.found(text, wait_of(case.group), secrets, argument=case.failed_task, basis=basis)
 
 
 def _has_started(case: GroupCase, _: Record) -> bool:
@@ -190,12 +214,12 @@ def _only(*, is_system: bool) -> Rule[GroupCase]:
 
 
 OF_GROUPS: tuple[Rule[GroupCase], ...] = (
-    Rule(alerts.SIDECAR_DOWN, _sidecar_down, _is_whole),
+    Rule(alerts.SIDECAR_DOWN, _sidecar_down, _is_whole, _slots_serve),
     Rule(alerts.SERVICE_FAILING, _service_failing, _service_passes),
-    Rule(alerts.ALLOCATIONS_UNKNOWN, _unknown, _is_whole),
+    Rule(alerts.ALLOCATIONS_UNKNOWN, _unknown, _is_whole, _is_reconnected),
     Rule(alerts.CRASH_LOOPING, _crash_looping, _runs_steadily),
     Rule(alerts.OUT_OF_MEMORY, _out_of_memory, _has_enough_memory),
-    Rule(alerts.NOT_STARTING, _not_starting, _has_started),
+    Rule(alerts.NOT_STARTING, _not_starting, _has_started, _slots_serve),
     _only(is_system=False),
     _only(is_system=True),
     Rule(alerts.AT_MAXIMUM, _at_maximum, lambda case, _: case.group.at_maximum_since is None),

@@ -508,10 +508,13 @@ class Group:
         starting = len(self._starting()) if change else 0
         return max(0, self.shortfall - self.unknown - starting)
 
+    def unstarted(self) -> list[Member]:
+        """Return the allocations whose main tasks never started."""
+        return [each for each in self._starting() if not each.standing.has_started]
+
     def pending_seconds(self, now: float) -> float:
         """Return the age of the oldest allocation whose main tasks never started, or 0."""
-        waiting = (each.standing for each in self._starting() if not each.standing.has_started)
-        return max((now - each.created_at for each in waiting), default=0.0)
+        return max((now - each.standing.created_at for each in self.unstarted()), default=0.0)
 
     def worst_streak(self) -> Streak | None:
         """Return the longest streak of failures."""

@@ -155,6 +155,12 @@ class Member:
         )
 
     @property
+    def is_heard(self) -> bool:
+        """Whether its status comes from its client. `collect` sets "complete" without a word from the client."""
+        is_assumed = self.is_collected and self.client_status == "complete"
+        return not self.is_lost and not is_assumed
+
+    @property
     def failed_at(self) -> float:
         """When it first failed, or was lost or found unhealthy; `OPEN` if it never was."""
         ended = self.since if self.client_status in {"failed", "lost"} else OPEN

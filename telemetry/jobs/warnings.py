@@ -4,7 +4,7 @@ No warning opens about a group that is down. A warning also reports the other fa
 such as the deployment that a crash loop is going to fail. A fault that begins later gets its own warning.
 """
 
-from collections.abc import Container, Iterable, Iterator, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -56,6 +56,10 @@ def judge_warnings(
     records = {alert: ledger.open(alert) for alert in WARNINGS}
     said = {alert: [*_follow(_RULES[alert], records[alert].values(), register, moment)] for alert in WARNINGS}
     said[alerts.RUN_MISSED] += lost
+    reported = _reported(said, ledger)
+    for alert in WARNINGS:
+        undecided = (records[alert].keys() & reported) - {each.subject for each in said[alert]}
+        said[alert] += _repaired(_RULES[alert], (records[alert][each] for each in sorted(undecided)), register, moment)
     covered: set[tuple[Subject, str]] = set()
     for alert in filter(ledger.thresholds.is_enabled, _RANKED):
         bases = {subject: each.basis for subject, each in records[alert].items()}
@@ -100,6 +104,20 @@ def _follow(rule: Rule[Any], records: Iterable[Record], register: Register, mome
             yield _covering(rule.alert, case, replace(found, may_open=True), record if record.basis.index else None)
         elif ending := rule.good(case, record):
             yield Clear(record.subject, Ending.RECOVERED if ending is True else ending)
+
+
+def _reported(said: Mapping[Alert, Sequence[Judgement]], ledger: Ledger) -> set[Subject]:
+    """Return the subjects with an open page, or with an open warning whose fault goes on."""
+    enabled = filter(ledger.thresholds.is_enabled, _RANKED)
+    warned = {each.subject for alert in enabled for each in said[alert] if isinstance(each, Finding)}
+    return warned.union(ledger.notified(alerts.JOB_DOWN))
+
+
+def _repaired(rule: Rule[Any], records: Iterable[Record], register: Register, moment: Moment) -> Iterator[Clear]:
+    """End the *records* whose own fault is over. Another alert must report why their group is not whole."""
+    for record in records:
+        if rule.repaired and isinstance(case := register.fate(record, moment), JobCase) and rule.repaired(case, record):
+            yield Clear(record.subject)
 
 
 def _take_failed_clients(case: GroupCase, record: Record) -> None:

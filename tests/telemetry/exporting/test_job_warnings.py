@@ -147,6 +147,18 @@ def test_the_warning_about_one_group_hides_nothing_in_another():
     assert {alerts.CRASH_LOOPING: "g", alerts.ALLOCATIONS_MISSING: "h"} == {a: e.subject[2] for a, e in found.items()}
 
 
+def test_an_allocation_that_starts_ends_its_warning_although_another_is_missing():
+    life = serving(3)
+    life.allocation(100, "complete", name="g2", slot=2, desired="stop")
+    life.allocation(100, "pending", name="new", slot=2, created=100)
+    assert [alerts.NOT_STARTING] == [*warned(life, 100, 400)]
+    life.allocation(400, "failed", name="g0")
+    warned(life, 400, 600)
+    life.allocation(600, "running", name="new", slot=2, created=100, started=600)
+
+    assert [alerts.ALLOCATIONS_MISSING] == [*warned(life, 600, 660)]
+
+
 def test_kills_that_a_page_has_reported_open_no_warning_after_the_recovery():
     life = serving(1)
     crash(life, 100, 1, details=OOM)

@@ -1,0 +1,78 @@
+"""A warning ends with the repair of its own fault, if another alert reports what else its group lacks."""
+
+import pytest
+
+from tests.telemetry.recovery.jobs import Job, always
+from tests.telemetry.recovery.region import DAY
+from tests.telemetry.recovery.world import World
+
+UNKNOWN, SIDECAR = "NomadJobAllocationsUnknown", "NomadJobSidecarDown"
+
+
+@pytest.fixture
+def world():
+    world = World(1)
+    with world.network.installed():
+        world.first.start()
+        yield world
+
+
+def firing(world, seconds):
+    world.run(seconds)
+    return {each.alert for each in world.records({"job": "web"}) if not each.ended_at}
+
+
+def disconnected(world):
+    client = world.region.join("edge", "edge")
+    job = Job(world.region, "web", pool="edge", disconnects=True).submit()
+    world.run(90)
+    world.region.kill_client(client)
+    assert {UNKNOWN} == firing(world, 120)
+    return job, client
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_job_that_is_down_on_a_reconnected_client_is_not_on_a_disconnected_one(world, restarts):
+    job, client = disconnected(world)
+    if restarts:
+        state = world.first.saved()
+        world.first.stop()
+    job.crashes = always
+    world.region.start_client(client)
+    job.live()[0].crash(delay=DAY)
+    if restarts:
+        world.first.start(state)
+
+    assert {"NomadJobDown"} == firing(world, 90)
+
+
+@pytest.mark.parametrize("status", ["lost", "unknown"])
+def test_an_allocation_that_nomad_gives_up_has_not_reconnected(world, status):
+    job, _ = disconnected(world)
+    job.live()[0].write("PlanResult", ClientStatus=status, DesiredStatus="stop")
+    assert UNKNOWN in firing(world, 90)
+    world.region.allocations.clear()
+
+    assert UNKNOWN in firing(world, 900)
+
+
+@pytest.mark.parametrize(
+    ("dead", "fault", "expected"),
+    [
+        (1, "out of memory", {"NomadJobOutOfMemory"}),
+        (2, "out of memory", {"NomadJobOutOfMemory", SIDECAR}),
+        (1, "without an alert", {SIDECAR}),
+    ],
+)
+def test_the_warning_about_sidecars_waits_for_their_slots_and_for_the_other_alert(world, dead, fault, expected):
+    job = Job(world.region, "web", count=3, tasks=("proxy", "main")).submit()
+    world.run(90)
+    first, second, _ = job.live()
+    for each in (first, second)[:dead]:
+        each.crash("proxy", delay=DAY)
+    assert {SIDECAR} == firing(world, 90)
+    second.crash(delay=DAY, is_oom=fault == "out of memory")
+    world.run(30)
+    first.start("proxy")
+
+    assert expected == firing(world, 60)
