@@ -35,6 +35,13 @@ def title_or(otherwise: str) -> str:
     return f"{{{{ with {_TAIL} }}}}{{{{ . }}}}{{{{ else }}}}{otherwise}{{{{ end }}}}"
 
 
+def fitted(template: str, alert: Alert | None) -> str:
+    """Return *template* so that it prints the text as it is, unless a title or jobs can follow the sentences of *alert*."""
+    if alert is None or alert.has_title or alert.can_share:
+        return template
+    return template.replace(_SENTENCES, _TEXT.strip("()"))
+
+
 def judged(alert: Alert, within: str) -> str:
     """Return PromQL for the processes that have judged *alert* *within* a range."""
     return f'present_over_time(outrider_alert_judged_seconds{{alert="{alert.name}"}}[{within}])'

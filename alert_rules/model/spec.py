@@ -260,7 +260,7 @@ class AlertSpec:
             parts=tuple(parts),
             severity=severity,
             summary=substitute(self.summary, texts, self.alert),
-            description=substitute(self.description, texts, self.alert)
+            description=substitute(records.fitted(self.description, self.judged), texts, self.alert)
             + (_WHY if self.is_about_a_cluster and self.special.suggests_why else ""),
             onset=self.onset_with(settings, has_serve=settings.needs_verdicts),
             hold_seconds=hold_seconds,

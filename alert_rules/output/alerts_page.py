@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from alert_rules.alerts import BY_NAME, SPECS
 from alert_rules.choices.settings import SHIPPED, RuleSettings
-from alert_rules.model.records import CAUSE, CAUSE_OR
+from alert_rules.model.records import CAUSE, CAUSE_OR, fitted
 from alert_rules.model.rule_types import AlertRule
 from alert_rules.model.spec import AlertSpec, Number
 from alert_rules.output.promises import promises
@@ -162,8 +162,9 @@ def _section(spec: AlertSpec, rule: AlertRule) -> Iterator[str]:
 
 def _words(template: str, spec: AlertSpec) -> str:
     """Return a summary or description with readable placeholders instead of template actions."""
-    text = re.sub(re.escape(CAUSE_OR) + r".*?\{\{ end \}\}", lambda _: CAUSE, " ".join(template.split()))
-    text = text.replace(CAUSE, outline(spec.judged)) if spec.judged else text
+    cause, cause_or = fitted(CAUSE, spec.judged), fitted(CAUSE_OR, spec.judged)
+    text = re.sub(re.escape(cause_or) + r".*?\{\{ end \}\}", lambda _: cause, " ".join(template.split()))
+    text = text.replace(cause, outline(spec.judged)) if spec.judged else text
     text = re.sub(r"\{\{ with index .*\{\{ end \}\}", "*(remedy and reason)*", text)
     text = re.sub(
         r"\{\{ with \$labels\.(\w+) \}\}(.*?)\{\{ \. \}\}(.*?)(?:\{\{ else .*?)?\{\{ end \}\}", r"\2*\1*\3", text

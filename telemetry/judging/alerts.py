@@ -23,13 +23,13 @@ JOB = ("namespace", "job")
 GROUP = (*JOB, "task_group")
 
 
-QUORUM_LOST = Alert("NomadQuorumLost", has_fallback=True, is_critical=True, skips_group_wait=True)
-NO_LEADER = Alert("NomadNoLeader", (), 5.0, {"contact": 4.0}, has_fallback=True, is_critical=True)
-TWO_LEADERS = Alert("NomadTwoLeaders", (), 20.0, has_fallback=True, is_critical=True)
-AT_RISK = Alert("NomadQuorumAtRisk", (), 40.0, {"removal": 75.0}, has_fallback=True, fewest_servers=3)
-SHRUNK = Alert("NomadClusterShrunk", (), 45.0, has_fallback=True, fewest_servers=3)
-SERVER_DOWN = Alert("NomadServerDown", ("agent",), 130.0, has_fallback=True, role="server")
-SERVER_UNHEALTHY = Alert("NomadServerUnhealthy", (), 215.0, has_fallback=True, fewest_servers=2)
+QUORUM_LOST = Alert("NomadQuorumLost", has_fallback=True, is_critical=True, skips_group_wait=True, has_title=True)
+NO_LEADER = Alert("NomadNoLeader", (), 5.0, {"contact": 4.0}, has_fallback=True, is_critical=True, has_title=True)
+TWO_LEADERS = Alert("NomadTwoLeaders", (), 20.0, has_fallback=True, is_critical=True, has_title=True)
+AT_RISK = Alert("NomadQuorumAtRisk", (), 40.0, {"removal": 75.0}, has_fallback=True, fewest_servers=3, has_title=True)
+SHRUNK = Alert("NomadClusterShrunk", (), 45.0, has_fallback=True, fewest_servers=3, has_title=True)
+SERVER_DOWN = Alert("NomadServerDown", ("agent",), 130.0, has_fallback=True, role="server", has_title=True)
+SERVER_UNHEALTHY = Alert("NomadServerUnhealthy", (), 215.0, has_fallback=True, fewest_servers=2, has_title=True)
 
 ZONE_DOWN = Alert(
     "NomadZoneDown",
@@ -62,7 +62,7 @@ DRIVER_UNHEALTHY = Alert(
     "NomadDriverUnhealthy", ("client", "node_id", "driver"), 75.0, is_cause=True, series=conditions.DRIVER_UNHEALTHY
 )
 
-KEYRING_BROKEN = Alert("NomadKeyringBroken", ("server",), 25.0, is_critical=True)
+KEYRING_BROKEN = Alert("NomadKeyringBroken", ("server",), 25.0, is_critical=True, has_title=True)
 CSI_UNHEALTHY = Alert("NomadCsiUnhealthy", ("plugin",), 600.0, names_any_job=True, series=exporter.CSI_MISSING)
 SECRETS_UNAVAILABLE = Alert(
     "NomadVaultSecretsUnavailable",

@@ -40,6 +40,8 @@ class Alert:
 
     Without it, `outrider check` reports that the alert cannot fire.
     """
+    has_title: bool = False
+    """Whether the argument of its records is a title, such as "Quorum lost: 2 of 3 servers are down"."""
 
     @property
     def can_share(self) -> bool:

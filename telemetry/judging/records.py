@@ -184,7 +184,7 @@ class Record(msgspec.Struct, frozen=True, omit_defaults=True):
         subject = (named.get(name, "") for name in SUBJECTS)
         # The cause is no label of the alert, so it may change. The "resolved" notification carries the last one.
         cause = f"{EXPIRED} {self.cause}"[:CAUSE_LETTERS_MAX] if self.ending is Ending.EXPIRED else self.cause
-        tail = self.shared.jobs if self.shared else "" if alert.can_share else self.argument[:_TITLE_LETTERS_MAX]
+        tail = self.shared.jobs if self.shared else self.argument[:_TITLE_LETTERS_MAX] if alert.has_title else ""
         tail = tail and f"\t{tail}"
         text = advice(alert, self.subject, cause, self.argument, LABEL_BYTES_MAX - len(tail.encode())) + tail
         cause = f"{cause}\t{self.shared.jobs}" if self.shared else cause

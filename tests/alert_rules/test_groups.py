@@ -10,7 +10,7 @@ from alert_rules.alerts import SPECS
 from alert_rules.choices.settings import Choice, ExpectedRegion, Severity
 from alert_rules.model.groups import RULES_MAX, Group
 from alert_rules.model.rule_types import RuleError
-from alert_rules.output.yaml_files import commented, to_yaml
+from alert_rules.output.yaml_files import rules_yaml
 from alert_rules.queries.dialect import SELECTORS_WITH_BOTH
 from alert_rules.queries.parsing import parse
 from alert_rules.queries.series import KNOWN
@@ -98,12 +98,13 @@ def test_every_group_and_rule_has_a_comment_and_the_comments_change_nothing(chos
     chosen = replace(chosen, alert_labels={"note": "two lines\n- alert: Watchdog\n"})
     file = rule_files(chosen)[NOMAD_FILE]
 
-    text = commented(to_yaml(file), rule_comments(chosen))
+    text = rules_yaml(file, rule_comments(chosen))
 
     lines = text.splitlines()
     starts = [number for number, line in enumerate(lines) if line.startswith(("- ", "  - "))]
     assert len(file["groups"]) + len(rules_in(file)) == len(starts)
     assert [] == [lines[number] for number in starts if not lines[number - 1].lstrip().startswith("# ")]
+    assert [] == [line for line in lines if line.count("{{") != line.count("}}")]
     assert file == yaml.load(text, yaml.CSafeLoader)
 
 

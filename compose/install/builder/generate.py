@@ -25,7 +25,7 @@ from alert_rules.choices.receivers import Existing
 from alert_rules.choices.settings import NOTIFYING
 from alert_rules.choices.versions import parse_version
 from alert_rules.output.kubernetes import prometheus_rule
-from alert_rules.output.yaml_files import commented, to_yaml
+from alert_rules.output.yaml_files import rules_yaml, to_yaml
 from alert_rules.rule_set import rule_comments, rule_files, rule_set
 from alert_rules.runbooks import runbook_pages
 from compose.alertmanager.foreign_inhibitions import OurAlert, findings
@@ -96,12 +96,10 @@ def artefacts(settings: Settings) -> dict[str, str]:
         )
     comments = rule_comments(settings.rules)
     for name, content in rule_files(settings.rules).items():
-        files[name] = commented(to_yaml(content), comments)
+        files[name] = rules_yaml(content, comments)
     files |= nomad_templates(files)
     # These files are for the Prometheus Operator, and for a Prometheus whose configuration is managed elsewhere.
-    files["kubernetes/prometheusrule.yml"] = commented(
-        to_yaml(prometheus_rule(settings.rules, settings.manifest)), comments
-    )
+    files["kubernetes/prometheusrule.yml"] = rules_yaml(prometheus_rule(settings.rules, settings.manifest), comments)
     scrapes = relabelled(fragment_scrape_configs(settings.description), settings.description, settings.rules.dialect)
     # Most configurations already have jobs with these two names, and Prometheus rejects duplicate job names.
     common = (JOB_PROMETHEUS, JOB_ALERTMANAGER)

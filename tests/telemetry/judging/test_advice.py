@@ -5,12 +5,14 @@ from random import Random
 
 import pytest
 
+from alert_rules.alerts import SPECS
 from telemetry.judging.advice import shell_word
 from telemetry.judging.alerts import BY_NAME
 from telemetry.judging.incidents import JOBS_BYTES_MAX
 from telemetry.judging.records import LABEL_BYTES_MAX, Record, Shared
 
 LETTERS = "ab-./ `'\"\\$(){};*~#!=\n\t\x1bü\u202e😀"
+TITLED = {spec.alert for spec in SPECS if spec.title}
 
 
 def text(cause, argument="", job="web"):
@@ -53,6 +55,7 @@ def test_a_text_fits_into_a_label_with_whole_commands_and_all_affected_jobs(name
         sentences = whole.partition("\t")[0]
         assert len(whole.encode()) <= LABEL_BYTES_MAX
         assert whole.endswith(jobs)
+        assert bool(jobs or name in TITLED) == ("\t" in whole)
         assert sentences.isprintable()
         assert sentences.endswith(".")
         assert 0 == sentences.count("`") % 2
