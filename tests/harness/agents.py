@@ -72,7 +72,8 @@ class Agent:
                 [*self.command(), "agent", *self.flags, "-config", str(self.file)],
                 stdout=out,
                 stderr=err,
-                env={**os.environ, "TMPDIR": str(self.folder)},
+                # Under a limit on file sizes, Python would write truncated .pyc files.
+                env={**os.environ, "TMPDIR": str(self.folder), "PYTHONDONTWRITEBYTECODE": "1"},
                 preexec_fn=limit if file_bytes_max else None,  # noqa: PLW1509 - no thread of the tests holds a lock here
             )
         return self
