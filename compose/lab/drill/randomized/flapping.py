@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 from itertools import pairwise
 
 from compose.lab.drill.randomized.incidents import Incident
-from compose.lab.drill.randomized.pages import JOB_DOWN, UPDATE
+from compose.lab.drill.randomized.pages import JOB_DOWN, UPDATE, Page
 from compose.lab.drill.randomized.spans import Spans
 from compose.lab.drill.randomized.truth import MARGIN, RECOVERY, STEADY, GroupTruth, Outage, Sight
 from compose.lab.drill.randomized.violations import Promise, Violation
@@ -13,7 +13,7 @@ RELAPSE = 300.0
 """A fault this soon after a recovery is a relapse, and its alert ends after this much more health."""
 
 
-def is_relapse(incident: Incident, incidents: Sequence[Incident], faults: Spans, blind: Spans) -> bool:
+def is_relapse(incident: Incident | Page, incidents: Sequence[Incident], faults: Spans, blind: Spans) -> bool:
     """Return whether the same alert had ended shortly before, or could have. *faults* are those that may raise it."""
     begun = list(faults.within(0.0, incident.opened))
     if not begun:
@@ -49,15 +49,21 @@ class Relapses:
         self._outages = Spans((each.stopped, each.end) for each in long)
         self._claimed = [each for each in self._own if each.is_flapping]
         # Health that lasts 30 s within the margin may or may not have ended an outage.
-        readings = self._outages, _lasting(self._outages - _lasting(truth.serving))
-        self._true = [
-            each for each in self._claimed if any(is_relapse(each, self._own, one, truth.blind) for one in readings)
-        ]
-        self._steadying = until_steady(truth.doubtful.moved(0, STEADY + MARGIN), sight) if self._true else Spans()
+        self._readings = self._outages, _lasting(self._outages - _lasting(truth.serving))
+        self._true = [each for each in self._claimed if self._is_true(each)]
+        self._steadying = until_steady(truth.doubtful.moved(0, STEADY + MARGIN), sight)
 
-    def held(self) -> Spans:
-        """Return when a true relapse may keep the group's page open."""
-        return self._steadying & Spans((page.opened - STEADY, page.closed) for page in self._true)
+    def _is_true(self, claim: Incident | Page) -> bool:
+        return any(is_relapse(claim, self._own, each, self._truth.blind) for each in self._readings)
+
+    def held(self, pages: Sequence[Page] = ()) -> Spans:
+        """Return when a true relapse may keep the group's page open for the receiver of *pages*.
+
+        A team gets its page at once. The pager may get the same alert only with the next update of a shared incident.
+        """
+        told = (each for each in pages if " is flapping " in each.first.title and self._is_true(each))
+        true: list[Incident | Page] = [*self._true, *told]
+        return self._steadying & Spans((page.opened - STEADY, page.closed) for page in true)
 
     def continues(self, named: float, outage: Outage) -> bool:
         """Return whether *outage* is part of a relapse that a shared incident reported at the time *named*.

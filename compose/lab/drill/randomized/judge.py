@@ -132,7 +132,7 @@ def judge(record: Record, excuses: frozenset[Excuse] = EXCUSES) -> Judgement:
                 record.slower,
                 [*readers[receiver].threads.values()],
                 record.ends_later,
-                held,
+                held | {truth: relapses[truth].held(its)} if receiver == OWNERS else held,
                 relapses[truth],
             )
             violations += case.violations()

@@ -43,6 +43,11 @@ class Page:
         """When its first message arrived."""
         return self.first.at
 
+    @property
+    def subject(self) -> Key:
+        """Its alert, job and group."""
+        return self.alert, self.job, self.group
+
 
 @dataclass(slots=True)
 class Thread:

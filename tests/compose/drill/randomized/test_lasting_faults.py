@@ -6,7 +6,18 @@ from msgspec.structs import replace
 
 from compose.lab.drill.randomized.incidents import incidents_of
 from compose.lab.drill.randomized.judge import judge
-from compose.lab.drill.randomized.record import CLIENTS, SIDECAR, WARNING, Group, JobType, Kind, Listing, Record
+from compose.lab.drill.randomized.record import (
+    CLIENTS,
+    OWNERS,
+    SIDECAR,
+    TEAM,
+    WARNING,
+    Group,
+    JobType,
+    Kind,
+    Listing,
+    Record,
+)
 from compose.lab.drill.randomized.violations import Excuse, Promise
 from compose.lab.drill.randomized.warning_judge import still_open
 from tests.compose.drill.randomized.test_cluster_promises import ENDLESS, MANY, lost, paged, ready
@@ -251,6 +262,26 @@ def test_a_recovery_within_the_margin_allows_a_relapse(crashed, healthy, is_rela
     notices = paged("NomadJobDown", 240, 640, is_flapping=True, job=WEB.key, group="frontend")
 
     assert is_relapse == (TEXT not in broken(WEB, lives, notices))
+
+
+@pytest.mark.parametrize(
+    ("start", "closed", "says", "expected"),
+    [
+        (250, 650, " is flapping", []),
+        (250, 760, " is flapping", [ENDLESS]),
+        (250, 650, "", [ENDLESS]),
+        (600, 1_000, " is flapping", [ENDLESS]),
+    ],
+)
+def test_a_team_may_learn_of_a_relapse_before_the_pager(start, closed, says, expected):
+    lives = [life(0, 100, crashed=True), life(160, start, crashed=True), life(start + 60, END)]
+    second = page(start + 42)
+    got = page(142), over(200), replace(second, title=second.title.replace(" in ", f"{says} in ")), over(closed)
+    messages = [replace(each, receiver=OWNERS) for each in got]
+
+    found = judge(whole(replace(WEB, team=TEAM), lives, messages=messages)).violations
+
+    assert expected == [each.promise for each in found if each.what.startswith(OWNERS)]
 
 
 def test_a_restart_of_serve_restarts_the_five_minutes():
