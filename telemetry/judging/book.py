@@ -107,8 +107,10 @@ class Book:
         for subject in ready:
             self.pending[subject] = self.pending[subject]._replace(due_at=min(now, self.pending[subject].due_at))
         due -= {subject for subject in ready if 0 <= now - self.pending[subject].due_at < defer}
-        is_complete = all(each.is_start_seen or subject in due for subject, each in self.pending.items())
         self.unproven = {subject for subject, each in found.items() if not each.may_open}
+        # `_start` can restart the wait of an old finding. If it cannot open, that must not delay the end of other alerts.
+        decided = due | {name for name in self.unproven if found[name].age_seconds >= hold + found[name].wait_seconds}
+        is_complete = all(each.is_start_seen or subject in decided for subject, each in self.pending.items())
         self.found_at |= dict.fromkeys((*self.open, *self._expired, *(ready & due)), stamp)
         self.judged_at, self.complete_at = now, stamp if is_complete else None
         return [found[subject] for subject in sorted(ready & due)]

@@ -65,6 +65,26 @@ def test_a_job_keeps_its_number_until_prometheus_could_resolve_its_last_page(pub
     assert [incident] == judged(ledger, JOB_DOWN, [again], Finding(WEB))
 
 
+@pytest.mark.parametrize("was_paged", [False, True])
+@pytest.mark.parametrize(("age", "is_complete"), [(200, True), (5, False)])
+def test_an_old_outage_that_cannot_page_delays_no_other_resolved_after_a_gap(was_paged, age, is_complete):
+    """The job's alerts were turned off and on again during that outage."""
+    ledger = Ledger([Record(JOB_DOWN.name, WEB, 150, 1, ended_at=160)] * was_paged)
+
+    judged(ledger, JOB_DOWN, [300], Finding(WEB, age_seconds=age, wait_seconds=30, may_open=False))
+
+    assert is_complete == (ALERT_JUDGED in values(ledger, 300))
+
+
+def test_an_old_outage_that_will_page_again_resolves_nothing_after_a_gap():
+    """A peer may have that page open already."""
+    ledger = Ledger([Record(JOB_DOWN.name, WEB, 150, 1, ended_at=160)])
+
+    judged(ledger, JOB_DOWN, [300], Finding(WEB, age_seconds=200, wait_seconds=30))
+
+    assert ALERT_JUDGED not in values(ledger, 300)
+
+
 def test_an_outage_that_began_unseen_is_taken_over_from_the_fall_back():
     """It has no number, and the fall-back keeps firing until the record opens."""
     ledger = Ledger([Record(AT_RISK.name, (), 1, 4, "4", ended_at=2)])
