@@ -449,6 +449,8 @@ class Group:
         for name, member in self.members.items():
             if member.barrier or member.is_canary or self._unregistered or signs.unreachable:
                 member.bar(*self._barrier(name, signs), now)
+            if member.node in signs.gone and not self.spec.may_disconnect:
+                member.lose_if_stopping(signs.gone[member.node] or now)
         if self.is_system:
             self.failed_on = failed_clients(self.failed_on, members, self._index, signs.expected)
         for member in members:

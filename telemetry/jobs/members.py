@@ -110,6 +110,8 @@ class Member:
     """The periods with a barrier."""
     _is_loss_undated: bool = False
     """Whether the time of the loss is unknown, because the client returned before the exporter noticed the loss."""
+    _lost_at: float = OPEN
+    """When it stopped serving, if its client was lost without confirming a stop."""
     _runs: dict[str, list[Span]] = field(default_factory=dict)
 
     @property
@@ -135,7 +137,11 @@ class Member:
     @property
     def is_lost(self) -> bool:
         """Whether its client is or was gone."""
-        return self.client_status in {"lost", "unknown"} or self.barrier in {Barrier.CLIENT, Barrier.DISCONNECTED}
+        return (
+            self.client_status in {"lost", "unknown"}
+            or self.barrier in {Barrier.CLIENT, Barrier.DISCONNECTED}
+            or self._lost_at != OPEN
+        )
 
     @property
     def is_paused(self) -> bool:
@@ -179,6 +185,8 @@ class Member:
         """Return whether the allocation stopped serving at *moment* only because Nomad stopped it on purpose."""
         if self.is_stopped_by_revert or self.desired != "stop" or self.client_status in {"failed", "lost", "unknown"}:
             return False
+        if self._lost_at != OPEN:
+            return False
         has_crashed = bool(self.failures) and self.failures[-1].at / NANOSECONDS >= moment
         return bool(self.spans) and self.spans[-1].end == moment and not has_crashed
 
@@ -221,6 +229,8 @@ class Member:
         if stopped and all(stopped) and self.client_status in {"pending", "running"}:
             standing.status = "paused"
         self._take_runs(main, allocation, self.since - unnoticed)
+        if self._lost_at != OPEN:
+            self._end_with_loss()
         standing.started_at = self.spans[-1].start if is_running and self.spans else 0.0
         standing.has_started = bool(main) and all(seconds_of(state.StartedAt) for state in main.values())
         self.waiting = wait.reason if not is_running and (wait := waiting(allocation, roles)) else ""
@@ -251,6 +261,21 @@ class Member:
         if self._is_loss_undated and moment < self.since:
             self.since, last = moment, moment - LOST_SECONDS
             self.spans = [Span(start, max(start, min(end, last))) for start, end in self.spans if start <= moment]
+
+    def lose_if_stopping(self, noticed_at: float) -> None:
+        """Count the allocation as lost if its client, whose loss was noticed at *noticed_at*, has not confirmed a stop.
+
+        Nomad leaves such an allocation "running", and its replacement can wait for it until the client returns.
+        """
+        is_stopping = self.desired != "run" and self.client_status == "running"
+        if is_stopping and self.spans and self.spans[0].start < noticed_at and self._lost_at == OPEN:
+            start, end = self.spans[-1]
+            self._lost_at = max(start, min(end, noticed_at - LOST_SECONDS))
+            self._end_with_loss()
+
+    def _end_with_loss(self) -> None:
+        """Drop the run time after the loss, which a returning client reports."""
+        self.spans = [Span(start, min(end, self._lost_at)) for start, end in self.spans if start <= self._lost_at]
 
     def collect(self, now: float) -> None:
         """Mark the allocation as garbage-collected. If its end was not seen, assume that it ended *now*."""

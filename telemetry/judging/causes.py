@@ -123,6 +123,8 @@ class Signs:
     """The lost clients that an alert about clients can report."""
     unreachable: Mapping[str, float] = field(default_factory=dict)
     """The clients that Nomad lists as ready but that nobody reaches after an election, each with the time of its loss."""
+    gone: Mapping[str, float] = field(default_factory=dict)
+    """The clients that are down, disconnected or unreachable now, each with the time when that was noticed, or 0."""
     silent: Collection[str] = ()
     """The clients of recovering groups that did not answer the last probe."""
     cordoned: Mapping[str, float] = field(default_factory=dict)

@@ -172,6 +172,7 @@ class Clients:
         self.signs.expected = {*self.signs.missing, *(node for zone in self._ready.values() for node in zone)}
         self.signs.cordoned = {node: at for node, at in cordoned.items() if now - at <= CAUSE_SECONDS}
         self.signs.unreachable = self._unreachable_since()
+        self.signs.gone = {node: each.lost_at for node, each in self.known.items() if each.lost_at is not None}
         self.signs.names = {each.node_id: each.name for each in nodes.clients}
         self.signs.drivers = {each[1:3] for each in nodes.unhealthy_drivers}
 

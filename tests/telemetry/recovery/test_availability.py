@@ -164,6 +164,55 @@ def test_a_stopped_allocation_that_a_dead_client_reports_late_is_no_recovery(pas
     assert [near(past.since)] == [each.start for each in past.outages(job)]
 
 
+@pytest.mark.parametrize("stopped_after", [1, 18])
+@pytest.mark.parametrize("comes_back", [False, True])
+@pytest.mark.parametrize("is_drained", [False, True])
+def test_a_stop_on_a_dead_client_gives_no_grace(past, stopped_after, comes_back, is_drained):
+    """Nomad notices the client's death after the stop, and never marks the allocation lost."""
+    job = past.job()
+    [old] = job.live()
+    past.region.kill_client(old.client)
+    past.run(stopped_after)
+    job.waits_for = "nomad.var.block(shop)"
+    past.region.change(old.client, is_eligible=False)
+    old.migrate() if is_drained else job.submit()
+    past.run(28 - stopped_after)
+    if comes_back:
+        past.region.start_client(old.client)
+        old.finish()
+    past.run(22)
+
+    [page] = past.world.records({"alert": "NomadJobDown"})
+    assert page.cause.startswith(f"Cause: Client {old.client.name} is lost.")
+    assert [near(past.since, 10)] == [each.start for each in past.outages(job)]
+
+
+def test_a_stop_on_a_dead_client_does_not_hide_the_crash_of_the_last_allocation(past):
+    job = past.job(count=2)
+    dead, last = job.live()
+    past.region.kill_client(dead.client)
+    past.run(16)
+    job.waits_for, job.crashes, crashed_at = "nomad.var.block(shop)", always, past.region.now
+    last.crash(delay=14)
+    past.run(2)
+    past.region.change(dead.client, is_eligible=False)
+    dead.stop("alloc is being updated due to job update")
+    past.run(60)
+
+    assert [near(crashed_at)] == [each.start for each in past.outages(job)]
+
+
+def test_a_client_that_dies_after_it_confirmed_the_stop_leaves_the_grace(past):
+    job = past.job()
+    [old] = job.live()
+    past.region.change(old.client, is_eligible=False)
+    job.submit(waits_for="nomad.var.block(shop)")
+    past.region.kill_client(old.client)
+    past.run(100)
+
+    assert ([], []) == (past.world.records({"alert": "NomadJobDown"}), past.outages(job))
+
+
 def test_checks_that_cannot_be_read_are_unknown(past):
     job = past.job(provider="nomad")
     past.world.network.deny("checks")
