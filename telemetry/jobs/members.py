@@ -265,7 +265,7 @@ class Member:
     def lose_if_stopping(self, noticed_at: float) -> None:
         """Count the allocation as lost if its client, whose loss was noticed at *noticed_at*, has not confirmed a stop.
 
-        Nomad leaves such an allocation "running", and its replacement can wait for it until the client returns.
+        Nomad can leave such an allocation "running", and its replacement then waits for it until the client returns.
         """
         is_stopping = self.desired != "run" and self.client_status == "running"
         if is_stopping and self.spans and self.spans[0].start < noticed_at and self._lost_at == OPEN:
