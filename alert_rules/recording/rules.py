@@ -68,12 +68,14 @@ def events(
     once.
     """
     bounds, clamp = ("0, 1", "clamp") if as_moments else ("0", "clamp_min")
+    # With a step longer than a scrape, a series can begin and end between two steps.
+    new = series if step in {"$scrape", "$fine"} else f"last_over_time({series}[{bridge}])"
     return f"""
     {aggregate} by ({labels}) (
       sum_over_time(
         {clamp}(
           last_over_time({series}[{bridge}])
-          - (last_over_time({series}[{bridge}] offset {step}) or 0 * {series}),
+          - (last_over_time({series}[{bridge}] offset {step}) or 0 * {new}),
           {bounds}
         )[{over}:{step}]
       )

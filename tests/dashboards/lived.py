@@ -119,7 +119,7 @@ def _receiver_lost(life: Life) -> None:
 def _many(life: Life) -> None:
     """Allocations leave a client one after the other, so that its drain lasts; one that restarts is pending meanwhile."""
     life.register(job("many", MANY, "service", "/bin/sleep", "3600"))
-    life.register(failing_job("restless", command=FAIL)["Job"])
+    life.register(failing_job("restless", command=FAIL)["Job"] | {"Datacenters": ["*"]})
     life.until(lambda: _running(life, "many") == MANY, 60, "many of a job")
 
 

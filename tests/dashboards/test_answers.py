@@ -29,7 +29,7 @@ def answers(request, tmp_path):
     A function that says whether promtool finds the expected samples, as labels and values, for each moment asked about.
     """
 
-    def ask(expr, series, expected, **variables):
+    def ask(expr, series, expected, interval="1m", **variables):
         for name, value in (VARIABLES | {f"${name}": value for name, value in variables.items()}).items():
             expr = expr.replace(name, value)
         cases = [
@@ -40,7 +40,7 @@ def answers(request, tmp_path):
             }
             for at, samples in expected.items()
         ]
-        test = {"interval": "1m", "input_series": series, "promql_expr_test": cases}
+        test = {"interval": interval, "input_series": series, "promql_expr_test": cases}
         (tmp_path / "test.yml").write_text(yaml.safe_dump({"tests": [test]}), encoding="utf-8")
         said = request.param.run("test", "rules", str(tmp_path / "test.yml"))
         assert 0 == said.returncode, said.stdout + said.stderr
@@ -210,6 +210,13 @@ def test_restarts_are_counted_although_their_counter_ends_after_a_minute(answers
     ]
 
     answers(column("restarts"), [*told, LISTED], {"140m": [(ROW, 4)], "250m": [(ROW, 0)]})
+
+
+def test_a_restart_counts_if_its_client_dies_seconds_later(answers):
+    """The series begins and ends between two steps of the subquery."""
+    told = series("nomad_client_allocs_restart", "_x7 1 1 stale", f'{OF}, task="t", alloc_id="a"')
+
+    answers(column("restarts"), [told, LISTED], {"5m": [(ROW, 1)]}, interval="5s")
 
 
 @pytest.mark.parametrize(("status", "value"), [("running", 1), ("promotion", 2), ("failed", 3), ("", 0)])
