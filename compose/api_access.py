@@ -136,7 +136,8 @@ def prometheus_token_files(description: ClusterDescription) -> dict[str, str]:
     Files that cannot be read here are left out, because Prometheus may run on another machine.
     """
     lookups = (description.lookup, *(region.lookup for region in description.regions))
-    accesses = (description.access, *(each.access for each in lookups if each and not isinstance(each, DnsLookup)))
+    accesses = [description.access_of(region) for region in description.regions]
+    accesses += [lookup.access for lookup in lookups if lookup and not isinstance(lookup, DnsLookup)]
     found = {}
     for path in dict.fromkeys(access.token_file for access in accesses if access.token_file):
         with suppress(OSError):

@@ -57,7 +57,8 @@ def subject_of(settings: Settings, labels: Mapping[str, str], running: str = "")
 
     servers: list[str] = []
     if len(places) == 1:
-        region, scheme = places[0][1], described.access.scheme
+        region = places[0][1]
+        scheme = described.access_of(region).scheme
         urls |= {each.name: f"http://{each.address}" for each in region.exporters}
         urls |= {each.name: f"{scheme}://{each.address}" for each in (*region.clients, *region.servers)}
         # The alert's own instance comes last, because it is the one in trouble.

@@ -8,7 +8,7 @@ import click
 
 from compose.api_access import with_access
 from compose.commands.shared import Duration, errors_as_sentences, out_option, settings_file
-from compose.serve.plan import discovery_of
+from compose.serve.plan import ClusterLogin, Options, cluster_logins, discovery_of
 from compose.serve.process import Process, given_api, listening, start_log
 from compose.settings.file import Settings, load_settings
 from compose.settings.yaml_reader import SettingsError
@@ -113,7 +113,12 @@ def _settings(file: Path) -> Settings:
 
 
 def _discovery(settings: Settings, file: Path, **how: Any) -> Discovery:
-    access = settings.description.access
+    description, api = settings.description, given_api(None, {})
     with errors_as_sentences(SettingsError):
-        api = with_access(given_api(None, {}), access, file)
-    return discovery_of(settings.description, api, access.scheme, SystemClock(), **how)
+        if any(region.has_own_credentials for region in description.regions):
+            logins = cluster_logins(settings, Options(file=file, api=api))
+        else:
+            # `serve.token_file` may exist only on the machine of `outrider serve`.
+            shared = ClusterLogin(description.access, with_access(api, description.access, file))
+            logins = dict.fromkeys(description.clusters, shared)
+    return discovery_of(description, logins, SystemClock(), **how)

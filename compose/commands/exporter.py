@@ -160,7 +160,9 @@ def _chosen(file: Path | None, cluster: str, region: str, servers: tuple[Target,
             f"{file}: region {found[0].name} lists no server; list the servers under `servers`, or pass each"
             " server as -server NAME=HOST:PORT"
         )
-    return found[0], access
+    [chosen] = found
+    access = chosen.access or access
+    return chosen, replace(access, token_file=chosen.token_file or access.token_file)
 
 
 def _target(word: str) -> Target:

@@ -138,15 +138,7 @@ def serve_files(settings: Settings) -> dict[str, str]:
 
 def _units(serve: ServeSettings, settings: Settings) -> dict[str, str]:
     """Return the units by name. Secrets use systemd credentials, because the service user cannot read private files."""
-    access = settings.description.access
-    paths = {
-        "token-file": serve.token_file or access.token_file,
-        "ca-cert": access.ca_file,
-        "client-cert": access.cert_file,
-        "client-key": access.key_file,
-    }
-    given = {option: path for option, path in paths.items() if path}
-    options = "".join(f" --{option} ${{CREDENTIALS_DIRECTORY}}/{option}" for option in given)
+    given, options = _nomad_credentials(settings)
     consuls = read_consuls(read_sections(settings.source, "outrider.yaml")).values() if settings.source else ()
     given |= {credential_name(path): path for each in consuls if each for path in each.access.files.values()}
     given |= {credential_name(path): path for path in (*(serve.tls or ()), serve.password_file) if path}
@@ -154,6 +146,26 @@ def _units(serve: ServeSettings, settings: Settings) -> dict[str, str]:
     unit = {UNIT_FILE: _UNIT.format(credentials=_CREDENTIALS + lines if lines else "", options=options)}
     watch = _WATCH.format(paths="".join(f"PathChanged={_unit_path(path)}\n" for path in given.values()))
     return unit | ({"outrider-renew.path": watch, "outrider-renew.service": _RENEW} if given else {})
+
+
+def _nomad_credentials(settings: Settings) -> tuple[dict[str, str], str]:
+    """Return the files for reading Nomad by the name of their credential, and the options that name them."""
+    description = settings.description
+    given = {}
+    for region in description.regions:
+        access = description.access_of(region)
+        paths = {
+            "token-file": settings.token_file_of(region),
+            "ca-cert": access.ca_file,
+            "client-cert": access.cert_file,
+            "client-key": access.key_file,
+        }
+        for option, path in paths.items():
+            if path:
+                given[credential_name(path) if description.has_separate_credentials else option] = path
+    if description.has_separate_credentials:
+        return given, ""
+    return given, "".join(f" --{option} ${{CREDENTIALS_DIRECTORY}}/{option}" for option in given)
 
 
 def _unit_path(path: str) -> str:

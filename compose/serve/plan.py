@@ -3,6 +3,7 @@
 import logging
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlencode
@@ -14,7 +15,7 @@ from compose.settings.file import Settings, load_settings
 from compose.settings.jobs import load_job_defaults
 from compose.settings.serve import HistorySettings
 from compose.settings.thresholds import load_thresholds
-from compose.settings.topology import handed_over, load_consuls
+from compose.settings.topology import handed_over, handed_over_access, load_consuls
 from compose.settings.yaml_reader import SettingsError
 from telemetry.apis.job_login import own_login
 from telemetry.apis.nomad_api import ApiSettings, NomadApi
@@ -48,16 +49,16 @@ class RegionPlan:
 
     region: Region
     exporter: ExporterSettings
+    token_file: Path | None = None
+    """Where the exporter's token came from, unless it was given as text."""
 
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """All regions. *token* came from *token_file* if there is one."""
+    """All regions."""
 
     settings: Settings
     regions: dict[Key, RegionPlan]
-    token: str
-    token_file: Path | None
     password_file: str = ""
 
     @property
@@ -65,28 +66,71 @@ class Plan:
         """The settings of the history for `outrider why`."""
         return self.settings.serve.history if self.settings.serve else HistorySettings()
 
-    def with_token(self, token: str) -> "Plan":
-        """Return the same plan with another token."""
-        regions = {
-            key: replace(each, exporter=replace(each.exporter, api=replace(each.exporter.api, token=token)))
-            for key, each in self.regions.items()
-        }
-        return replace(self, regions=regions, token=token)
+    def with_token(self, file: Path, token: str) -> "Plan":
+        """Return the same plan with a new token in the regions that take theirs from *file*."""
+        regions = dict(self.regions)
+        for key, region in self.regions.items():
+            if region.token_file == file:
+                api = replace(region.exporter.api, token=token)
+                regions[key] = replace(region, exporter=replace(region.exporter, api=api))
+        return replace(self, regions=regions)
+
+
+@dataclass(frozen=True, slots=True)
+class ClusterLogin:
+    """How a long-running process connects to one cluster. *api* has the token and the TLS files."""
+
+    access: Access
+    api: ApiSettings
+    token_file: Path | None = None
+
+
+def cluster_logins(settings: Settings, options: Options) -> dict[str, ClusterLogin]:
+    """Return the login for each cluster. Raises SettingsError."""
+    description = settings.description
+    has_given_token = bool(options.api.token or options.token_file)
+    if description.has_separate_credentials:
+        if has_given_token or options.api.chooses_tls or options.api.http_auth:
+            log.warning(
+                "the credentials in the options and the NOMAD_* variables are ignored, because each cluster in %s has"
+                " its own",
+                options.file,
+            )
+        options = replace(options, api=ApiSettings(), token_file=None)
+    elif len(description.clusters) > 1 and (has_given_token or settings.token_file_of(description.regions[0])):
+        log.warning("all clusters get the same token; give each cluster in %s its own `token_file`", options.file)
+    logins = {}
+    for cluster, region in {description.cluster_of(region): region for region in description.regions}.items():
+        access = handed_over_access(description.access_of(region))
+        token_file = _token_file(options, settings.token_file_of(region))
+        api = replace(options.api, token=token_from(token_file, settings)) if token_file else options.api
+        logins[cluster] = ClusterLogin(access, with_access(api, access, options.file), token_file)
+    return logins
 
 
 def read_plan(options: Options) -> Plan:
-    """Read outrider.yaml, the token and the TLS files. Raises SettingsError."""
+    """Read outrider.yaml, the tokens and the TLS files. Raises SettingsError."""
     settings = load_settings(options.file)
-    description, serve = settings.description, settings.serve
-    token_file = _token_file(options, settings)
-    api = replace(options.api, token=token_from(token_file)) if token_file else options.api
-    listed = [replace(each, cluster=each.cluster or settings.cluster) for each in description.regions]
-    regions, password_file = {}, handed_over(serve.password_file) if serve and serve.password_file else ""
+    serve = settings.serve
+    password_file = handed_over(serve.password_file) if serve and serve.password_file else ""
+    logins = cluster_logins(settings, options)
     try:
         own_login(password_file)
     except ValueError as error:
         raise SettingsError(f"{options.file}: {error}") from None
-    for region, shared in zip(listed, exporters_of(listed, description.access, api, options.file), strict=True):
+    regions = {}
+    for cluster, login in logins.items():
+        for plan in _plans_of(cluster, login, settings, options, password_file):
+            regions[cluster, plan.region.name] = plan
+    return Plan(settings, regions, password_file)
+
+
+def _plans_of(
+    cluster: str, login: ClusterLogin, settings: Settings, options: Options, password_file: str
+) -> Iterator[RegionPlan]:
+    description, serve = settings.description, settings.serve
+    listed = [replace(each, cluster=cluster) for each in description.regions if description.cluster_of(each) == cluster]
+    for region, shared in zip(listed, exporters_of(listed, login.access, login.api, options.file), strict=True):
         exporter = replace(
             shared,
             thresholds=replace(shared.thresholds, private=_private(settings, region.cluster)),
@@ -97,8 +141,7 @@ def read_plan(options: Options) -> Plan:
             synthetic_job=serve.test_job if serve else None,
             elastic_pools=serve.elastic_node_pools if serve else (),
         )
-        regions[region.cluster, region.name] = RegionPlan(region, exporter)
-    return Plan(settings, regions, api.token, token_file, password_file)
+        yield RegionPlan(region, exporter, login.token_file)
 
 
 def _private(settings: Settings, cluster: str) -> frozenset[tuple[str, bool]]:
@@ -128,6 +171,8 @@ def exporters_of(
             )
         try:
             yield ExporterSettings(
+                cluster=region.cluster,
+                region=region.name,
                 servers=region.servers,
                 scheme="https" if access.is_https or api.chooses_tls else "http",
                 api=named(api, access.server_name_of("server", region.name)),
@@ -143,14 +188,18 @@ def exporters_of(
             raise SettingsError(f"{file}: region {region.name}: {error}" if file else str(error)) from None
 
 
-def discovery_of(description: ClusterDescription, api: ApiSettings, scheme: str, clock: Clock, **how: Any) -> Discovery:
-    """Return a discovery that asks with the token and the TLS files of *api*. *how* are its other options."""
+def discovery_of(
+    description: ClusterDescription, logins: Mapping[str, ClusterLogin], clock: Clock, **how: Any
+) -> Discovery:
+    """Return a discovery that asks each cluster with its own login. *how* are its other options."""
 
-    def connect(region: str, address: str) -> NomadApi:
-        own = named(api, description.access.server_name_of("server", region))
-        return NomadApi(replace(own, address=f"{scheme}://{address}", timeout_seconds=TIMEOUT_SECONDS))
+    def connect(login: ClusterLogin, region: str, address: str) -> NomadApi:
+        api = named(login.api, login.access.server_name_of("server", region))
+        return NomadApi(replace(api, address=f"{login.access.scheme}://{address}", timeout_seconds=TIMEOUT_SECONDS))
 
-    return Discovery(description, connect, clock, asks_found=scheme == "https" or not api.token, **how)
+    connections = {cluster: partial(connect, login) for cluster, login in logins.items()}
+    asks_found = all(login.access.is_https or not login.api.token for login in logins.values())
+    return Discovery(description, connections, clock, asks_found=asks_found, **how)
 
 
 def chosen_by(query: Mapping[str, str], keys: Iterable[Key]) -> list[Key]:
@@ -164,19 +213,21 @@ def peers_of(region: Region, cluster: str) -> tuple[str, ...]:
     return tuple(f"http://{each.address}/state?{query}" for each in region.exporters if len(region.exporters) > 1)
 
 
-def token_from(path: Path) -> str:
+def token_from(path: Path, settings: Settings) -> str:
     """Return the token in the file. Raises SettingsError."""
+    remedy = "save the token there, pass another file with --token-file, or set NOMAD_TOKEN"
+    if settings.description.has_separate_credentials:
+        remedy = "save the token there, or correct the cluster's `token_file`"
     try:
-        return token_or_remedy(path, "save the token there, pass another file with --token-file, or set NOMAD_TOKEN")
+        return token_or_remedy(path, remedy)
     except TokenError as error:
         raise SettingsError(str(error)) from None
 
 
-def _token_file(options: Options, settings: Settings) -> Path | None:
-    """Return the file of the token; None if the token is given as text, or there is none."""
-    path = (settings.serve.token_file if settings.serve else "") or settings.description.access.token_file
+def _token_file(options: Options, path: str) -> Path | None:
+    """Return the file of the token; None if the token is given as text, or there is none. The settings name *path*."""
     if path and options.api.token and options.token_file is None:
         log.warning("the token file in %s is ignored, because NOMAD_TOKEN or -token is set", options.file)
     if options.token_file is not None or options.api.token:
         return options.token_file
-    return Path(path) if path else None
+    return Path(handed_over(path)) if path else None

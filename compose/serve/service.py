@@ -9,7 +9,7 @@ from pathlib import Path
 from compose.serve.certificate import Certificate
 from compose.serve.chronicle import BEFORE_SECONDS, Chronicle
 from compose.serve.month import MonthReader
-from compose.serve.plan import Key, Plan, RegionPlan, discovery_of, token_from
+from compose.serve.plan import ClusterLogin, Key, Plan, RegionPlan, discovery_of, token_from
 from compose.serve.state import RegionState
 from compose.serve.witness import Witness
 from compose.settings.serve import HistorySettings
@@ -98,9 +98,10 @@ class Watched:
         if not isinstance(plan.region.lookup, HttpLookup):
             self._following = None
             return
-        api, scheme = plan.exporter.api, plan.exporter.scheme
+        access = replace(description.access_of(plan.region), is_https=plan.exporter.scheme == "https")
+        logins = {description.cluster_of(plan.region): ClusterLogin(access, plan.exporter.api)}
         earlier = self._state.agents() if before is None else before.known
-        discovery = discovery_of(description, api, scheme, self._clock, earlier=earlier, only=plan.region)
+        discovery = discovery_of(description, logins, self._clock, earlier=earlier, only=plan.region)
         self._following = Following(discovery, self._state, self.exporter.count_unsaved_state)
 
     def stop(self) -> None:
@@ -145,7 +146,7 @@ class Service:
         self._folder = folder
         self._clock = clock
         self._version = version
-        self._token_error = ""
+        self._token_errors: dict[Path, str] = {}
         self.certificate = Certificate()
         self.follow(plan)
 
@@ -171,20 +172,20 @@ class Service:
                 watched.month.renew()
 
     def renew_token(self) -> None:
-        """Reload the token if its file has changed. Keep the old token while the file is unreadable."""
-        if self.plan.token_file is None:
-            return
-        try:
-            token = token_from(self.plan.token_file)
-        except SettingsError as error:
-            if str(error) != self._token_error:
-                log.warning("keeping the old token error=%r", str(error))
-            self._token_error = str(error)
-            return
-        self._token_error = ""
-        if token != self.plan.token:
-            self.follow(self.plan.with_token(token))
-            log.info("using the new token file=%s", self.plan.token_file)
+        """Reload each token whose file has changed. Keep the old token while its file is unreadable."""
+        in_use = {each.token_file: each.exporter.api.token for each in self.plan.regions.values() if each.token_file}
+        for file, old in in_use.items():
+            try:
+                token = token_from(file, self.plan.settings)
+            except SettingsError as error:
+                if str(error) != self._token_errors.get(file):
+                    log.warning("keeping the old token error=%r", str(error))
+                self._token_errors[file] = str(error)
+                continue
+            self._token_errors.pop(file, None)
+            if token != old:
+                self.follow(self.plan.with_token(file, token))
+                log.info("using the new token file=%s", file)
 
     def stop(self) -> None:
         """Stop reading."""

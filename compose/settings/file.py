@@ -22,7 +22,7 @@ from compose.settings.serve import RUNBOOKS_PATH, ServeSettings, read_serve, ser
 from compose.settings.telling_apart import refuse_same_labels, selectors_apart
 from compose.settings.topology import read_clusters, read_text
 from compose.settings.yaml_reader import Section, read_sections
-from telemetry.scrape.description import ClusterDescription
+from telemetry.scrape.description import ClusterDescription, Region
 from telemetry.shared.address import watcher
 
 
@@ -47,6 +47,11 @@ class Settings:
     def cluster(self) -> str:
         """The cluster's name, the label `cluster` of every target and alert."""
         return self.description.cluster
+
+    def token_file_of(self, region: Region) -> str:
+        """Return the file with the token that `serve` and the commands use in *region*; empty if there is none."""
+        shared = self.serve.token_file if self.serve else ""
+        return region.token_file or shared or self.description.access_of(region).token_file
 
 
 def load_settings(path: Path) -> Settings:

@@ -127,14 +127,7 @@ def read_scrape(top: Section, interval_seconds: float) -> ScrapeSettings:
             "Prometheus rejects a timeout that is longer than the interval",
         )
     access = _access(section, token_header=section.optional_text("token_header") or "")
-    if access.token_header and newest < HTTP_HEADERS_SINCE:
-        since = ".".join(map(str, HTTP_HEADERS_SINCE))
-        raise section.error(
-            "token_header",
-            f"is {access.token_header!r}. A custom header needs Prometheus {since} or newer, but prometheus_version"
-            f" is {'.'.join(map(str, newest))}. Raise prometheus_version, or remove token_header. Without"
-            " token_header, Prometheus sends the token as `Authorization: Bearer`, which Nomad also accepts",
-        )
+    _refuse_header(section, access, newest)
     limits = _limits(section.section("size"))
     section.finish()
     return ScrapeSettings(timeout_seconds=timeout, access=access, sample_limits=limits)
@@ -144,6 +137,31 @@ def read_access(top: Section) -> Access:
     """Return only the connection settings under `scrape`; raise SettingsError if they are invalid."""
     section = top.fields("scrape")
     return _access(section, token_header=section.optional_text("token_header") or "")
+
+
+def read_own_access(top: Section, cluster: Section) -> Access | None:
+    """Return the connection settings under the `scrape` of one *cluster*, if it has any. Raises SettingsError."""
+    section = cluster.section("scrape")
+    if section is None:
+        return None
+    for name in ("timeout", "size"):
+        if section.has(name):
+            raise section.error(name, "applies to all clusters; move it to the `scrape` section at the top level")
+    access = _access(section, token_header=section.optional_text("token_header") or "")
+    _refuse_header(section, access, _prometheus_version(top))
+    section.finish()
+    return access
+
+
+def _refuse_header(section: Section, access: Access, version: tuple[int, int]) -> None:
+    if access.token_header and version < HTTP_HEADERS_SINCE:
+        since = ".".join(map(str, HTTP_HEADERS_SINCE))
+        raise section.error(
+            "token_header",
+            f"is {access.token_header!r}. A custom header needs Prometheus {since} or newer, but prometheus_version"
+            f" is {'.'.join(map(str, version))}. Raise prometheus_version, or remove token_header. Without"
+            " token_header, Prometheus sends the token as `Authorization: Bearer`, which Nomad also accepts",
+        )
 
 
 def _prometheus_version(top: Section) -> tuple[int, int]:

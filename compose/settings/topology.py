@@ -6,8 +6,9 @@ from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
+from uuid import UUID
 
-from compose.settings.scrape import Lookups, read_access, read_lookups
+from compose.settings.scrape import Lookups, read_access, read_lookups, read_own_access
 from compose.settings.yaml_loader import BYTES_MAX
 from compose.settings.yaml_reader import Section, SettingsError, read_sections
 from telemetry.exporting.state.settings import ConsulSettings
@@ -44,7 +45,7 @@ def load_regions(path: Path) -> tuple[tuple[Region, ...], Access]:
 def load_consuls(path: Path) -> dict[tuple[str, str], ConsulSettings | None]:
     """Return the Consul of each cluster and region in outrider.yaml, which need not list servers. Raises SettingsError."""
     found = read_consuls(read_sections(read_text(path), str(path)))
-    return {key: consul and replace(consul, access=_handed_over(consul.access)) for key, consul in found.items()}
+    return {key: consul and replace(consul, access=handed_over_access(consul.access)) for key, consul in found.items()}
 
 
 def credential_name(path: str) -> str:
@@ -58,7 +59,8 @@ def handed_over(path: str) -> str:
     return str(copy) if folder and (copy := Path(folder, credential_name(path))).exists() else path
 
 
-def _handed_over(access: Access) -> Access:
+def handed_over_access(access: Access) -> Access:
+    """Return *access* with systemd's copies of its files, where there are any."""
     found: dict[str, Any] = {name: handed_over(path) for name, path in access.files.items()}
     return replace(access, **found)
 
@@ -90,11 +92,44 @@ def read_clusters(top: Section, lookups: Lookups) -> tuple[str, tuple[Region, ..
     regions: list[Region] = []
     for section in top.sections("clusters"):
         names.append(section.text("name"))
-        regions += _regions(section, names[-1], read_lookups(section, lookups))
+        access = read_own_access(top, section)
+        token_file = section.optional_text("token_file") or ""
+        section.refuse_secrets("token")
+        own = _regions(section, names[-1], read_lookups(section, lookups))
+        regions += (replace(region, access=access, token_file=token_file) for region in own)
         section.finish()
     top.refuse_none_or_repeated("clusters", names, "cluster")
     _refuse_same_agents(top, lookups, names[0], regions)
+    if len(names) > 1:
+        _refuse_shared_token(top, regions)
+        _refuse_same_servers(top, regions)
     return names[0], tuple(regions)
+
+
+def _refuse_shared_token(top: Section, regions: Sequence[Region]) -> None:
+    """Raise SettingsError if a token for all clusters stands beside the credentials of a single cluster."""
+    owners = [region.cluster for region in regions if region.has_own_credentials]
+    for name, key in (("serve", "token_file"), ("scrape", "scrape.token_file")):
+        section = top.fields(name)
+        if owners and section.optional_text("token_file"):
+            raise section.error(
+                "token_file",
+                f"would be sent to every cluster, but cluster {owners[0]} has its own credentials; move it into the"
+                f" cluster that it belongs to, as `{key}`",
+            )
+
+
+def _refuse_same_servers(top: Section, regions: Sequence[Region]) -> None:
+    """Raise SettingsError if two clusters list the same server ID, because commands could not tell them apart."""
+    clusters: dict[str, str] = {}
+    for region in regions:
+        for server in region.servers:
+            other = clusters.setdefault(server.raft_id, region.cluster)
+            if server.raft_id and other != region.cluster:
+                raise top.error(
+                    "clusters",
+                    f"has the server ID {server.raft_id} in both {other} and {region.cluster}; list each cluster once",
+                )
 
 
 def _refuse_same_agents(top: Section, lookups: Lookups, cluster: str, regions: Sequence[Region]) -> None:
@@ -164,18 +199,30 @@ def _region(section: Section, name: str, cluster: str, lookups: Lookups) -> Regi
 def _targets(section: Section, field: str) -> tuple[Target, ...]:
     found: dict[str, Target] = {}
     for entry in section.sections(field):
-        target = _target(entry)
+        target = _target(entry, _raft_id(entry) if field == "servers" else "")
         if (other := found.setdefault(target.address.lower(), target)) is not target:
             raise entry.error("address", f"is {target.address!r}, as for {other.name}; give each its own address")
     return tuple(found.values())
 
 
-def _target(section: Section) -> Target:
+def _raft_id(server: Section) -> str:
+    text = server.optional_text("id")
+    if not text:
+        return ""
+    try:
+        return str(UUID(text.strip()))
+    except ValueError:
+        raise server.error(
+            "id", f"is {text!r}; write the whole ID from DATA_DIR/server/node-id on that server"
+        ) from None
+
+
+def _target(section: Section, raft_id: str) -> Target:
     name, address = section.text("name"), section.text("address")
     datacenter = section.optional_text("datacenter") or ""
     section.finish()
     try:
-        return Target(name=name, address=address, datacenter=datacenter)
+        return Target(name=name, address=address, datacenter=datacenter, raft_id=raft_id)
     except ValueError:
         https = " and `scrape: {scheme: https}`" if address.startswith("https:") else ""
         raise section.error("address", f"is {address!r}; {remedy(address, '10.0.0.5:4646')}{https}") from None

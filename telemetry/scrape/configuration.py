@@ -149,9 +149,10 @@ def _agents(job: Job, description: ClusterDescription) -> dict[str, Any]:
         config["metrics_path"] = "/v1/metrics"
         config["params"] = {"format": ["prometheus"]}
         config["honor_labels"] = False
-        if description.access.is_https:
+        access = description.access_of(job.regions[0])
+        if access.is_https:
             config["scheme"] = "https"
-        config |= description.access.client(job.role.value, job.regions[0].name)
+        config |= access.client(job.role.value, job.regions[0].name)
         if job.role in description.sample_limits:
             config["sample_limit"] = _sample_limit(job, description)
             config["label_limit"] = LABEL_LIMIT
@@ -273,7 +274,10 @@ def _static_configs(description: ClusterDescription, job: Job) -> Iterator[dict[
 
 
 def _differs_by_region(description: ClusterDescription) -> bool:
-    return description.access.differs_by_region or any(region.lookup for region in description.regions)
+    accesses = {description.access_of(region) for region in description.regions}
+    if len(accesses) > 1 or any(access.differs_by_region for access in accesses):
+        return True
+    return any(region.lookup for region in description.regions)
 
 
 def _is_scraped(description: ClusterDescription, region: Region, role: AgentRole) -> bool:

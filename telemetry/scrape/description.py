@@ -55,6 +55,8 @@ class Target:
     """Empty for a target without the label `datacenter`."""
     has_all_regions: bool = False
     """Whether the target exports every region, as `outrider serve` does. URL parameters then select the region."""
+    raft_id: str = field(default="", compare=False)
+    """A server's ID, if the settings have it. Commands recognise a cluster by these IDs."""
 
     def __post_init__(self) -> None:
         if not self.name:
@@ -79,6 +81,10 @@ class Region:
     lookup: Lookup | None = None
     cluster: str = ""
     """Empty means the description's default cluster."""
+    access: Access | None = None
+    """How the agents of its cluster are reached. None means as in the description."""
+    token_file: str = ""
+    """The cluster's own token for `outrider serve` and the commands."""
 
     def __post_init__(self) -> None:
         if self.expected_servers < 1:
@@ -97,6 +103,11 @@ class Region:
     def quorum(self) -> int:
         """The majority of the expected servers. The region needs this many to have a leader."""
         return self.expected_servers // 2 + 1
+
+    @property
+    def has_own_credentials(self) -> bool:
+        """Whether its cluster has a token or connection settings of its own."""
+        return self.access is not None or bool(self.token_file)
 
     @property
     def has_exporter(self) -> bool:
@@ -155,7 +166,7 @@ class ClusterDescription:
     lookup: Lookup | None = None
     """Service discovery for Prometheus and Alertmanager, if the lookup has services for them."""
     access: Access = field(default_factory=Access)
-    """How Prometheus reaches the agents."""
+    """How Prometheus reaches the agents. A cluster can have its own settings, so use `access_of`."""
     sample_limits: Mapping[AgentRole, int] = field(default_factory=dict)
     """The `sample_limit` for each role. Roles that are not listed have no limit."""
 
@@ -176,6 +187,19 @@ class ClusterDescription:
                 f"the scrape timeout {self.scrape_timeout_seconds:g}s must be above 0s and at most the interval "
                 f"{self.scrape_interval_seconds:g}s"
             )
+
+    def access_of(self, region: Region) -> Access:
+        """Return how the agents of *region* are reached."""
+        return region.access or self.access
+
+    def cluster_of(self, region: Region) -> str:
+        """Return the name of the cluster that *region* belongs to."""
+        return region.cluster or self.cluster
+
+    @property
+    def has_separate_credentials(self) -> bool:
+        """Whether several clusters have their own credentials. No token is then used for all of them."""
+        return len(self.clusters) > 1 and any(region.has_own_credentials for region in self.regions)
 
     @property
     def has_servers_and_clients(self) -> bool:

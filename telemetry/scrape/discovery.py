@@ -27,6 +27,8 @@ TIMEOUT_SECONDS = 3.0
 """Timeout for one request, so that a hung server cannot use up a round."""
 FOLLOWED = (AgentRole.SERVER, AgentRole.CLIENT)
 
+Connect = Callable[[str, str], NomadApi]
+
 _log = logging.getLogger(__name__)
 
 
@@ -52,14 +54,15 @@ class PlaceState:
 class Discovery:
     """Discovers the agents of every region in *description*, or just of the region *only*.
 
-    *connect* opens a session from a region and an agent's address. If *asks_found* is False, only listed servers are
-    queried, so that a plaintext token is never sent to an address known only from gossip.
+    *connect* opens a session from a region and an agent's address; a mapping has one such function for each cluster.
+    If *asks_found* is False, only listed servers are queried, so that a plaintext token is never sent to an address
+    known only from gossip.
     """
 
     def __init__(
         self,
         description: ClusterDescription,
-        connect: Callable[[str, str], NomadApi],
+        connect: Connect | Mapping[str, Connect],
         clock: Clock,
         *,
         earlier: Mapping[Place, Known] | None = None,
@@ -69,7 +72,7 @@ class Discovery:
     ) -> None:
         self._description = description
         self._followed = description.regions if only is None else (only,)
-        self._connect = connect
+        self._connect = connect if isinstance(connect, Mapping) else dict.fromkeys(description.clusters, connect)
         self._clock = clock
         self._absent_answers = absent_answers
         self._asks_found = asks_found
@@ -188,7 +191,7 @@ class Discovery:
         missing = {servers: self._servers, clients: self._clients}
         problems = dict.fromkeys(missing, "no server is known; list one in outrider.yaml")
         for address in self._servers_to_ask(region, states[servers].known):
-            with self._connect(region.name, address) as api:
+            with self._connect[servers.cluster](region.name, address) as api:
                 for place, ask in list(missing.items()):
                     try:
                         found, left = ask(api, place)

@@ -274,7 +274,7 @@ def test_a_new_token_in_the_file_is_used_and_a_broken_one_is_not(running):
     """The exporter and the discovery both send it, and the list stays meanwhile."""
     running.token.write_text("")
     running.server.service.renew_token()
-    assert "first-token" == running.server.service.plan.token
+    assert {"first-token"} == {each.exporter.api.token for each in running.server.service.plan.regions.values()}
 
     running.token.write_text("second-token\n")
     running.server.service.renew_token()

@@ -13,7 +13,7 @@ from telemetry.scrape.description import Region, Target
 
 def test_a_changed_file_is_due_once_it_has_settled(tmp_path):
     """It is due only once, even if it is wrong."""
-    changes, service = Changes(tmp_path / "a"), SimpleNamespace(plan=Plan(None, {}, "", None))
+    changes, service = Changes(tmp_path / "a"), SimpleNamespace(plan=Plan(None, {}))
     (tmp_path / "a").write_text("new")
 
     assert [False, True, False] == [changes.are_due(service) for _ in range(3)]

@@ -14,6 +14,7 @@ from telemetry.nomad.reader import Reader
 from telemetry.nomad.source import LIST_SECONDS
 from telemetry.scrape.access import Access
 from telemetry.scrape.description import Target
+from telemetry.shared.commands import Place
 
 Observer = Callable[[Allocation | Evaluation], None]
 """A callback for each allocation and evaluation that is read. It must not block."""
@@ -64,6 +65,9 @@ class ExporterSettings:
     """
 
     servers: tuple[Target, ...]
+    cluster: str = ""
+    region: str = ""
+    """The names for printed commands."""
     poll_seconds: float = 5.0
     list_seconds: float = LIST_SECONDS
     timeout_seconds: float = 2.0
@@ -125,6 +129,15 @@ class ExporterSettings:
             namespace="",
             timeout_seconds=timeout_seconds,
             retry_seconds=0.0,
+        )
+
+    def place(self, server: Target) -> Place:
+        """Return the place for printed commands that ask *server*."""
+        return Place(
+            cluster=self.cluster,
+            region=self.region,
+            address=f"{self.scheme}://{server.address}",
+            tls_server_name=self.api.tls_server_name,
         )
 
     def reader(self) -> Reader:
