@@ -5,7 +5,6 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
-from urllib.parse import urlsplit
 
 from compose.alertmanager.api import Alertmanagers
 from compose.settings.file import Settings, load_settings
@@ -55,25 +54,6 @@ def with_access(given: ApiSettings, access: Access, file: Path) -> ApiSettings:
     )
 
 
-def with_serve_token(given: ApiSettings, settings: Settings, note: Callable[[str], object]) -> ApiSettings:
-    """Return *given* with the token in `serve.token_file`, unless it has a token. Read-only commands use this.
-
-    The file may be on another machine or belong to another user, so a failure is only reported to *note*.
-    """
-    path = settings.serve.token_file if settings.serve else ""
-    if given.token or not path:
-        return given
-    try:
-        return replace(given, token=read_token(Path(path)))
-    except TokenError as error:
-        problem = str(error)
-    except OSError as error:
-        problem = f"{shown_path(path)}: {error.strerror}"
-    if not settings.description.access.token_file:
-        note(f"serve.token_file is not used ({problem}); set NOMAD_TOKEN instead")
-    return given
-
-
 def optional_settings(file: Path, note: Callable[[str], object]) -> Settings | None:
     """Return the settings for a command that works without them. A broken file must not hide the state of the cluster."""
     try:
@@ -81,15 +61,6 @@ def optional_settings(file: Path, note: Callable[[str], object]) -> Settings | N
     except SettingsError as error:
         note(f"the settings are not used: {error}")
         return None
-
-
-def servers_beside(url: str, settings: Settings) -> list[str] | None:
-    """Return the URLs of the servers in the region of the agent at *url*; None if *settings* do not list that agent."""
-    asked = urlsplit(url)
-    for region in settings.description.regions:
-        if asked.netloc in {agent.address for agent in (*region.servers, *region.clients)}:
-            return [f"{asked.scheme}://{server.address}" for server in region.servers]
-    return None
 
 
 def is_named(url: str, settings: Settings) -> bool:

@@ -14,6 +14,7 @@ from compose.api_access import credentials_for
 from compose.settings.file import Settings
 from telemetry.apis.prometheus_api import Credentials, Prometheus, PrometheusFailure
 from telemetry.shared.address import Watcher, watcher
+from telemetry.shared.commands import Place
 
 ASK_SECONDS = 3.0
 """How long a page waits for Prometheus, which may be the thing that is broken."""
@@ -56,8 +57,10 @@ def subject_of(settings: Settings, labels: Mapping[str, str], running: str = "")
         return min(among, key=lambda each: (each.address == instance, urlsplit(each.url).hostname != home)).url
 
     servers: list[str] = []
+    tls_server_name = ""
     if len(places) == 1:
         region = places[0][1]
+        tls_server_name = described.place_of(region).tls_server_name
         scheme = described.access_of(region).scheme
         urls |= {each.name: f"http://{each.address}" for each in region.exporters}
         urls |= {each.name: f"{scheme}://{each.address}" for each in (*region.clients, *region.servers)}
@@ -66,6 +69,7 @@ def subject_of(settings: Settings, labels: Mapping[str, str], running: str = "")
     return Subject(
         labels={**labels, **implied},
         servers=tuple(servers),
+        tls_server_name=tls_server_name,
         prometheus=likely_up(prometheuses),
         alertmanager=likely_up(alertmanagers),
         address=urls.get(instance or "", ""),
@@ -73,10 +77,13 @@ def subject_of(settings: Settings, labels: Mapping[str, str], running: str = "")
     )
 
 
-def filled_page(settings: Settings, alert: str, labels: Mapping[str, str], prometheus: str = "") -> str:
+def filled_page(
+    settings: Settings, alert: str, labels: Mapping[str, str], prometheus: str = "", place: Place | None = None
+) -> str:
     """Return the runbook of *alert* for *labels*. *prometheus* replaces the URL in the settings.
 
-    Prometheus is asked for the address of an instance that the settings do not list.
+    *place* names a server that is known to run. Prometheus is asked for the address of an instance that
+    the settings do not list.
     """
     subject = subject_of(settings, {name: labels[name] for name in own_labels(alert) & labels.keys()}, prometheus)
     subject = replace(subject, prometheus=prometheus or subject.prometheus)
@@ -84,7 +91,16 @@ def filled_page(settings: Settings, alert: str, labels: Mapping[str, str], prome
         subject = replace(
             subject, address=target_url(subject, settings.rules.dialect, credentials_for(subject.prometheus, settings))
         )
-    return runbook_page(alert, settings.rules, subject)
+    return runbook_page(alert, settings.rules, at_place(subject, place))
+
+
+def at_place(subject: Subject, place: Place | None) -> Subject:
+    """Return *subject* with its commands going to *place*, if there is one."""
+    if place is None:
+        return subject
+    return replace(
+        subject, servers=(place.public_address,), tls_server_name=place.tls_server_name, nomad_region=place.region
+    )
 
 
 def target_url(subject: Subject, dialect: Dialect, credentials: Credentials | None = None) -> str:

@@ -311,7 +311,7 @@ HISTORY_FAILING = AlertSpec(
     summary=f"{_SERVE} cannot save the history of job failures.",
     description="""
     Read the log of `outrider serve`, and check the disk that it writes to. The serve process reports the problem as
-    "{{ $labels.reason }}". Alerts are not affected. After Nomad garbage-collects a failed allocation, `outrider why`
+    "{{ $labels.reason }}". Alerts are not affected. After Nomad garbage-collects a failed allocation, Outrider
     may be unable to explain the failure.
     """,
     dashboard=TELEMETRY,

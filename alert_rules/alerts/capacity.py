@@ -110,7 +110,7 @@ NODE_PRESSURE = AlertSpec(
     severity=Severity.WARNING,
     summary="Nomad client {{ $labels.instance }} is running out of memory or inodes (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
     description="""
-    Run `free -m` and `df -i` on this client, then stop tasks or delete files. The client is using
+    Run `free -m` and `df -i` on this client, then stop tasks or move files to another disk. The client is using
     {{ $value | printf "%.0f" }} % of its memory or inodes (alert threshold: $used). When memory runs out, the kernel
     kills tasks. When inodes run out, tasks cannot create files.
     """,

@@ -188,7 +188,7 @@ DISAGREE = AlertSpec(
     severity=Severity.WARNING,
     summary="Nomad servers disagree about which gossip members are alive (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
     description="""
-    Compare the output of `nomad server members` on all servers. If two servers show different lists, check port 4648
+    Compare the output of `nomad server members -address SERVER_URL` for all servers. If two servers show different lists, check port 4648
     between them. The servers have disagreed about the number of live members for longer than $hold. Their counts differ
     by {{ $value }}.
     """,

@@ -234,7 +234,7 @@ TWO_LEADERS = decided(
     title="Two leaders",
     summary="Nomad cluster {{ $labels.cluster }} has two leaders in region {{ $labels.region }}.",
     description=f"""
-    Run `nomad operator raft list-peers` on each server, and compare the output.
+    Run `nomad operator raft list-peers -address SERVER_URL` for each server, and compare the output.
     {cause_or("Several servers act as leader at the same time.")} This has lasted longer than a normal failover. Either
     the servers have formed two separate clusters, or an old leader has not stepped down. Both leaders accept changes,
     and one leader's changes will be lost.

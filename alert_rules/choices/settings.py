@@ -8,6 +8,7 @@ from alert_rules.choices.backend import FAST_SECONDS, Backend, Form
 from alert_rules.choices.receivers import Channel, ChannelError, Existing, MuteTime
 from alert_rules.choices.versions import OLDEST, AlertmanagerVersion
 from alert_rules.queries.dialect import CLUSTER, ONLY_CLIENT_ROLE, REGION, SHIPPED_SELECTORS, Dialect
+from telemetry.shared.commands import Place
 
 NOBODY = "nobody"
 """The null receiver, for alerts that must not notify."""
@@ -110,6 +111,8 @@ class Links:
     """Where people reach `outrider serve`, which has a page for each incident."""
     alertmanager_url: str = ""
     """The Alertmanager URL for links on the incident page. Empty means the address that Prometheus uses."""
+    places: tuple[Place, ...] = ()
+    """Where the commands in the rules' descriptions go, for each region."""
     runbooks_of_copies: tuple[tuple[str, str], ...] = ()
     """For each of two deployed copies, the `instance` of its `serve` and the URL of its runbooks."""
 

@@ -21,6 +21,7 @@ from alert_rules.queries.tree import (
     walk,
 )
 from alert_rules.texts.owners import chosen_labels, chosen_runbook
+from alert_rules.texts.places import with_places
 from alert_rules.texts.quoting import with_quoted_values
 from alert_rules.texts.views import CLUSTER, View, dashboard_link, panel_annotations
 from telemetry.catalogue.metric import Metric, Unit
@@ -165,10 +166,11 @@ class AlertRule:
             self.dashboard, links.dashboard_url, self.surely_labelled, dialect, self.panel
         )
         description = " ".join(dialect.text(self.description).split())
+        description = with_quoted_values(description, trusted=dialect.grouping(("cluster", "region")))
         document["annotations"] = {
             **({"title": dialect.text(self.title)} if self.title else {}),
             "summary": dialect.text(self.summary),
-            "description": with_quoted_values(description, trusted=dialect.grouping(("cluster", "region"))),
+            "description": with_places(description, links.places, dialect, self.surely_labelled),
             **({"affected_jobs": self.affected} if self.affected else {}),
             **({"incident_url": page} if (page := self._incident(links, dialect)) else {}),
             "runbook_url": runbook,

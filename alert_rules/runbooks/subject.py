@@ -6,11 +6,11 @@ value can inject Markdown.
 """
 
 import re
-import shlex
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 
 from telemetry.apis.job_login import USER
+from telemetry.shared.commands import IN_TEXT, Place, shell_word, with_place
 
 LABELS: Mapping[str, str] = {
     "CLUSTER": "cluster",
@@ -27,8 +27,9 @@ LABELS: Mapping[str, str] = {
 }
 """Maps each shell variable to its alert label."""
 
+SERVER = "SERVER"
 VARIABLES: Mapping[str, str] = {
-    "NOMAD_ADDR": "the URL of a running server of the region. Export it",
+    SERVER: "the URL of a running server of the region",
     "PROMETHEUS": "the URL of your Prometheus",
     "ALERTMANAGER": "the URL of your Alertmanager",
     "ADDRESS": "the URL of the alert's `instance`, without a path. Prometheus lists it on its Targets page",
@@ -43,6 +44,8 @@ _NAMES = "|".join(LABELS)
 _PLACE = re.compile(
     rf"""{QUERY.pattern}|(?P<dashes>-- )?"\$(?P<word>{_NAMES})"|"\\"\$(?P<matcher>{_NAMES})\\""|`\$(?P<span>{_NAMES})`"""
 )
+_FILLED = re.compile(f"{_PLACE.pattern}|{IN_TEXT.pattern}")
+"""One pass fills in everything, so that no value is mistaken for a variable or a command."""
 _IN_QUERY = re.compile(rf'"\$({_NAMES})"')
 _PLAIN = re.compile(r"[\w./:-]+", re.ASCII)
 
@@ -62,6 +65,9 @@ class Subject:
     address: str = ""
     with_login: frozenset[str] = frozenset()
     """The URLs that need the password of the deployed job."""
+    tls_server_name: str = ""
+    nomad_region: str = ""
+    """Nomad's own name of the region, if it is known. The label can differ."""
 
 
 def with_subject(page: str, alert: str, subject: Subject) -> str:
@@ -69,6 +75,8 @@ def with_subject(page: str, alert: str, subject: Subject) -> str:
     values = {name: subject.labels[label] for name, label in LABELS.items() if subject.labels.get(label)}
 
     def value(found: re.Match[str]) -> str:
+        if found["subcommand"]:
+            return _with_place(found[0], subject)
         if found[1]:
             return f"{found[1]} {_query(found[2], values)}"
         text = values.get(found["word"] or found["matcher"] or found["span"])
@@ -81,22 +89,34 @@ def with_subject(page: str, alert: str, subject: Subject) -> str:
         return f"{found['dashes'] or '' if text.startswith('-') else ''}{shell_word(text)}"
 
     used = {name for name in VARIABLES if re.search(rf"\${name}\b", page)}
-    used |= {"NOMAD_ADDR"} if re.search(r"(?:^|[`(])nomad ", page, re.MULTILINE) else set()
+    if IN_TEXT.search(page):
+        used |= {SERVER} if subject.nomad_region else {SERVER, "REGION"}
     set_up = "\n\n".join(_set_up(alert, [name for name in VARIABLES if name in used - values.keys()], subject))
     before, heading, after = page.partition("## First look\n")
-    return f"{_PLACE.sub(value, before)}{heading}{set_up}\n\n{_PLACE.sub(value, after)}"
+    return f"{_FILLED.sub(value, before)}{heading}{set_up}\n\n{_FILLED.sub(value, after)}"
 
 
-def shell_word(text: str) -> str:
-    """Return *text* as one word of a shell command.
+def _server_variable(subject: Subject) -> str:
+    """Return the shell variable for the server's URL.
 
-    Text with backticks or control characters is hex-escaped inside `$'...'`. A backtick would end the runbook's Markdown
-    code span, and a terminal would act on control characters. A shell without `$'...'`, such as dash, passes the escapes
-    literally: the argument is wrong, but no other command runs.
+    Its name has the cluster and the region, so that a value from another region's runbook is never used.
     """
-    if text.isprintable() and "`" not in text:
-        return shlex.quote(text)
-    return "$'" + "".join(f"\\x{byte:02x}" for byte in text.encode(errors="replace")) + "'"
+    names = (subject.labels.get(label) for label in ("cluster", "region"))
+    return re.sub(r"\W", "_", "_".join((SERVER, *filter(None, names))), flags=re.ASCII)
+
+
+def _with_place(text: str, subject: Subject) -> str:
+    """Return the command in *text*, directed at the region. An unknown part is a variable that must be set."""
+    server = subject.servers[0] if len(subject.servers) == 1 else ""
+    region = subject.nomad_region or subject.labels.get("region", "")
+    cluster = subject.labels.get("cluster", "")
+    quoted = Place(
+        cluster=cluster and shell_word(cluster),
+        region=shell_word(region) if region else '"${REGION:?}"',
+        address=shell_word(server) if server else f'"${{{_server_variable(subject)}:?}}"',
+        tls_server_name=subject.tls_server_name and shell_word(subject.tls_server_name),
+    )
+    return with_place(text, quoted, quote=str)
 
 
 def _set_up(alert: str, names: list[str], subject: Subject) -> Iterator[str]:
@@ -108,22 +128,24 @@ def _set_up(alert: str, names: list[str], subject: Subject) -> Iterator[str]:
             "To sign in, run `read -rs PASSWORD` and paste the password of the monitoring. `outrider deploy` saves it\n"
             "in `outrider-password`. If you chose a password with punctuation, percent-encode it."
         )
-    if subject.servers and "NOMAD_ADDR" in names:
-        lines["NOMAD_ADDR"] = _choice_of_server(subject.servers)
+    if len(subject.servers) > 1 and SERVER in names:
+        lines[SERVER] = _choice_of_server(subject)
     if lines:
         yield "\n".join(
             ["Then paste this:" if signs_in else "Paste this into your shell first:", "```sh", *lines.values(), "```"]
         )
-    if unknown := [name for name in names if name not in lines]:
-        items = (f"- `{name}`: {VARIABLES[name]}." for name in unknown)
+    known = {*lines, SERVER} if subject.servers else {*lines}
+    if unknown := [name for name in names if name not in known]:
+        shown = {SERVER: _server_variable(subject)}
+        items = (f"- `{shown.get(name, name)}`: {VARIABLES[name]}." for name in unknown)
         yield "\n".join(["Set these shell variables:", *items])
     if labels := [name for name in unknown if name in LABELS]:
         yield (
             f"To set a name with special characters, run `read -r {labels[-1]}` and paste the name.\n"
             f"While the alert fires, `outrider runbook {alert}` fills in the labels for you."
         )
-    if "NOMAD_ADDR" in names:
-        yield "If Nomad uses ACLs or TLS, also export `NOMAD_TOKEN` and your certificate variables."
+    if SERVER in names:
+        yield "If Nomad uses ACLs or TLS, export `NOMAD_TOKEN` and your certificate variables for this cluster."
 
 
 def _url_word(url: str, subject: Subject) -> str:
@@ -134,14 +156,13 @@ def _url_word(url: str, subject: Subject) -> str:
     return f'{scheme}://{USER}:"$PASSWORD"@{shell_word(rest)}'
 
 
-def _choice_of_server(servers: tuple[str, ...]) -> str:
-    """Return the commands that point `nomad` at the first of *servers* that answers, and at its own region."""
-    urls = " ".join(map(shell_word, servers))
-    if len(servers) == 1:
-        return f"unset NOMAD_REGION; export NOMAD_ADDR={urls}"
+def _choice_of_server(subject: Subject) -> str:
+    """Return the commands that set the server's variable to the first server that answers."""
+    variable = _server_variable(subject)
+    urls = " ".join(map(shell_word, subject.servers))
+    probe = _with_place("nomad operator metrics", subject)
     return (
-        f"unset NOMAD_REGION\nfor NOMAD_ADDR in {urls}; do\n"
-        '  export NOMAD_ADDR; timeout 5 nomad operator metrics >/dev/null 2>&1 && echo "Using $NOMAD_ADDR" && break\ndone'
+        f'for {variable} in {urls}; do\n  timeout 5 {probe} >/dev/null 2>&1 && echo "Using ${variable}" && break\ndone'
     )
 
 

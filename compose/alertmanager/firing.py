@@ -53,7 +53,7 @@ class AlertSources:
     alertmanagers: Sequence[str] = ()
     prometheuses: Sequence[Prometheus] = ()
     cluster: str = ""
-    """If empty, select the clusters of *rules*, or any cluster if there are no rules."""
+    """If empty, select the clusters of *rules*, or the only cluster if there are no rules."""
     rules: RuleSettings | None = None
     login: Credentials | None = None
     """The login for the Alertmanagers."""
@@ -79,7 +79,14 @@ class AlertSources:
         place, dialect = self.place(region), self.dialect
         for source, ask in sources:
             try:
-                return [_firing(each, dialect) for each in msgspec.convert(ask(), list[_Body]) if _fires(each, place)]
+                alerts = msgspec.convert(ask(), list[_Body])
+                clusters = {each.labels.get(dialect.label(CLUSTER), "") for each in alerts if _is_ours(each)} - {""}
+                if len(clusters) > 1 and not self.cluster and self.rules is None:
+                    note(
+                        f"{source} has alerts of the clusters {', '.join(sorted(clusters))}; choose one with --cluster."
+                    )
+                    return None
+                return [_firing(each, dialect) for each in alerts if _fires(each, place)]
             except (AlertmanagerError, PrometheusFailure) as error:
                 note(str(error))
             except (msgspec.ValidationError, KeyError, TypeError):
@@ -93,6 +100,10 @@ def _alerts_of(prometheus: Prometheus, now: float) -> Any:
         if alerts := prometheus.read("alerts")["alerts"]:
             return alerts
     return [{"labels": each.labels} for each in prometheus.query('ALERTS{alertstate="firing"}', now)]
+
+
+def _is_ours(alert: _Body) -> bool:
+    return alert.labels.get("alertname", "").startswith(("Nomad", "Outrider", "Watchdog"))
 
 
 def _fires(alert: _Body, place: dict[str, Sequence[str]]) -> bool:

@@ -83,6 +83,8 @@ def plan_agent(settings: Settings, name: str, where: Where, *, with_risk: bool) 
 def plan_unlisted(settings: Settings, name: str, where: Where) -> Plan:
     """Return the silence for an agent that Prometheus discovers. *name* is its `instance` label."""
     regions = _regions(settings, where)
+    if len({region.cluster for region in regions}) > 1:
+        raise MaintenanceError(f"{name!r} may be in the clusters {_clusters(regions)}; say which with --cluster")
     # The matchers that all possible regions share.
     places = [set(_of_region(settings, region)) for region in regions]
     place = (matcher for matcher in _of_region(settings, regions[0]) if all(matcher in each for each in places))

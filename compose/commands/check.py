@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, replace
 from importlib.metadata import version
 from pathlib import Path
+from typing import Any
 
 import click
 from click.core import ParameterSource
@@ -17,8 +18,6 @@ from compose.api_access import (
     credentials_for,
     named,
     prometheus_token_files,
-    with_access,
-    with_serve_token,
 )
 from compose.commands.shared import DEFAULT_FILE, errors_as_sentences, file_option
 from compose.inspection.check import report
@@ -39,8 +38,8 @@ from compose.inspection.check.facts import (
 from compose.inspection.check.gather import (
     Wanted,
     ask_agent,
-    ask_agents,
     ask_alertmanager,
+    ask_each,
     ask_prometheus,
     ask_region,
     validities,
@@ -48,22 +47,28 @@ from compose.inspection.check.gather import (
 )
 from compose.inspection.check.installation import NO_SWITCH, lacks_switch, open_serve, without_stopped_copy
 from compose.inspection.check.needed import needed_series, pages_of, rule_names, series_queries, shortest_window_seconds
-from compose.inspection.check.options import asks_agents, url_of
+from compose.inspection.check.options import TIMEOUT_SECONDS, url_of, with_agent_options
 from compose.inspection.check.silent import Silent, silent_alerts, silent_as_json
 from compose.inspection.check.targets import unscraped_watchers
 from compose.install.builder.generate import alertmanager_fragment, mark_in, unrouted_severities
 from compose.install.deploy.status import ask_job, rules_of_copies
+from compose.locating.locate import credentials_at, credentials_by_cluster
+from compose.locating.request import NotLocated, Request
 from compose.settings.file import Settings, load_settings
 from compose.settings.yaml_reader import SettingsError, read_sections
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.catalogue.comparison import Difference, Problem, compare, required
 from telemetry.catalogue.metric import Role
+from telemetry.cli.credentials import taken_credentials
 from telemetry.scrape.description import Discovery
 from telemetry.shared.address import watcher
 from telemetry.shared.terminal import say
 
 SECOND_LOOK_SECONDS = 5.0
 """Delay before checking missing series again. Series that update once a minute may briefly expire."""
+
+Logins = ApiSettings | Mapping[str, ApiSettings]
+"""The credentials for all agents, or those of each cluster by its name. Without settings, the keys are addresses."""
 
 
 @click.group("check", invoke_without_command=True)
@@ -86,7 +91,7 @@ SECOND_LOOK_SECONDS = 5.0
     is_flag=True,
     help="Compare the cluster with Nomad's reference architecture. The usual checks are skipped.",
 )
-@asks_agents
+@with_agent_options
 def check_group(
     ctx: click.Context,
     *,
@@ -94,9 +99,9 @@ def check_group(
     prometheus: tuple[str, ...],
     with_alerts: bool,
     architecture: bool = False,
-    api: ApiSettings,
     addresses: tuple[str, ...],
     as_json: bool,
+    **options: Any,
 ) -> None:
     """Check a cluster and its Prometheus for problems that keep alerts from working.
 
@@ -110,7 +115,7 @@ def check_group(
         return
     if file is None and not addresses and DEFAULT_FILE.exists():
         file = DEFAULT_FILE
-    settings, api = _settings(file, api)
+    settings, api = _settings(file, addresses, options)
     if architecture:
         if with_alerts:
             raise click.UsageError("--alerts and --architecture are separate checks; give one of them")
@@ -137,7 +142,7 @@ def check_group(
 def _architecture(
     settings: Settings | None,
     file: Path,
-    api: ApiSettings,
+    api: Logins,
     addresses: Sequence[str],
     prometheus: Sequence[str],
     *,
@@ -145,9 +150,8 @@ def _architecture(
 ) -> int:
     """Print how the cluster differs from the reference architecture, and return the exit code."""
     wanted = _wanted(settings, file, api, addresses, _discovering(settings, addresses, prometheus))
-    names = {each.address: each.server_name for each in wanted}
-    agents = tuple(with_disks(each, named(api, names[each.address])) for each in ask_agents(wanted, api))
-    facts = Facts(agents=agents, regions=_regions(agents, api, names))
+    agents = tuple(with_disks(agent, api) for agent, api in zip(ask_each(wanted), wanted.values(), strict=True))
+    facts = Facts(agents=agents, regions=_regions(agents, wanted))
     findings, things = looked_at(ARCHITECTURE_CHECKS, facts)
     unasked = [*(error for region in facts.regions for error in region.errors), *unmeasured(facts)]
     answering = sum(bool(agent.body) for agent in agents)
@@ -199,27 +203,34 @@ def _notes(facts: Facts, silent: Sequence[Silent], file: Path) -> Iterator[str]:
         )
 
 
-def _settings(file: Path | None, api: ApiSettings) -> tuple[Settings | None, ApiSettings]:
-    """Return the settings in *file*, and *api* with their TLS files and token. Exit if they are invalid."""
-    if file is None:
-        return None, api
-    with errors_as_sentences(SettingsError, code=report.COULD_NOT_LOOK):
-        settings = load_settings(file)
-        api = with_serve_token(api, settings, lambda note: say(f"note: {note}", err=True))
-        return settings, with_access(api, settings.description.access, file)
+def _settings(file: Path | None, addresses: tuple[str, ...], options: dict[str, Any]) -> tuple[Settings | None, Logins]:
+    """Return the settings in *file*, and the credentials for the agents. Exit if they are invalid."""
+    request = Request(file=file, addresses=addresses, credentials=taken_credentials(options))
+    with errors_as_sentences(SettingsError, NotLocated, code=report.COULD_NOT_LOOK):
+        if file is None:
+            # Two clusters among the addresses are a finding, so each address is located by itself.
+            located = [credentials_at(address, request.credentials) for address in addresses or ("",)]
+            settings = None
+            logins = {api.address: api for api, _ in located}
+            notes = [text for _, texts in located for text in texts]
+        else:
+            settings = load_settings(file)
+            logins, notes = credentials_by_cluster(request, settings)
+    say(*(f"note: {text}" for text in notes), err=True)
+    return settings, {name: replace(api, timeout_seconds=TIMEOUT_SECONDS) for name, api in logins.items()}
 
 
 def gathered(
-    settings: Settings | None, file: Path, api: ApiSettings, addresses: Sequence[str], prometheus: Sequence[str]
+    settings: Settings | None, file: Path, api: Logins, addresses: Sequence[str], prometheus: Sequence[str]
 ) -> Facts:
     """Query all configured agents and services, and return the facts."""
     prometheus_facts = _asked_prometheus(settings, prometheus)
     wanted = _wanted(settings, file, api, addresses, prometheus_facts)
-    agents = ask_agents(wanted, api)
+    agents = ask_each(wanted)
     rules = settings.rules if settings is not None else _shipped(agents)
     return Facts(
         agents=agents,
-        regions=_regions(agents, api, {each.address: each.server_name for each in wanted}),
+        regions=_regions(agents, wanted),
         prometheus=prometheus_facts,
         expected={} if settings is None else expected_of(settings.description, file),
         needed=needed_series(rules),
@@ -236,23 +247,28 @@ def gathered(
         fingerprint=mark_in(alertmanager_fragment(settings)) if settings is not None else "",
         has_unrouted_pages=settings is not None and _leaves_pages(settings, file),
         token_files={} if settings is None else prometheus_token_files(settings.description),
-        job=_job(settings, api, wanted, agents),
+        job=_job(settings, wanted, agents),
         of_copies=rules_of_copies(settings) if settings else {},
-        certificates=validities(settings.description.access.cert_file, settings.deploy.cert_file) if settings else {},
+        certificates=validities(*_certificate_files(settings)) if settings else {},
         version=version("outrider"),
         shortest_window_seconds=shortest_window_seconds(rules),
         longest_scrape_interval_seconds=rules.times.scrape_interval_seconds if settings else _LONGEST_SECONDS,
     )
 
 
+def _certificate_files(settings: Settings) -> list[str]:
+    description = settings.description
+    return [*(description.access_of(region).cert_file for region in description.regions), settings.deploy.cert_file]
+
+
 def _job(
-    settings: Settings | None, api: ApiSettings, wanted: Sequence[Wanted], agents: Sequence[AgentFacts]
+    settings: Settings | None, wanted: Mapping[Wanted, ApiSettings], agents: Sequence[AgentFacts]
 ) -> JobFacts | None:
     """Ask the first agent that answers about the monitoring job, if *settings* name its client."""
     asked = next((each for each, agent in zip(wanted, agents, strict=True) if agent.answered), None)
     if settings is None or not settings.deploy.client or asked is None:
         return None
-    return ask_job(settings.deploy, replace(named(api, asked.server_name), address=asked.address))
+    return ask_job(settings.deploy, wanted[asked])
 
 
 def _asked_alertmanagers(settings: Settings | None) -> tuple[AlertmanagerFacts, ...]:
@@ -286,38 +302,39 @@ def _asked_prometheus(settings: Settings | None, urls: Sequence[str] = ()) -> tu
 def _wanted(
     settings: Settings | None,
     file: Path,
-    api: ApiSettings,
+    logins: Logins,
     addresses: Sequence[str],
     watchers: Sequence[PrometheusFacts],
-) -> list[Wanted]:
-    """Return the agents to query: from *addresses* if given, else from *settings*, else from *api*."""
+) -> dict[Wanted, ApiSettings]:
+    """Return the agents to query, each with its own connection: from *addresses* if given, else from *settings*."""
+    if isinstance(logins, ApiSettings):
+        logins = dict.fromkeys(settings.description.clusters if settings else ("",), logins)
     if addresses or settings is None:
-        return [Wanted(address) for address in addresses or (api.address,)]
-    is_https = settings.description.access.is_https
-    return [
-        Wanted(
-            url_of(each.address, api, is_https=is_https),
-            _place(each),
-            each.region,
-            each.server_name or ("" if Role.SERVER in each.role else client_name(api)),
-        )
-        for each in agents_of(settings.description, file, watchers, settings.rules.dialect)
-    ]
+        first = next(iter(logins.values()))
+        return {Wanted(url): replace(logins.get(url, first), address=url) for url in addresses or (first.address,)}
+    wanted = {}
+    for agent in agents_of(settings.description, file, watchers, settings.rules.dialect):
+        api = logins[agent.cluster]
+        url = url_of(agent.address, api, is_https=agent.is_https)
+        server_name = agent.server_name or ("" if Role.SERVER in agent.role else client_name(api))
+        wanted[Wanted(url, _place(agent), agent.region)] = replace(named(api, server_name), address=url)
+    return wanted
 
 
-def _regions(agents: Sequence[AgentFacts], api: ApiSettings, names: Mapping[str, str]) -> tuple[RegionFacts, ...]:
-    """Query one agent per region, preferably a server. *names* maps each URL to its TLS server name."""
+def _regions(agents: Sequence[AgentFacts], wanted: Mapping[Wanted, ApiSettings]) -> tuple[RegionFacts, ...]:
+    """Query one agent per region, preferably a server."""
+    apis = {agent.address: api for agent, api in wanted.items()}
     asked: dict[str, AgentFacts] = {}
     for agent in sorted(agents, key=lambda each: Role.SERVER not in each.roles):
         if agent.answered:
             asked.setdefault(agent.region, agent)
-    servers = [each for each in agents if Role.SERVER in each.roles]
-    return tuple(
-        ask_region(
-            name, agent.address, named(api, names[agent.address]), [e.address for e in servers if e.region == name]
-        )
-        for name, agent in asked.items()
-    )
+    regions = []
+    for name, agent in asked.items():
+        api = apis[agent.address]
+        servers = [each.address for each in agents if Role.SERVER in each.roles and each.region == name]
+        with_same_token = [address for address in servers if apis[address].token == api.token]
+        regions.append(ask_region(name, agent.address, api, with_same_token))
+    return tuple(regions)
 
 
 _LONGEST_SECONDS = 15.0
@@ -336,25 +353,23 @@ def _shipped(agents: Sequence[AgentFacts]) -> RuleSettings:
 
 @check_group.command("catalogue")
 @file_option(help="Settings file that lists the agents.")
-@asks_agents
-def catalogue_command(*, file: Path | None, api: ApiSettings, addresses: tuple[str, ...], as_json: bool) -> None:
+@with_agent_options
+def catalogue_command(*, file: Path | None, addresses: tuple[str, ...], as_json: bool, **options: Any) -> None:
     """Compare the metrics of the agents with Outrider's catalogue of metrics.
 
     Lists series that are not in the catalogue, series with the wrong type or labels, and series that are missing.
     Works on any agent with Nomad's API. Exit code 0: no findings, 1: findings, 2: an agent could not be checked.
     """
-    settings, api = _settings(file, api)
+    settings, api = _settings(file, addresses, options)
     wanted = _wanted(settings, file or DEFAULT_FILE, api, addresses, _discovering(settings, addresses))
-    names = {each.address: each.server_name for each in wanted}
-    agents = ask_agents(wanted, api)
+    apis = {agent.address: own for agent, own in wanted.items()}
+    agents = ask_each(wanted)
     for agent in agents:
         for error in (agent.self_error, agent.scrape_error):
             if error:
                 say(f"Error: {agent.place}: {error}", err=True)
     looked = [agent for agent in agents if agent.scrape is not None and agent.body]
-    differences = compared(
-        looked, lambda agent: ask_agent(agent.address, named(api, names[agent.address]), place=agent.place)
-    )
+    differences = compared(looked, lambda agent: ask_agent(agent.address, apis[agent.address], place=agent.place))
     findings = [each.finding for each in differences]
     counts = {problem.value: sum(each.problem is problem for each in differences) for problem in Problem}
     checked = sum(len(agent.scrape.names) for agent in looked if agent.scrape is not None)

@@ -3,15 +3,15 @@
 import difflib
 import os
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 import click
+from click.core import ParameterSource
 
 from alert_rules.rule_set import NOMAD_FILE
-from compose.api_access import named, with_access
 from compose.commands.cluster_options import Asked, chosen_api
 from compose.commands.shared import errors_as_sentences, settings_file
 from compose.install.builder.document import Document
@@ -30,15 +30,18 @@ from compose.install.deploy.prepare import Task
 from compose.install.deploy.reloading import POLL_SECONDS, Follower
 from compose.install.deploy.remains import open_alerts
 from compose.install.deploy.steps import OPERATORS_VARIABLE, Planner, Step, volume_of
+from compose.locating.locate import locate
+from compose.locating.request import NotLocated, Request
 from compose.serve.process import Process, start_log
 from compose.settings.deploy import DeploySettings, Driver
 from compose.settings.file import Settings, parse_settings
 from compose.settings.topology import read_text
 from compose.settings.yaml_reader import SettingsError
 from telemetry.apis.nomad_api import ApiFailure, ApiSettings, NomadApi
-from telemetry.cli.credentials import with_credentials
+from telemetry.cli.credentials import taken_credentials, with_credentials
 from telemetry.nomad.reader import Reader
 from telemetry.nomad.refusals import MANAGEMENT_TOKEN, explained
+from telemetry.shared.commands import with_place
 from telemetry.shared.terminal import fail, say
 from telemetry.shared.whole_files import File, write_files
 
@@ -139,15 +142,14 @@ def deploy_group(
         return
     if delete_data and not destroy:
         raise click.UsageError("--delete-data works only with --destroy")
-    with errors_as_sentences(DeployError, ConfigureError, SettingsError):
+    with errors_as_sentences(DeployError, ConfigureError, NotLocated, SettingsError):
         given = ((each, options[each.item]) for each in RECEIVER_OPTIONS if options[each.item] is not None)
         secrets = {each.item: checked_secret(each, text) for each, text in given}
         old = read_text(file) if file.exists() else ""
-        has_address = bool(options["nomad"] or os.environ.get("NOMAD_ADDR"))
-        api = chosen_api(options, needs_address=not old)
-        before = parse_settings(old or _configured(api), str(file))
+        before = parse_settings(old or _configured(chosen_api(dict(options), needs_address=True)), str(file))
         settings = _with_options(before, file, options)
-        with _connected(api, settings, file, has_address=has_address) as session:
+        is_named = ctx.get_parameter_source("file") is ParameterSource.COMMANDLINE
+        with _connected(settings, file, options, is_named=is_named) as session:
             cluster = Cluster(session, settings.deploy.namespace)
             if destroy:
                 _destroy(cluster, settings, deletes_data=delete_data, asks=not yes, dry_run=dry_run)
@@ -201,19 +203,31 @@ def _with_options(settings: Settings, file: Path, options: Mapping[str, Any]) ->
     return parse_settings(document.edited(), str(file))
 
 
-def _connected(api: ApiSettings, settings: Settings, file: Path, *, has_address: bool) -> NomadApi:
-    """Return a session with the agent that was named, or else with the first server of *settings* that answers."""
-    access, regions = settings.description.access, settings.description.regions
-    api = with_access(api, access, file)
-    listed = [f"{access.scheme}://{each.address}" for each in regions[0].servers]
-    names = dict.fromkeys(access.server_name_of(role, each.name) for each in regions for role in ("server", "client"))
-    addresses = listed if listed and not has_address else [api.address]
-    reader = Reader(*(replace(named(api, name), address=address) for address in addresses for name in names))
+@contextmanager
+def _connected(settings: Settings, file: Path, options: dict[str, Any], *, is_named: bool) -> Iterator[NomadApi]:
+    """Yield a session with the cluster of *settings*. The commands in an error are directed at that cluster."""
+    addresses = (options["nomad"],) if options["nomad"] else ()
+    request = Request(file=file, addresses=addresses, credentials=taken_credentials(options), writes=True)
+    destination = locate(request, settings)
+    if not destination.uses_shell and not is_named and not addresses and os.environ.get("NOMAD_ADDR"):
+        raise DeployError(
+            f"{file} is for cluster {destination.cluster}, and NOMAD_ADDR may point at another one; add `-f {file}` to"
+            " change that cluster, or give a new file with -f"
+        )
+    say(*(f"note: {text}" for text in destination.notes), err=True)
+    api = replace(destination.api, namespace="")
+    reader = Reader(*(replace(api, address=url) for url in destination.agents))
     try:
         reader.leader()
     except ApiFailure as error:
-        raise DeployError(explained(addresses[0], error, api, MANAGEMENT_TOKEN)) from None
-    return NomadApi(reader.api)
+        raise DeployError(explained(api.address, error, api, MANAGEMENT_TOKEN)) from None
+    place = destination.place(reader.api.address)
+    say(f"Connected to {place}.")
+    try:
+        with NomadApi(reader.api) as session:
+            yield session
+    except DeployError as error:
+        raise DeployError(with_place(str(error), place)) from None
 
 
 def _refuse_second_job(earlier: Cluster) -> None:

@@ -11,21 +11,24 @@ from alert_rules.choices.settings import SHIPPED
 from alert_rules.queries.dialect import INSTANCE
 from alert_rules.runbooks import Subject, runbook_page
 from alert_rules.runbooks.pages import own_labels, runbook_names
-from alert_rules.runbooks.subject import shell_word
 from compose.api_access import credentials_for
-from compose.commands.shared import DEFAULT_FILE, given_labels, settings_file
-from compose.runbooks import filled_page, firing, target_url
+from compose.commands.shared import DEFAULT_FILE, errors_as_sentences, given_labels, settings_file
+from compose.locating.request import NotLocated
+from compose.locating.shell import checked_url
+from compose.runbooks import at_place, filled_page, firing, target_url
 from compose.settings.file import Settings, load_settings
 from compose.settings.yaml_reader import SettingsError
 from telemetry.apis.prometheus_api import PrometheusFailure
+from telemetry.cli.dashes import DashedCommand
 from telemetry.shared.address import watcher
 from telemetry.shared.clock import SystemClock
+from telemetry.shared.commands import Place, shell_word
 from telemetry.shared.terminal import fail, say
 
 OTHERS_MAX = 10
 
 
-@click.command("runbook")
+@click.command("runbook", cls=DashedCommand)
 @click.argument("alert")
 @settings_file
 @click.option(
@@ -38,8 +41,14 @@ OTHERS_MAX = 10
     metavar="NAME=VALUE",
     help="If several alerts are firing, choose the alert that has this label. Can be repeated.",
 )
+@click.option("--cluster", default="", metavar="NAME", help="Choose the alert in this cluster.")
+@click.option("--region", default="", metavar="NAME", help="Choose the alert in this region.")
+@click.option(
+    "--address", default="", metavar="URL", help="The agent that the commands ask. [default: from the settings]"
+)
+@click.option("--tls-server-name", default="", metavar="NAME", help="The name in that agent's certificate.")
 def runbook_command(
-    alert: str, file: Path = DEFAULT_FILE, prometheus: str | None = None, labels: tuple[str, ...] = ()
+    alert: str, file: Path = DEFAULT_FILE, prometheus: str | None = None, labels: tuple[str, ...] = (), **where: str
 ) -> None:
     """Show what ALERT means, where to look first and what to do.
 
@@ -57,7 +66,12 @@ def runbook_command(
     except ValueError as error:
         fail(f"Error: --prometheus: {error}; write a URL such as http://10.0.0.1:9090")
     notes: list[str] = []
-    settings = _settings(file, notes)
+    place = Place(**where)
+    if place.address:
+        with errors_as_sentences(NotLocated):
+            checked_url(place.address)
+    chosen |= {name: where[name] for name in ("cluster", "region") if where.get(name)}
+    settings = _of_place(_settings(file, notes), file, place, notes)
     urls = [url] if url else [watcher(each).url for each in settings.description.prometheus_servers] if settings else []
     url, found = _ask(urls, alert, settings, notes)
     if settings:
@@ -70,7 +84,7 @@ def runbook_command(
     # `head` hides them.
     if len(found) > 1:
         say(_summary(alert, found), "")
-    click.echo(_page(settings, alert, (found[0] if found else {}) | chosen, url or "".join(urls[:1])))
+    click.echo(_page(settings, alert, (found[0] if found else {}) | chosen, url or "".join(urls[:1]), place))
     for note in (*notes, *_others(found)):
         click.echo(note, err=True)
 
@@ -101,6 +115,15 @@ def _settings(file: Path, notes: list[str]) -> Settings | None:
         return None
 
 
+def _of_place(settings: Settings | None, file: Path, place: Place, notes: list[str]) -> Settings | None:
+    """Return *settings*, unless they may describe another cluster than that of *place*."""
+    if settings is None or place.cluster in settings.rules.clusters or not (place.cluster or place.address):
+        return settings
+    clusters = " or ".join(f"--cluster {name}" for name in settings.rules.clusters)
+    notes.append(f"Warning: this runbook shows the default thresholds. {file} is used only with {clusters}.")
+    return None
+
+
 def _ask(urls: list[str], alert: str, settings: Settings | None, notes: list[str]) -> tuple[str, list[dict[str, str]]]:
     """Return the first Prometheus that answers, with the labels of its firing alerts in a stable order."""
     dialect = (settings.rules if settings else SHIPPED).dialect
@@ -115,13 +138,14 @@ def _ask(urls: list[str], alert: str, settings: Settings | None, notes: list[str
     return "", []
 
 
-def _page(settings: Settings | None, alert: str, labels: Mapping[str, str], prometheus: str) -> str:
+def _page(settings: Settings | None, alert: str, labels: Mapping[str, str], prometheus: str, place: Place) -> str:
+    agent = place if place.address else None
     if settings:
-        return filled_page(settings, alert, labels, prometheus)
+        return filled_page(settings, alert, labels, prometheus, agent)
     subject = Subject(labels=labels, prometheus=prometheus)
     if prometheus and INSTANCE in labels:
         subject = replace(subject, address=target_url(subject, SHIPPED.dialect))
-    return runbook_page(alert, SHIPPED, subject)
+    return runbook_page(alert, SHIPPED, at_place(subject, agent))
 
 
 def _differing(found: list[dict[str, str]]) -> list[str]:

@@ -5,19 +5,18 @@ import socket
 import sys
 import threading
 from contextlib import suppress
-from dataclasses import replace
 from pathlib import Path
 from typing import Any
 from uuid import UUID
 
 import click
 
-from compose.commands.shared import DEFAULT_FILE, Duration, errors_as_sentences, file_option, note
-from compose.inspection.check.options import url_of
+from compose.commands.destination import cluster_option, located
+from compose.commands.shared import Duration, errors_as_sentences, file_option, note
 from compose.inspection.servers.recovery import FILE, Refused, plan
 from compose.inspection.servers.stopping import Code, Question, UnknownName, decide, unread
 from compose.inspection.servers.survey import TIMEOUT_SECONDS, survey
-from telemetry.apis.nomad_api import ApiSettings, from_options, with_overrides
+from compose.locating.request import Destination, Request
 from telemetry.cli.credentials import taken_credentials, with_credentials
 from telemetry.cli.dashes import DashedCommand
 from telemetry.judging.quorum import RUNNING
@@ -38,45 +37,23 @@ _address = click.option(
 )
 _region = click.option("--region", metavar="NAME", help="Region to ask. [env: NOMAD_REGION]")
 _file = file_option(
-    help="The settings file. It has the servers' addresses, the TLS files and a token. [default: outrider.yaml, unless"
-    " you give a token]"
+    help="The settings file. It has the servers' addresses, the TLS files and a token. [default: outrider.yaml, if it"
+    " exists]"
 )
 
 
-def _agents(options: dict[str, Any]) -> tuple[ApiSettings, dict[str, str]]:
-    """Return how to connect, and the URLs to ask first with their names in the settings."""
-    file, addresses = options["file"], options["addresses"]
-    try:
-        api = from_options({"region": options["region"]} | taken_credentials(options))
-        given = {with_overrides(api, {"address": each}).address.rstrip("/"): "" for each in addresses or (api.address,)}
-    except ValueError as error:
-        raise click.UsageError(str(error)) from None
-    # An outrider.yaml that happens to be in the directory must not decide where a token goes.
-    if file is None and (api.token or not DEFAULT_FILE.exists()):
-        return api, given
-    # Loading the settings takes longer than all reads together.
-    from compose.api_access import named, optional_settings, with_access, with_serve_token  # noqa: PLC0415
-    from compose.settings.file import load_settings  # noqa: PLC0415
-    from compose.settings.yaml_reader import SettingsError  # noqa: PLC0415
-
-    with errors_as_sentences(SettingsError, code=Code.UNKNOWN):
-        settings = load_settings(file) if file else optional_settings(DEFAULT_FILE, note)
-        if settings is None:
-            return api, given
-        access, is_asked = settings.description.access, bool(addresses or os.environ.get("NOMAD_ADDR"))
-        regions = [each for each in settings.description.regions if api.region in {"", each.name}]
-        hosts = {url.partition("://")[2] for url in given} if is_asked else set()
-        listing = [each for each in regions if hosts & {one.address for one in (*each.servers, *each.clients)}]
-        # An agent that the file does not list may belong to another cluster, which must not get the file's token.
-        if is_asked and not listing and not file:
-            return api, given
-        if len(listing or regions) != 1:
-            raise SettingsError(f"{file or DEFAULT_FILE}: choose one of its regions with --region or --address")
-        [region] = listing or regions
-        api = with_access(with_serve_token(api, settings, note), access, file or DEFAULT_FILE)
-    api = named(replace(api, region=region.name), access.server_name_of("server", region.name))
-    servers = {url_of(each.address, api, is_https=access.is_https): each.name for each in region.servers}
-    return api, (given if is_asked or not servers else {}) | servers
+def _destination(options: dict[str, Any]) -> Destination:
+    request = Request(
+        file=options["file"],
+        cluster=options["cluster"],
+        region=options["region"] or "",
+        addresses=options["addresses"],
+        credentials=taken_credentials(options),
+    )
+    destination = located(request)
+    for text in destination.notes:
+        note(text)
+    return destination
 
 
 @click.command("ok-to-stop", cls=DashedCommand)
@@ -90,6 +67,7 @@ def _agents(options: dict[str, Any]) -> tuple[ApiSettings, dict[str, str]]:
 )
 @click.option("--wait", "seconds", type=Duration(), default="0s", help="Wait this long for a yes, such as 5m.")
 @_address
+@cluster_option
 @_region
 @_file
 @with_credentials
@@ -103,18 +81,19 @@ def ok_to_stop_command(*, names: tuple[str, ...], datacenters: tuple[str, ...], 
     """
     if not names and not datacenters:
         raise click.UsageError("give the name of a server or a client, or --datacenter NAME")
-    (api, given), clock, pause = _agents(options), SystemClock(), threading.Event().wait
+    destination = _destination(options)
+    clock, pause = SystemClock(), threading.Event().wait
     deadline, reason = clock.monotonic() + seconds, ""
     while True:
         with errors_as_sentences(UnknownName, code=Code.UNKNOWN):
-            verdict = decide(Question(names, datacenters), api, given, clock, pause)
+            verdict = decide(Question(names, datacenters), destination.api, destination.agents, clock, pause)
         if verdict.code is Code.YES or clock.monotonic() >= deadline:
             break
         if verdict.reason != reason:
             say(f"Waiting: {verdict.reason}.", err=True)
         reason = verdict.reason
         pause(min(RETRY_SECONDS, deadline - clock.monotonic()))
-    say(f"{_WORDS[verdict.code]}: {verdict.reason}.")
+    say(f"{_WORDS[verdict.code]}: {verdict.reason}. Asked {destination.place()}.")
     for each in verdict.notes:
         note(each)
     sys.exit(verdict.code)
@@ -149,6 +128,7 @@ def _listens(address: str) -> bool:
     help="The Raft address and ID of a server that rejects your token. Can be repeated.",
 )
 @_address
+@cluster_option
 @_region
 @_file
 @with_credentials
@@ -160,7 +140,9 @@ def recovery_plan_command(*, lost: tuple[str, ...], ids: dict[str, str], **optio
 
     The exit code is 0 with a plan, 1 if it refuses, and 2 if no agent answers.
     """
-    found, path = survey(*_agents(options)), Path(FILE)
+    destination = _destination(options)
+    say(f"Asked {destination.place()}.")
+    found, path = survey(destination.api, destination.agents), Path(FILE)
     if not any(each.answer in RUNNING for each in found.replies):
         fail(f"Error: {unread(found)}. A plan needs a surviving server that runs.", Code.UNKNOWN)
     try:

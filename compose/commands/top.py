@@ -3,23 +3,27 @@
 import sys
 import threading
 from collections.abc import Callable
-from functools import partial
+from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 import click
 from rich.console import Console
 from rich.live import Live
 from rich.text import Text
 
-from compose.api_access import credentials_for, optional_settings, servers_beside, with_serve_token
-from compose.commands.shared import DEFAULT_FILE, file_option, note
-from compose.inspection.check.options import asks_agents
+from compose.api_access import credentials_for
+from compose.commands.destination import cluster_option, located
+from compose.commands.shared import file_option, note
+from compose.inspection.check.options import with_agent_options
 from compose.inspection.top.facts import Facts
 from compose.inspection.top.gather import TIMEOUT_SECONDS, NobodyAnswered, look
 from compose.inspection.top.view import as_json, screen
+from compose.locating.request import Request
 from compose.settings.file import Settings
-from telemetry.apis.nomad_api import ApiSettings, with_overrides
 from telemetry.apis.prometheus_api import Prometheus
+from telemetry.cli.credentials import taken_credentials
+from telemetry.cli.dashes import DashedCommand
 from telemetry.scrape.duration import parse_duration
 from telemetry.shared.address import watcher
 from telemetry.shared.clock import SystemClock
@@ -45,14 +49,14 @@ def _seconds(_context: click.Context, option: click.Parameter, text: str | None)
     return seconds
 
 
-@click.command("top")
+@click.command("top", cls=DashedCommand)
 @click.option(
     "--prometheus",
     metavar="URL",
     default="",
     help="Also show firing alerts and the leader's uptime. [default: the first Prometheus in the settings]",
 )
-@click.option("--cluster", default="", help="If Prometheus monitors several clusters, show only this cluster's alerts.")
+@cluster_option
 @click.option("--region", default="", metavar="NAME", help="The region to show. [env: NOMAD_REGION]")
 @click.option(
     "--watch",
@@ -67,42 +71,50 @@ def _seconds(_context: click.Context, option: click.Parameter, text: str | None)
     help="The settings file. It has the Prometheus login, the label names and the other servers. If you give no"
     " Nomad token, the command uses the token from the settings. [default: outrider.yaml]",
 )
-@asks_agents
+@with_agent_options
 def top_command(
     *,
     prometheus: str,
     cluster: str,
     region: str,
     every_seconds: float | None,
-    api: ApiSettings,
     addresses: tuple[str, ...],
     as_json: bool,
     file: Path | None = None,
+    **options: Any,
 ) -> None:
     """Show the state of a region: leader, servers, nodes, evaluations, alerts.
 
     Reads from the first agent that answers, and changes nothing.
     The token needs agent:read, node:read, operator:read and read-job.
-    The exit code is 0 if there is a leader, 1 if there is none, and 2 if no agent answered.
+    The exit code is 0 if there is a leader, 1 if there is none, and 2 if the command cannot tell.
     """
-    settings = optional_settings(file or DEFAULT_FILE, note) if file or DEFAULT_FILE.exists() else None
-    asked, rules = list(addresses or (api.address,)), None
-    # An agent that the file does not list may belong to another cluster, which must not get the file's token.
-    if settings is not None and (file or all(servers_beside(each, settings) is not None for each in addresses)):
-        api, others = with_serve_token(api, settings, note), servers_beside(asked[0], settings)
-        rules = settings.rules if file or others is not None else None
-        # An outrider.yaml that happens to be in the directory must not decide where a token goes.
-        if file or not api.token:
-            asked += others or ()
-    api = with_overrides(api, {"region": region, "timeout_seconds": TIMEOUT_SECONDS})
+    request = Request(
+        file=file,
+        cluster=cluster,
+        region=region,
+        addresses=addresses,
+        credentials=taken_credentials(options),
+        has_own_sources=bool(prometheus),
+    )
+    destination = located(request)
+    for text in destination.notes:
+        note(text)
+    settings = destination.settings
+    api = replace(destination.api, region=destination.region, timeout_seconds=TIMEOUT_SECONDS)
     try:
         login = credentials_for(prometheus, settings)
         client = Prometheus(prometheus, timeout_seconds=TIMEOUT_SECONDS, credentials=login) if prometheus else None
     except ValueError as error:
         raise click.BadParameter(str(error), param_hint="'--prometheus'") from None
-    if client is None and settings is not None and rules is not None:
+    if client is None and settings is not None:
         client = _prometheus_of(settings)
-    looked = partial(look, api, asked, client, cluster, SystemClock(), rules)
+    rules = settings.rules if settings else None
+
+    def looked() -> Facts:
+        facts = look(api, list(destination.agents), client, destination.cluster or cluster, SystemClock(), rules)
+        return replace(facts, cluster=destination.cluster)
+
     console = Console(highlight=False)
     if every_seconds is not None:
         watch(looked, every_seconds, console, is_json=as_json)
@@ -110,7 +122,7 @@ def top_command(
     try:
         facts = looked()
     except NobodyAnswered as error:
-        say(f"Error: {error}", err=True)
+        say(f"Error: {error}", f"Cannot tell the state of {destination.place()}.", err=True)
         sys.exit(COULD_NOT_LOOK)
     _print(console, facts, is_json=as_json)
     sys.exit(LED if facts.leader else LEADERLESS)

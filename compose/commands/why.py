@@ -7,18 +7,22 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import click
+from click.core import ParameterSource
 
+from compose.commands.destination import cluster_option, located
 from compose.inspection.why.answer import Answer, screen
 from compose.inspection.why.gather import TIMEOUT_SECONDS, CannotExplain, Gatherer
 from compose.inspection.why.history import HistorySource
 from compose.inspection.why.job import explain
-from telemetry.apis.nomad_api import ApiFailure, ApiSettings, from_options
+from compose.locating.request import Destination, Request
+from telemetry.apis.nomad_api import ApiFailure
 from telemetry.cli.credentials import taken_credentials, with_credentials
 from telemetry.cli.dashes import DashedCommand
 from telemetry.nomad.reader import Reader
 from telemetry.shared.address import watcher
 from telemetry.shared.clock import SystemClock
-from telemetry.shared.terminal import fail, say
+from telemetry.shared.commands import Place
+from telemetry.shared.terminal import fail, printable, say
 
 if TYPE_CHECKING:
     from compose.settings.file import Settings
@@ -26,7 +30,6 @@ if TYPE_CHECKING:
 WELL, IN_TROUBLE, COULD_NOT_LOOK = 0, 1, 2
 """The same exit codes as `outrider top`."""
 ASK_SECONDS = 3.0
-_DEFAULT_FILE = Path("outrider.yaml")
 
 
 def url_option(_context: click.Context, option: click.Parameter, text: str | None) -> str:
@@ -73,9 +76,7 @@ def url_option(_context: click.Context, option: click.Parameter, text: str | Non
     callback=url_option,
     help="Read the firing alerts from this Prometheus. Ignored if you give a JOB.",
 )
-@click.option(
-    "--cluster", default="", metavar="NAME", help="The cluster to explain. Needed only if you monitor several clusters."
-)
+@cluster_option
 @click.option(
     "-f",
     "--file",
@@ -96,71 +97,65 @@ def why_command(*, job: str | None, file: Path | None, cluster: str, as_json: bo
     """
     if job == "":
         raise click.UsageError("JOB is empty; give the ID of a job, or leave JOB out to explain the cluster")
-    try:
-        api = from_options(
-            {name: options[name] for name in ("address", "region", "namespace")} | taken_credentials(options)
-        )
-    except ValueError as error:
-        raise click.UsageError(str(error)) from None
-    if job is not None and api.namespace == "*":
+    request = Request(
+        file=file,
+        cluster=cluster,
+        region=options["region"] or "",
+        addresses=(options["address"],) if options["address"] else (),
+        credentials=taken_credentials(options),
+        has_own_sources=any(options[name] for name in ("history", "alertmanager", "prometheus")),
+    )
+    destination = located(request)
+    namespace = options["namespace"] or destination.api.namespace or "default"
+    if job is not None and namespace == "*":
         raise click.UsageError(
             "a job cannot be looked up in the namespace `*`; give the job's namespace with --namespace"
         )
-    notes: list[str] = []
-    # Loading the settings takes longer than all API reads together, so load them only if needed.
-    settings = None if job is not None and options["history"] and not file else _settings(file, api.address, notes)
-    nomad = _reader(api, settings, notes, is_named=file is not None)
-    history = history_source(options["history"], settings, is_named=file is not None)
+    notes = list(destination.notes)
+    nomad = _reader(destination, notes)
+    place = destination.place(nomad.api.address)
+    cluster = destination.cluster or cluster
+    options["history"] = history_url(options["history"], uses_shell=destination.uses_shell)
+    history = history_source(options["history"], destination.settings, is_named=destination.trusts_file)
     if history is not None:
         history = replace(history, cluster=cluster, allows_http=options["history_over_http"])
     reader = Gatherer(nomad, history, SystemClock().wall)
     try:
         if job is None:
-            answer = _of_cluster(reader, settings, cluster, options, _source_flags(file, cluster, options))
+            answer = _of_cluster(reader, destination.settings, place, cluster, options, _source_flags(file, options))
         else:
-            answer = explain(reader.evidence(api.namespace or "default", job), reader.stderr, api.region)
+            answer = explain(reader.evidence(namespace, job), place, reader.stderr)
     except CannotExplain as error:
-        fail("\n".join((f"Error: {error}", *notes)), COULD_NOT_LOOK)
+        fail("\n".join((f"Error: {error}", *map(printable, (f"Asked {place}.", *notes)))), COULD_NOT_LOOK)
     answer = replace(answer, notes=(*answer.notes, *notes))
     if as_json:
-        click.echo(json.dumps(asdict(answer), indent=2))
+        where = {"cluster": place.cluster, "region": place.region, "address": place.public_address}
+        click.echo(json.dumps(where | asdict(answer), indent=2))
     else:
-        say(*screen(answer))
+        say(*screen(answer, place))
     sys.exit(WELL if answer.is_well else IN_TROUBLE)
 
 
-def _settings(file: Path | None, address: str, notes: list[str]) -> "Settings | None":
-    """Return the settings, if there are any for this cluster."""
-    if file is None and not _DEFAULT_FILE.exists():
-        return None
-    from compose.api_access import optional_settings, servers_beside  # noqa: PLC0415
-
-    settings = optional_settings(file or _DEFAULT_FILE, lambda note: notes.append(note[0].upper() + note[1:]))
-    if settings is not None and file is None and servers_beside(address, settings) is None:
-        notes.append(
-            f"{_DEFAULT_FILE} is ignored, because it does not list the Nomad agent at {address}. To use the file"
-            f" anyway, add `-f {_DEFAULT_FILE}`."
-        )
-        return None
-    return settings
-
-
-def _reader(api: ApiSettings, settings: "Settings | None", notes: list[str], *, is_named: bool) -> Reader:
-    """Return a reader that queries the agent at *api* and the other servers in its region."""
-    api = replace(api, namespace="", timeout_seconds=TIMEOUT_SECONDS)
-    # An outrider.yaml that happens to be in the directory must not decide where the token goes.
-    if settings is None or (api.token and not is_named):
-        return Reader(api)
-    from compose.api_access import servers_beside  # noqa: PLC0415
-
-    reader = Reader(api, *(replace(api, address=url) for url in servers_beside(api.address, settings) or ()))
+def _reader(destination: Destination, notes: list[str]) -> Reader:
+    """Return a reader that asks the first agent that answers."""
+    api = replace(destination.api, namespace="", timeout_seconds=TIMEOUT_SECONDS)
+    reader = Reader(*(replace(api, address=url) for url in destination.agents))
+    if len(destination.agents) == 1:
+        return reader
     try:
         reader.leader(ASK_SECONDS)
     except ApiFailure:
         return Reader(api)  # The next read reports the error, without waiting for every server again.
     if reader.api != api:
-        notes.append(f"The agent at {api.address} does not answer, so this answer comes from {reader.api.address}.")
+        silent, answering = (destination.place(each.address).public_address for each in (api, reader.api))
+        notes.append(f"The agent at {silent} does not answer, so this answer comes from {answering}.")
     return reader
+
+
+def history_url(url: str, *, uses_shell: bool) -> str:
+    """Return the value of --history. OUTRIDER_HISTORY belongs to the shell's cluster, like the NOMAD_* variables."""
+    is_variable = click.get_current_context().get_parameter_source("history") is ParameterSource.ENVIRONMENT
+    return "" if is_variable and not uses_shell else url
 
 
 def history_source(url: str, settings: "Settings | None", *, is_named: bool) -> HistorySource | None:
@@ -178,16 +173,15 @@ def history_source(url: str, settings: "Settings | None", *, is_named: bool) -> 
     )
 
 
-def _source_flags(file: Path | None, cluster: str, options: dict[str, Any]) -> list[str]:
+def _source_flags(file: Path | None, options: dict[str, Any]) -> list[str]:
     """Return the given flags that say where to read. People share the answer, so leave out all credentials."""
-    address = "" if "@" in (options["address"] or "") else options["address"]
-    given = {"-f": file, "--address": address, "--history": options["history"], "--cluster": cluster}
+    given = {"-f": file, "--history": options["history"]}
     flags = [word for flag, value in given.items() if value for word in (flag, str(value))]
     return [*flags, "--history-over-http"] if options["history_over_http"] else flags
 
 
 def _of_cluster(
-    reader: Gatherer, settings: "Settings | None", cluster: str, options: dict[str, Any], flags: list[str]
+    reader: Gatherer, settings: "Settings | None", place: Place, cluster: str, options: dict[str, Any], flags: list[str]
 ) -> Answer:
     # Import late: these modules load all rules, which would delay the answer about a job.
     from compose.alertmanager.firing import AlertSources  # noqa: PLC0415
@@ -211,5 +205,5 @@ def _of_cluster(
         raise CannotExplain(str(error)) from None
     login = settings.deploy.login.credentials() if settings and not alertmanager else None
     return explain_cluster(
-        reader, AlertSources(alertmanagers, clients, cluster, settings.rules if settings else None, login), flags
+        reader, AlertSources(alertmanagers, clients, cluster, settings.rules if settings else None, login), place, flags
     )

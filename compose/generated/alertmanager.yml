@@ -245,5 +245,5 @@ inhibit_rules:
   - cluster
   - region
 time_intervals:
-- name: outrider/demo/built-9427c45d
+- name: outrider/demo/built-883263a8
   time_intervals: []

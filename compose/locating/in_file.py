@@ -165,7 +165,7 @@ class FileSearch:
             self.notes += self._shell.unused_note(match, f"cluster {cluster}")
 
     def _file_token(self, listed: ListedRegion) -> str:
-        return "" if self._request.writes else listed.token(self.notes.append)
+        return listed.token(self.notes.append, writes=self._request.writes)
 
     def _named_agents(self, listed: ListedRegion) -> tuple[dict[str, Agents], dict[str, Agents]]:
         """Return the agents that the person has named: those in the region, and those elsewhere in its cluster."""

@@ -42,10 +42,11 @@ class ListedRegion:
     def __str__(self) -> str:
         return f"{self.cluster}/{self.name}"
 
-    def token(self, note: Callable[[str], object]) -> str:
+    def token(self, note: Callable[[str], object], *, writes: bool = False) -> str:
         """Return the token of the settings. Its file may be on another machine, so a failure only goes to *note*."""
         problems = []
-        for path in dict.fromkeys(filter(None, (self._token_file, self._access.token_file))):
+        read_only = "" if writes else self._token_file
+        for path in dict.fromkeys(filter(None, (read_only, self._access.token_file))):
             try:
                 return read_token(Path(path))
             except TokenError as error:
@@ -89,9 +90,9 @@ class ListedRegion:
         if confirmed:
             matches = {url: any_of(same_region(agents[url], other) for other in confirmed) for url in agents}
             return [url for url in agents if matches[url] is Match.DIFFERENT]
-        for url in agents:
+        for url, agent in agents.items():
             # A server without peers is new, and has not joined any cluster yet.
-            if ids[url] and agents[url].peers:
+            if ids[url] and agent.peers:
                 raise NotLocated(
                     f"{url} is not in {self}: none of its servers has an `id` that {self._file} lists. Check your VPN"
                     " or tunnel. If you have replaced all servers, remove their `id` from the file"

@@ -18,8 +18,8 @@ if TYPE_CHECKING:
     from compose.settings.file import Settings
 
 
-def locate(request: Request) -> Destination:
-    """Return the region that *request* means. Raises NotLocated."""
+def locate(request: Request, settings: "Settings | None" = None) -> Destination:
+    """Return the region that *request* means. Pass the *settings* of its file if they are loaded. Raises NotLocated."""
     request = replace(request, addresses=tuple(map(checked_url, request.addresses)))
     shell = Shell(request.credentials)
     if request.file is None and not request.path.exists():
@@ -30,7 +30,7 @@ def locate(request: Request) -> Destination:
     from compose.settings.yaml_reader import SettingsError  # noqa: PLC0415
 
     try:
-        search = FileSearch(request, shell, load_settings(request.path))
+        search = FileSearch(request, shell, settings or load_settings(request.path))
     except SettingsError as error:
         if (request.file or request.cluster) and not request.addresses:
             raise NotLocated(str(error)) from None

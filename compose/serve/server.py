@@ -143,7 +143,7 @@ class Server(HttpServer):
         if request.path == RUNBOOKS_PATH:
             return Response(HTTPStatus.FOUND, headers={"Location": f".{RUNBOOKS_PATH}/"})
         alert = request.path.removeprefix(f"{RUNBOOKS_PATH}/").removesuffix(".md")
-        found = runbooks.page(self.service.plan.settings, alert, request.query) if alert else (runbooks.index(), HTML)
+        found = runbooks.page(self.service, alert, request.query) if alert else (runbooks.index(), HTML)
         if found is None:
             return Response(HTTPStatus.NOT_FOUND, f"there is no such runbook; see {RUNBOOKS_PATH}\n".encode())
         return Response(HTTPStatus.OK, found[0].encode(), found[1], {"Content-Security-Policy": runbooks.POLICY})

@@ -162,7 +162,8 @@ class Witness:
             problem = "Nomad refused the token of `outrider serve`." if is_refused else str(error)[:LETTERS_MAX]
             snapshot = Snapshot(job, opened, self._clock.wall(), problem=problem)
         else:
-            snapshot = snapshot_of(explain(evidence, reader.stderr if self.keeps_logs else None), evidence, opened)
+            answer = explain(evidence, self._exporter.board.place(), reader.stderr if self.keeps_logs else None)
+            snapshot = snapshot_of(answer, evidence, opened)
             self._turns.done(snapshot)
         with self._lock:
             self._taken.append(snapshot)

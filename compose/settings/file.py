@@ -101,7 +101,7 @@ def parse_settings(text: str, file: str = "outrider.yaml") -> Settings:
         ),
         times=times,
         windows=windows_of(top, times),
-        links=_links(top.fields("links"), serve, deploy),
+        links=replace(_links(top.fields("links"), serve, deploy), places=tuple(map(description.place_of, regions))),
         receivers=receivers,
         mute_times=mute_times,
         alertmanager_version=version,

@@ -43,6 +43,8 @@ def two_dashes(args: Sequence[str], parameters: Iterable[click.Parameter], *, in
             continue
         result.append(spelt)
         if option is not None and not option.is_flag and not equals and at < len(args):
+            if isinstance(option.flag_value, str) and args[at].startswith("-"):
+                continue  # The value is optional, and the next word is another option.
             # Join with "=", or click would mistake a value that starts with a dash for an option.
             result[-1] = f"{name}={args[at]}" if name.startswith("--") else name
             if not name.startswith("--"):

@@ -234,7 +234,7 @@ class GroupCase:
         for each in self._all if self._job.Type.endswith("batch") else ():
             if was_killed(each) and not self._successors(each):
                 client = each.NodeName or each.NodeID[:8]
-                text = f'A drain or `nomad alloc stop` killed the run on client "{client}" before it had finished.'
+                text = f'A drain or a manual stop killed the run on client "{client}" before it had finished.'
                 yield Fault(kind=Kind.DRAIN, text=text, at=each.ended_at, allocation=each)
 
     def _results(self) -> dict[str, list[tuple[Allocation, CheckResult | None]]]:

@@ -6,10 +6,12 @@ cannot tell a name from our text, so every value is quoted here.
 
 import re
 from collections.abc import Mapping
+from functools import lru_cache
 
 from telemetry.judging import alerts
 from telemetry.judging.definition import Alert
 from telemetry.nomad.diagnosis import NO_IMAGE
+from telemetry.shared.commands import Place, with_place
 
 REVERT = "To go back, revert to version "
 """A cause that ends with this sentence gets the command that reverts the job."""
@@ -82,7 +84,7 @@ _GOOD_VERSION = re.compile(rf" {REVERT}([0-9]+)\.\Z")
 _SPECIAL = re.compile(r"[^\w./-]", re.ASCII)
 
 
-def advice(alert: Alert, subject: tuple[str, ...], cause: str, argument: str, bytes_max: int) -> str:
+def advice(alert: Alert, subject: tuple[str, ...], cause: str, argument: str, place: Place, bytes_max: int) -> str:
     """Return the sentences about a record. A command that does not fit into *bytes_max* is left out, never cut."""
     named = dict(zip(alert.subject, subject, strict=True), id=argument)
     values = {name: _operand(value) for name, value in named.items() if value}
@@ -95,7 +97,7 @@ def advice(alert: Alert, subject: tuple[str, ...], cause: str, argument: str, by
     if version := _GOOD_VERSION.search(cause):
         values["version"] = version[1]
     sentences, room = [], bytes_max - len(cause.encode())
-    for template in SENTENCES[alert]:
+    for template in _with_place(SENTENCES[alert], place):
         try:
             sentence = template.format_map(values)
         except KeyError:
@@ -123,6 +125,21 @@ def shell_word(value: str) -> str:
     if "`" in value or " " in value or not value.isprintable():
         return "$'" + "".join(f"\\x{byte:02x}" for byte in value.encode(errors="replace")) + "'"
     return _SPECIAL.sub(r"\\\g<0>", value)
+
+
+def place_word(value: str) -> str:
+    """Return a part of a place as `shell_word` does, but leave the colons of a URL readable."""
+    return shell_word(value).replace("\\:", ":")
+
+
+@lru_cache(maxsize=1_024)
+def _with_place(templates: tuple[str, ...], place: Place) -> tuple[str, ...]:
+    """Return *templates* with the place in their commands. Every scrape needs them again for each record."""
+
+    def literal(value: str) -> str:
+        return place_word(value).replace("{", "{{").replace("}", "}}")
+
+    return tuple(with_place(template, place, literal) for template in templates)
 
 
 def _operand(value: str) -> str:

@@ -17,6 +17,7 @@ from telemetry.judging.definition import Alert
 from telemetry.judging.incidents import WAVE_JOBS, Grouping, Trouble
 from telemetry.judging.records import Finding, Findings, Judgement, Record, Shared, Subject
 from telemetry.metrics.registry import Sampled
+from telemetry.shared.commands import Place
 
 DEFER_SECONDS = 3.0
 """How long a process waits for an older peer to open a due alert. Otherwise their incident titles could differ."""
@@ -32,6 +33,8 @@ class Ledger:
 
     def __init__(self, stored: Iterable[Record] = ()) -> None:
         self.thresholds = Thresholds()
+        self.place = Place()
+        """Where the commands in the alerts' texts go."""
         self._lock = threading.Lock()
         self._books = {name: Book(alert) for name, alert in BY_NAME.items()}
         self._stamp = 0
@@ -175,7 +178,9 @@ class Ledger:
         for name, book in self._books.items():
             for value, each in book.series(now, hold_seconds):
                 is_private = each.shared and self.thresholds.is_private(book.alert, each.owner)
-                yield Sampled(series.ALERT, value, (replace(each, shared=None) if is_private else each).labels)
+                yield Sampled(
+                    series.ALERT, value, (replace(each, shared=None) if is_private else each).labels(self.place)
+                )
             if waiting := book.pending.keys() - book.unproven:
                 yield Sampled(series.ALERT_PENDING, len(waiting), (name,))
             if book.complete_at is not None and now - book.judged_at <= GAP_SECONDS:

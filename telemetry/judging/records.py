@@ -16,6 +16,7 @@ from telemetry.judging.advice import advice
 from telemetry.judging.alerts import BY_NAME
 from telemetry.judging.causes import Cause
 from telemetry.judging.definition import Alert
+from telemetry.shared.commands import Place
 
 NAMES_MAX = 9
 """Maximum names in one sentence. VictoriaMetrics and Mimir limit the length of a label."""
@@ -176,9 +177,8 @@ class Record(msgspec.Struct, frozen=True, omit_defaults=True):
         """Whether this release has the alert. Another release may have written the record."""
         return self.alert in BY_NAME and len(self.subject) == len(BY_NAME[self.alert].subject)
 
-    @property
-    def labels(self) -> tuple[str, ...]:
-        """The values of the labels of `outrider_alert`."""
+    def labels(self, place: Place) -> tuple[str, ...]:
+        """Return the values of the labels of `outrider_alert`. The commands in its text go to *place*."""
         alert = BY_NAME[self.alert]
         named = {"zone": self.zone} | dict(zip(alert.subject, self.subject, strict=True))
         subject = (named.get(name, "") for name in SUBJECTS)
@@ -186,7 +186,7 @@ class Record(msgspec.Struct, frozen=True, omit_defaults=True):
         cause = f"{EXPIRED} {self.cause}"[:CAUSE_LETTERS_MAX] if self.ending is Ending.EXPIRED else self.cause
         tail = self.shared.jobs if self.shared else self.argument[:_TITLE_LETTERS_MAX] if alert.has_title else ""
         tail = tail and f"\t{tail}"
-        text = advice(alert, self.subject, cause, self.argument, LABEL_BYTES_MAX - len(tail.encode())) + tail
+        text = advice(alert, self.subject, cause, self.argument, place, LABEL_BYTES_MAX - len(tail.encode())) + tail
         cause = f"{cause}\t{self.shared.jobs}" if self.shared else cause
         return (self.alert, *subject, self.incident, self.together, *self.owner, cause, self.argument, self.about, text)
 

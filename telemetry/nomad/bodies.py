@@ -92,6 +92,7 @@ class OwnView:
     address: str = ""
     """The RPC address that it advertises."""
     peers: tuple[RaftPeer, ...] = ()
+    region: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -196,6 +197,7 @@ def own_view(body: Any) -> OwnView:
         expect=found.member.expect,
         version=found.member.tag("build")[:VERSION_LETTERS_MAX],
         datacenter=found.member.tag("dc")[:NAME_LETTERS_MAX],
+        region=found.member.tag("region")[:NAME_LETTERS_MAX],
         raft_id=found.member.raft_id,
         address=found.member.rpc_address,
         peers=tuple(

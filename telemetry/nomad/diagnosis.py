@@ -128,7 +128,7 @@ def diagnose(allocation: Allocation) -> list[Fault]:
         text = f"The allocation failed, but no task event says why. Nomad reports: {allocation.ClientDescription}"
     elif is_moved and "migrat" in allocation.DesiredDescription:
         kind, reason = Kind.DRAIN, ""
-        text = f'Nomad moved the allocation off client "{client}", because of a drain or `nomad alloc stop`.'
+        text = f'Nomad moved the allocation off client "{client}", because of a drain or a manual stop.'
     else:
         return sorted(found, key=lambda fault: fault.at)
     found.append(Fault(kind=kind, text=text, reason=reason, at=at, allocation=allocation))

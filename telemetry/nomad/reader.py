@@ -96,8 +96,8 @@ class Reader:
             try:
                 return read(session, "/v1/status/leader", str)
             except ApiError as error:
-                # A client that reaches no server responds with 500.
-                if error.status != HTTPStatus.INTERNAL_SERVER_ERROR:
+                # Any other error, such as "No path to region", says nothing about the leader.
+                if error.status != HTTPStatus.INTERNAL_SERVER_ERROR or "No cluster leader" not in error.body:
                     raise
                 self.unread.append(Unread("cannot read the leader", "/v1/status/leader", "", error))
                 return ""

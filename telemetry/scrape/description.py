@@ -11,6 +11,7 @@ from typing import assert_never
 from telemetry.scrape.access import Access
 from telemetry.scrape.lookup import Lookup
 from telemetry.shared.address import is_host_port
+from telemetry.shared.commands import Place
 
 
 class Discovery(Enum):
@@ -195,6 +196,16 @@ class ClusterDescription:
     def cluster_of(self, region: Region) -> str:
         """Return the name of the cluster that *region* belongs to."""
         return region.cluster or self.cluster
+
+    def place_of(self, region: Region) -> Place:
+        """Return the place for commands in generated files, which cannot know which server runs."""
+        access = self.access_of(region)
+        return Place(
+            cluster=self.cluster_of(region),
+            region=region.name,
+            address=f"{access.scheme}://{region.servers[0].address}" if region.servers else "",
+            tls_server_name=access.server_name_of(AgentRole.SERVER.value, region.name),
+        )
 
     @property
     def has_separate_credentials(self) -> bool:

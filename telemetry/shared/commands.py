@@ -7,7 +7,7 @@ agents. So every command that talks to Nomad names an address and a region. It t
 import re
 import shlex
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from urllib.parse import urlsplit
 
 UNKNOWN_ADDRESS = "SERVER_URL"
@@ -23,9 +23,10 @@ _OF_NOMAD = (
     r"agent-info",
 )
 SUBCOMMAND = re.compile(
-    rf"(?<![\w./-])(?:nomad (?:{'|'.join(_OF_NOMAD)})|outrider (?:why|top|ok-to-stop|recovery-plan))(?![\w-])"
+    rf"(?<![\w./-])(?:nomad (?:{'|'.join(_OF_NOMAD)})|outrider (?:why|top|ok-to-stop|recovery-plan|runbook))(?![\w-])"
 )
 """Matches the beginning of a command that talks to Nomad. Its options follow directly."""
+IN_TEXT = re.compile(rf"(?P<subcommand>{SUBCOMMAND.pattern})(?: -address (?P<address>[^\s`]+))?")
 
 Quote = Callable[[str], str]
 
@@ -86,8 +87,16 @@ def command(place: Place, subcommand: str, *arguments: str, quote: Quote = shell
 
 
 def with_place(text: str, place: Place, quote: Quote = shell_word) -> str:
-    """Return *text* with every command in it directed at *place*. The text must be our own, without users' names."""
-    return SUBCOMMAND.sub(lambda found: command(place, found[0], quote=quote), text)
+    """Return *text* with every command in it directed at *place*. The text must be our own, without users' names.
+
+    A command for one particular agent begins with its own `-address`, and keeps it.
+    """
+
+    def directed(found: re.Match[str]) -> str:
+        there = replace(place, address=found["address"], tls_server_name="") if found["address"] else place
+        return command(there, found["subcommand"], quote=quote)
+
+    return IN_TEXT.sub(directed, text)
 
 
 def _without_needless_dashes(arguments: tuple[str, ...]) -> tuple[str, ...]:

@@ -13,6 +13,7 @@ from telemetry.judging.alerts import BY_NAME, JOBS_UNWATCHED
 from telemetry.judging.ledger import Ledger
 from telemetry.judging.records import Record
 from tests.alert_rules.case import Case
+from tests.places import PLACE
 from tests.tools import find_or_explain
 
 PROMTOOLS, ABSENT = find_or_explain("promtool")
@@ -28,7 +29,7 @@ def recorded(alert, cause, argument="", subject=GROUP):
     """Return *alert*, and the series of its record from a process that has died."""
     named = dict(re.findall(r'(?:exported_)?(\w+)="(.*?)"', subject))
     record = Record(alert, tuple(named[each] for each in BY_NAME[alert].subject), 1, 1, cause=cause, argument=argument)
-    labels = f'alert="{alert}",text={json.dumps(record.labels[-1])},{subject}'
+    labels = f'alert="{alert}",text={json.dumps(record.labels(PLACE)[-1])},{subject}'
     return alert, {f"outrider_alert{{{labels}}}": "1x10 stale", "outrider:servers_expected": "3x80"}
 
 

@@ -49,6 +49,7 @@ from tests.harness.ports import free_ports
 from tests.harness.waiting import wait_until
 from tests.integration.alertmanagers import get, post
 from tests.integration.notification_fakes import fakes
+from tests.places import PLACE
 from tests.tools import find
 
 PLAIN = "ordinary"
@@ -94,7 +95,7 @@ def series(number, name):
     for alert in OF_SERVE.values():
         subject = tuple(labels.get(each, name) for each in alert.subject)
         argument = "-t;" if alert.name == "NomadJobDown" else name
-        text = Record(alert.name, subject, 1, 1, cause="It failed.", argument=argument).labels[-1]
+        text = Record(alert.name, subject, 1, 1, cause="It failed.", argument=argument).labels(PLACE)[-1]
         rules.append({"record": alert.name, "expr": "vector(1)", "labels": labels | {"text": text}})
     # The dashboard sees all jobs in one namespace: each has a run, and a neighbour whose name begins alike.
     place = {"cluster": "demo", "region": "all", "namespace": "default", "task_group": name}

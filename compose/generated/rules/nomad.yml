@@ -435,7 +435,7 @@ groups:
     annotations:
       title: '{{ with reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}{{ . }}{{ else }}Quorum lost{{ end }}'
       summary: Nomad cluster {{ $labels.cluster }} has lost its quorum in region {{ $labels.region }}.
-      description: Start the servers that are down, or restore the network to them. If they cannot come back, run `outrider recovery-plan --lost NAME`. {{ with $text := reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}{{ $text }}{{ else }}Most servers do not answer Prometheus. Either the region is down, or the monitoring is cut off from it.{{ end }} Running tasks keep running. Until a majority of servers is back, Nomad cannot schedule work, replace lost clients or accept changes.
+      description: Start the servers that are down, or restore the network to them. If they cannot come back, run `outrider recovery-plan -address http://server-1:4646 -region global -cluster demo --lost NAME`. {{ with $text := reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}{{ $text }}{{ else }}Most servers do not answer Prometheus. Either the region is down, or the monitoring is cut off from it.{{ end }} Running tasks keep running. Until a majority of servers is back, Nomad cannot schedule work, replace lost clients or accept changes.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadQuorumLost&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadQuorumLost.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}
@@ -461,7 +461,7 @@ groups:
     annotations:
       title: '{{ with reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}{{ . }}{{ else }}No leader{{ end }}'
       summary: Nomad cluster {{ $labels.cluster }} has no leader in region {{ $labels.region }}.
-      description: Check the servers' disks and the network between the servers. The region has had no leader for longer than a normal failover takes. {{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }} Running tasks keep running. Until there is a leader, Nomad cannot schedule work or accept changes. `outrider why` shows an overview of the cluster's problems.
+      description: Check the servers' disks and the network between the servers. The region has had no leader for longer than a normal failover takes. {{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }} Running tasks keep running. Until there is a leader, Nomad cannot schedule work or accept changes. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadNoLeader&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadNoLeader.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}
@@ -492,7 +492,7 @@ groups:
     annotations:
       title: '{{ with reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}{{ . }}{{ else }}Two leaders{{ end }}'
       summary: Nomad cluster {{ $labels.cluster }} has two leaders in region {{ $labels.region }}.
-      description: Run `nomad operator raft list-peers` on each server, and compare the output. {{ with $text := reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}{{ $text }}{{ else }}Several servers act as leader at the same time.{{ end }} This has lasted longer than a normal failover. Either the servers have formed two separate clusters, or an old leader has not stepped down. Both leaders accept changes, and one leader's changes will be lost. `outrider why` shows an overview of the cluster's problems.
+      description: Run `nomad operator raft list-peers -address SERVER_URL -region global` for each server, and compare the output. {{ with $text := reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}{{ $text }}{{ else }}Several servers act as leader at the same time.{{ end }} This has lasted longer than a normal failover. Either the servers have formed two separate clusters, or an old leader has not stepped down. Both leaders accept changes, and one leader's changes will be lost. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadTwoLeaders&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadTwoLeaders.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&viewPanel=62430
@@ -862,7 +862,7 @@ groups:
       severity: critical
     annotations:
       summary: Zone {{ $labels.datacenter }} of Nomad cluster {{ $labels.cluster }} is down in region {{ $labels.region }}.
-      description: Check your provider's status page, or check the zone's power and network. {{ with $text := reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}{{ $text }}{{ else }}Prometheus reaches no server and no client in the zone.{{ end }} Nomad reschedules the zone's allocations in the other zones if there is capacity. If another server fails, the cluster may lose its quorum. `outrider why` shows an overview of the cluster's problems.
+      description: Check your provider's status page, or check the zone's power and network. {{ with $text := reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}{{ $text }}{{ else }}Prometheus reaches no server and no client in the zone.{{ end }} Nomad reschedules the zone's allocations in the other zones if there is capacity. If another server fails, the cluster may lose its quorum. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadZoneDown&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&datacenter={{ $labels.datacenter | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadZoneDown.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&datacenter={{ $labels.datacenter | urlquery }}
@@ -891,7 +891,7 @@ groups:
       severity: critical
     annotations:
       summary: Many clients of Nomad cluster {{ $labels.cluster }} are down in region {{ $labels.region }}.
-      description: Look for a common cause, such as a failed rack, a network outage or a recent update. {{ with $text := reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}{{ $text }}{{ else }}At least 20 % of the clients failed within 5m. `nomad node status` lists them.{{ end }} Nomad reschedules their allocations on other clients if there is capacity. `outrider why` shows an overview of the cluster's problems.
+      description: Look for a common cause, such as a failed rack, a network outage or a recent update. {{ with $text := reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}{{ $text }}{{ else }}At least 20 % of the clients failed within 5m. `nomad node status -address http://server-1:4646 -region global` lists them.{{ end }} Nomad reschedules their allocations on other clients if there is capacity. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadManyClientsDown&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadManyClientsDown.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
@@ -930,7 +930,7 @@ groups:
       severity: warning
     annotations:
       summary: Some Nomad clients are running but have missed heartbeats (cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: 'Check the network between clients and servers. Also check the load on the clients. The servers marked some clients as down, but Prometheus saw no outage of those clients. Nomad reschedules their allocations, so two copies of an allocation may be running. Missed heartbeats within 5m: {{ $value }}. On the leader, `journalctl -u nomad | grep ''node TTL expired''` shows the IDs of the clients. `outrider why` shows an overview of the cluster''s problems.'
+      description: 'Check the network between clients and servers. Also check the load on the clients. The servers marked some clients as down, but Prometheus saw no outage of those clients. Nomad reschedules their allocations, so two copies of an allocation may be running. Missed heartbeats within 5m: {{ $value }}. On the leader, `journalctl -u nomad | grep ''node TTL expired''` shows the IDs of the clients. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster''s problems.'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadHeartbeatsMissed&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadHeartbeatsMissed.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&viewPanel=893715
@@ -1064,7 +1064,7 @@ groups:
       role: client
     annotations:
       summary: Nomad client {{ $labels.instance }} of cluster {{ $labels.cluster }} is down.
-      description: Check this client's host, its Nomad agent and its network. {{ with $text := reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}{{ $text }}{{ else }}Prometheus cannot scrape the client. Without heartbeats, the servers reschedule the client's allocations. The old tasks may still be running.{{ end }} `outrider why` shows an overview of the cluster's problems.
+      description: Check this client's host, its Nomad agent and its network. {{ with $text := reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}{{ $text }}{{ else }}Prometheus cannot scrape the client. Without heartbeats, the servers reschedule the client's allocations. The old tasks may still be running.{{ end }} `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadClientDown&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadClientDown.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
@@ -1099,7 +1099,7 @@ groups:
       severity: warning
     annotations:
       summary: The drain of {{ with $labels.client }}Nomad client {{ . }}{{ else }}a Nomad client{{ end }} is stuck (cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: Check why the remaining allocations are not moving to other clients. The drain has taken longer than 1h. {{ index $labels "__name__" }} `outrider why` shows an overview of the cluster's problems.
+      description: Check why the remaining allocations are not moving to other clients. The drain has taken longer than 1h. {{ index $labels "__name__" }} `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadDrainStuck&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadDrainStuck.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&viewPanel=642719
@@ -1122,7 +1122,7 @@ groups:
       severity: warning
     annotations:
       summary: Nomad client {{ $labels.instance }} of cluster {{ $labels.cluster }} has been ineligible for a long time.
-      description: 'Make this client eligible again, or remove it. The client has been ineligible or draining for longer than 1h2m, so region {{ $labels.region }} cannot use its capacity. Allocations still running on the client: {{ $value }}. `outrider why` shows an overview of the cluster''s problems.'
+      description: 'Make this client eligible again, or remove it. The client has been ineligible or draining for longer than 1h2m, so region {{ $labels.region }} cannot use its capacity. Allocations still running on the client: {{ $value }}. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster''s problems.'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadClientIneligible&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadClientIneligible.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=642719
@@ -1149,7 +1149,7 @@ groups:
       severity: warning
     annotations:
       summary: Nomad client {{ $labels.instance }} of cluster {{ $labels.cluster }} is running but is not ready.
-      description: Check that this client can reach the servers of region {{ $labels.region }} on port 4647. The Nomad agent on the client is running, but has not registered. Nomad places no work on this client. `outrider why` shows an overview of the cluster's problems.
+      description: Check that this client can reach the servers of region {{ $labels.region }} on port 4647. The Nomad agent on the client is running, but has not registered. Nomad places no work on this client. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadClientNotReady&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadClientNotReady.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=491490
@@ -1216,7 +1216,7 @@ groups:
       severity: warning
     annotations:
       summary: Nomad has too many clients for its heartbeat rate limit (cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: Raise `max_heartbeats_per_second` on the servers. The servers are limited to 50 heartbeats per second. To stay within that limit, Nomad has raised the heartbeat interval to {{ $value | printf "%.0f" }} s. As a result, Nomad takes longer to detect a lost client. The interval has been above 1m for longer than 10m. `outrider why` shows an overview of the cluster's problems.
+      description: Raise `max_heartbeats_per_second` on the servers. The servers are limited to 50 heartbeats per second. To stay within that limit, Nomad has raised the heartbeat interval to {{ $value | printf "%.0f" }} s. As a result, Nomad takes longer to detect a lost client. The interval has been above 1m for longer than 10m. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadHeartbeatsStretched&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadHeartbeatsStretched.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&viewPanel=214276
@@ -1509,7 +1509,7 @@ groups:
     annotations:
       title: '{{ with reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}{{ . }}{{ else }}Quorum at risk{{ end }}'
       summary: Nomad cluster {{ $labels.cluster }} cannot lose another server in region {{ $labels.region }}.
-      description: Bring the missing server back. If you removed the server on purpose, lower `expected_servers` instead. {{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }} If one more server fails, the quorum is lost, and Nomad cannot schedule work or accept changes. `outrider why` shows an overview of the cluster's problems.
+      description: Bring the missing server back. If you removed the server on purpose, lower `expected_servers` instead. {{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }} If one more server fails, the quorum is lost, and Nomad cannot schedule work or accept changes. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadQuorumAtRisk&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadQuorumAtRisk.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}
@@ -1541,7 +1541,7 @@ groups:
     annotations:
       title: '{{ with reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}{{ . }}{{ else }}Cluster shrunk{{ end }}'
       summary: Nomad cluster {{ $labels.cluster }} has fewer servers than expected in region {{ $labels.region }}.
-      description: Bring the dead servers back. If you shut them down on purpose, lower `expected_servers` instead. {{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }} Autopilot has removed the dead servers from the cluster, so the cluster tolerates fewer failures. `outrider why` shows an overview of the cluster's problems.
+      description: Bring the dead servers back. If you shut them down on purpose, lower `expected_servers` instead. {{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }} Autopilot has removed the dead servers from the cluster, so the cluster tolerates fewer failures. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadClusterShrunk&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadClusterShrunk.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}
@@ -1574,7 +1574,7 @@ groups:
     annotations:
       title: '{{ with reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}{{ . }}{{ else }}Cluster unhealthy{{ end }}'
       summary: A Nomad server is unhealthy or is not a voter (cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: Run `nomad operator api /v1/operator/autopilot/health` to find the server. {{ with $text := reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}{{ $text }}{{ else }}That server answers too slowly, lags behind or is not a voter.{{ end }} The region tolerates fewer failures than it should. `outrider why` shows an overview of the cluster's problems.
+      description: Run `nomad operator api -address http://server-1:4646 -region global /v1/operator/autopilot/health` to find the server. {{ with $text := reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}{{ $text }}{{ else }}That server answers too slowly, lags behind or is not a voter.{{ end }} The region tolerates fewer failures than it should. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadServerUnhealthy&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadServerUnhealthy.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&viewPanel=350998
@@ -1676,7 +1676,7 @@ groups:
       severity: warning
     annotations:
       summary: Metrics of Nomad cluster {{ $labels.cluster }} are missing in region {{ $labels.region }}.
-      description: 'Run `outrider check`. Either Prometheus cannot scrape some servers or clients, or a filter drops the Raft metrics. The cluster may be healthy, but a fault would be detected late or not at all. Servers with Raft metrics: {{ $value }}. `outrider why` shows an overview of the cluster''s problems.'
+      description: 'Run `outrider check`. Either Prometheus cannot scrape some servers or clients, or a filter drops the Raft metrics. The cluster may be healthy, but a fault would be detected late or not at all. Servers with Raft metrics: {{ $value }}. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster''s problems.'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadMetricsMissing&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadMetricsMissing.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&viewPanel=256574
@@ -1803,7 +1803,7 @@ groups:
       severity: warning
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} has more servers than expected in region {{ $labels.region }}.
-      description: Raise `expected_servers` in outrider.yaml and run `outrider build`. The region has {{ $value }} running servers, but `expected_servers` is set to a lower number. The extra servers have been up for longer than 10m. Until you raise the setting, the quorum alerts will fire too late. `outrider why` shows an overview of the cluster's problems.
+      description: Raise `expected_servers` in outrider.yaml and run `outrider build`. The region has {{ $value }} running servers, but `expected_servers` is set to a lower number. The extra servers have been up for longer than 10m. Until you raise the setting, the quorum alerts will fire too late. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadExpectedServersOutdated&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadExpectedServersOutdated.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-fleet?var-cluster={{ $labels.cluster | urlquery }}
@@ -1823,7 +1823,7 @@ groups:
       severity: info
     annotations:
       summary: Nomad is configured for an even number of servers, or for too many (cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: Run three or five servers. Region {{ $labels.region }} is configured for {{ $value }} servers. An even number of servers does not improve fault tolerance. For example, four servers tolerate no more failures than three. With more than 7 servers, writes are slower. `outrider why` shows an overview of the cluster's problems.
+      description: Run three or five servers. Region {{ $labels.region }} is configured for {{ $value }} servers. An even number of servers does not improve fault tolerance. For example, four servers tolerate no more failures than three. With more than 7 servers, writes are slower. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadServerCountUnwise&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadServerCountUnwise.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-fleet?var-cluster={{ $labels.cluster | urlquery }}
@@ -1857,7 +1857,7 @@ groups:
     annotations:
       title: '{{ with reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}{{ . }}{{ else }}Server {{ $labels.instance }} is down{{ end }}'
       summary: Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} is down.
-      description: Bring this server back before another one fails. {{ with $text := reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}{{ $text }}{{ else }}Prometheus cannot scrape the server.{{ end }} The other servers of region {{ $labels.region }} still have a quorum. `outrider why` shows an overview of the cluster's problems.
+      description: Bring this server back before another one fails. {{ with $text := reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}{{ $text }}{{ else }}Prometheus cannot scrape the server.{{ end }} The other servers of region {{ $labels.region }} still have a quorum. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadServerDown&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadServerDown.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}
@@ -1945,7 +1945,7 @@ groups:
       severity: warning
     annotations:
       summary: The leader of Nomad cluster {{ $labels.cluster }} keeps losing its lease in region {{ $labels.region }}.
-      description: Check the network between the servers. Also check whether the leader's host freezes from time to time. A leader stepped down {{ $value }} times within 10m, because it lost contact with a majority of servers. `outrider why` shows an overview of the cluster's problems.
+      description: Check the network between the servers. Also check whether the leader's host freezes from time to time. A leader stepped down {{ $value }} times within 10m, because it lost contact with a majority of servers. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadLeaseLost&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadLeaseLost.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-review?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&viewPanel=12275
@@ -1961,7 +1961,7 @@ groups:
       severity: warning
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} keeps changing its leader in region {{ $labels.region }}.
-      description: Check the servers for slow disks, high load and packet loss. There were {{ $value }} leader elections within 10m. A rolling restart would not cause that many. Each election stops writes and scheduling for a few seconds. `outrider why` shows an overview of the cluster's problems.
+      description: Check the servers for slow disks, high load and packet loss. There were {{ $value }} leader elections within 10m. A rolling restart would not cause that many. Each election stops writes and scheduling for a few seconds. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadLeaderFlapping&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadLeaderFlapping.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-review?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&viewPanel=813787
@@ -2051,7 +2051,7 @@ groups:
       severity: warning
     annotations:
       summary: Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} has a saturated Raft thread.
-      description: 'Give this server a faster disk or more CPU, or reduce the writes in region {{ $labels.region }}. In the last 1m, the thread was busy {{ $value | humanizePercentage }} of the time (alert threshold: 80 %). Raft commits are slow. Heartbeats and elections may soon be delayed too. `outrider why` shows an overview of the cluster''s problems.'
+      description: 'Give this server a faster disk or more CPU, or reduce the writes in region {{ $labels.region }}. In the last 1m, the thread was busy {{ $value | humanizePercentage }} of the time (alert threshold: 80 %). Raft commits are slow. Heartbeats and elections may soon be delayed too. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster''s problems.'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadRaftSaturated&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadRaftSaturated.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=473465
@@ -2071,7 +2071,7 @@ groups:
       severity: warning
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} has slow Raft commits in region {{ $labels.region }}.
-      description: 'Check the disks of the leader and the followers. A slow disk is the usual cause. A commit takes {{ $value | printf "%.0f" }} ms on average (alert threshold: 100 ms). Every change to the cluster has to wait for a commit. `outrider why` shows an overview of the cluster''s problems.'
+      description: 'Check the disks of the leader and the followers. A slow disk is the usual cause. A commit takes {{ $value | printf "%.0f" }} ms on average (alert threshold: 100 ms). Every change to the cluster has to wait for a commit. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster''s problems.'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadCommitSlow&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadCommitSlow.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&viewPanel=403519
@@ -2117,7 +2117,7 @@ groups:
       severity: warning
     annotations:
       summary: Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} is not taking snapshots of its Raft log.
-      description: Check the server's log for snapshot errors. Also check its free disk space. This server in region {{ $labels.region }} has written {{ $value | printf "%.0f" }} Raft entries without taking a snapshot. If this continues, the Raft log will fill the disk. After a restart, the server has to replay the whole log. `outrider why` shows an overview of the cluster's problems.
+      description: Check the server's log for snapshot errors. Also check its free disk space. This server in region {{ $labels.region }} has written {{ $value | printf "%.0f" }} Raft entries without taking a snapshot. If this continues, the Raft log will fill the disk. After a restart, the server has to replay the whole log. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadRaftLogGrowing&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadRaftLogGrowing.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=822565
@@ -2137,7 +2137,7 @@ groups:
       severity: warning
     annotations:
       summary: Nomad followers are slow to answer their leader (cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: 'Check the network between the servers. Also check the load on their hosts. On average, a follower''s last answer is {{ $value | printf "%.0f" }} ms old (alert threshold: 250 ms). The leader steps down if it cannot reach a majority of servers for 500 ms. `nomad operator api /v1/operator/autopilot/health` shows the Raft ID and the last contact of each follower. `outrider why` shows an overview of the cluster''s problems.'
+      description: 'Check the network between the servers. Also check the load on their hosts. On average, a follower''s last answer is {{ $value | printf "%.0f" }} ms old (alert threshold: 250 ms). The leader steps down if it cannot reach a majority of servers for 500 ms. `nomad operator api -address http://server-1:4646 -region global /v1/operator/autopilot/health` shows the Raft ID and the last contact of each follower. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster''s problems.'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadFollowersSlow&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadFollowersSlow.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&viewPanel=230874
@@ -2161,7 +2161,7 @@ groups:
       severity: warning
     annotations:
       summary: Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} lags behind its leader.
-      description: 'Check this server''s disk and its network connection to the leader. The server is {{ $value | printf "%.0f" }} Raft entries behind the leader of region {{ $labels.region }} (alert threshold: 1000). The server is not catching up, so its schedulers are using outdated data. `outrider why` shows an overview of the cluster''s problems.'
+      description: 'Check this server''s disk and its network connection to the leader. The server is {{ $value | printf "%.0f" }} Raft entries behind the leader of region {{ $labels.region }} (alert threshold: 1000). The server is not catching up, so its schedulers are using outdated data. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster''s problems.'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadFollowerLagging&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadFollowerLagging.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=570953
@@ -2228,7 +2228,7 @@ groups:
     annotations:
       title: '{{ with reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}{{ . }}{{ else }}Server {{ $labels.server }} is missing a root key{{ end }}'
       summary: A root key is missing from the keyring of Nomad server {{ $labels.server }} (cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: Look for `keyring` in the server's log. If the keyring is protected by a KMS or Vault, check that the server has access to that service. {{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }} Without the key, the server cannot sign workload identities or decrypt variables. If this server is the leader, new tasks do not start, and clients may be marked down. `outrider why` shows an overview of the cluster's problems.
+      description: Look for `keyring` in the server's log. If the keyring is protected by a KMS or Vault, check that the server has access to that service. {{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }} Without the key, the server cannot sign workload identities or decrypt variables. If this server is the leader, new tasks do not start, and clients may be marked down. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadKeyringBroken&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadKeyringBroken.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&viewPanel=108733
@@ -2248,7 +2248,7 @@ groups:
       severity: warning
     annotations:
       summary: No Nomad scheduler worker is processing the waiting evaluations (cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: 'Check `num_schedulers` and `enabled_schedulers` on every server. Evaluations waiting for a worker: {{ $value }}. Nomad does not place or replace the allocations of the affected jobs. Running tasks keep running. `outrider why` shows an overview of the cluster''s problems.'
+      description: 'Check `num_schedulers` and `enabled_schedulers` on every server. Evaluations waiting for a worker: {{ $value }}. Nomad does not place or replace the allocations of the affected jobs. Running tasks keep running. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster''s problems.'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadNoSchedulerWorkers&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadNoSchedulerWorkers.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&viewPanel=710482
@@ -2274,7 +2274,7 @@ groups:
       severity: warning
     annotations:
       summary: The {{ $labels.driver }} driver is unhealthy on Nomad client {{ $labels.client }} (cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: Check the driver's daemon on the client. {{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }} `outrider why` shows an overview of the cluster's problems.
+      description: Check the driver's daemon on the client. {{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }} `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadDriverUnhealthy&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&node_id={{ $labels.node_id | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadDriverUnhealthy.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&node_id={{ $labels.node_id | urlquery }}
@@ -2302,7 +2302,7 @@ groups:
       severity: warning
     annotations:
       summary: Several Nomad jobs cannot get their secrets from Vault (cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: Run `vault status`, and check that the Nomad clients can reach Vault. {{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }} The tasks cannot start, because they cannot log in to Vault or cannot read a secret. The runbook lists all affected jobs. `outrider why` shows an overview of the cluster's problems.
+      description: Run `vault status`, and check that the Nomad clients can reach Vault. {{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }} The tasks cannot start, because they cannot log in to Vault or cannot read a secret. The runbook lists all affected jobs. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadVaultSecretsUnavailable&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadVaultSecretsUnavailable.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
@@ -2319,7 +2319,7 @@ groups:
       severity: warning
     annotations:
       summary: Outrider's Nomad test job is failing or stuck (cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: Look for "the test job failed" in the log of `outrider serve`. {{ if eq $value 1.0 }}An API request for the job failed or got no response.{{ end }}{{ if eq $value 2.0 }}The scheduler finds no client for the job.{{ end }}{{ if eq $value 3.0 }}Nomad accepts the job, but creates no allocation.{{ end }}{{ if eq $value 4.0 }}Nomad places the job, but the client does not start the task.{{ end }}{{ if eq $value 5.0 }}The task starts, but does not exit with code 0 in time.{{ end }} Other jobs may fail in the same way. `outrider why` shows an overview of the cluster's problems.
+      description: Look for "the test job failed" in the log of `outrider serve`. {{ if eq $value 1.0 }}An API request for the job failed or got no response.{{ end }}{{ if eq $value 2.0 }}The scheduler finds no client for the job.{{ end }}{{ if eq $value 3.0 }}Nomad accepts the job, but creates no allocation.{{ end }}{{ if eq $value 4.0 }}Nomad places the job, but the client does not start the task.{{ end }}{{ if eq $value 5.0 }}The task starts, but does not exit with code 0 in time.{{ end }} Other jobs may fail in the same way. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadTestJobFailing&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadTestJobFailing.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&viewPanel=108733
@@ -2415,7 +2415,7 @@ groups:
       severity: warning
     annotations:
       summary: The {{ $labels.scheduler }} scheduler of Nomad cluster {{ $labels.cluster }} is slow in region {{ $labels.region }}.
-      description: 'Check the servers'' CPU usage and the Raft commit time. Also look for very large jobs, and for jobs that use `spread` across many clients. One evaluation takes {{ $value | printf "%.0f" }} ms on average (alert threshold: 2000 ms). New allocations and replacements are placed late. `outrider why` shows an overview of the cluster''s problems.'
+      description: 'Check the servers'' CPU usage and the Raft commit time. Also look for very large jobs, and for jobs that use `spread` across many clients. One evaluation takes {{ $value | printf "%.0f" }} ms on average (alert threshold: 2000 ms). New allocations and replacements are placed late. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster''s problems.'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadSchedulingSlow&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadSchedulingSlow.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&viewPanel=563244
@@ -2431,7 +2431,7 @@ groups:
       severity: warning
     annotations:
       summary: Scheduler plans are piling up on the leader of Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }}.
-      description: 'Check the leader''s CPU and the servers'' disks. {{ $value }} plans are waiting in the plan queue (alert threshold: 10). The leader applies plans one at a time and cannot keep up. `outrider why` shows an overview of the cluster''s problems.'
+      description: 'Check the leader''s CPU and the servers'' disks. {{ $value }} plans are waiting in the plan queue (alert threshold: 10). The leader applies plans one at a time and cannot keep up. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster''s problems.'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadPlanQueueBacklog&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadPlanQueueBacklog.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&viewPanel=74418
@@ -2461,7 +2461,7 @@ groups:
       severity: warning
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} keeps rejecting plans for client {{ $labels.node_id }}.
-      description: 'Drain client {{ if match "[^ -_a-~]" $labels.node_id }}{{ $labels.node_id | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ $labels.node_id }}{{ end }} in region {{ $labels.region }}, and see whether the rejections stop. The leader rejected {{ $value | printf "%.0f" }} plans for this client within 10m (alert threshold: 15). Nomad places allocations on this client late or not at all. `outrider why` shows an overview of the cluster''s problems.'
+      description: 'Drain client {{ if match "[^ -_a-~]" $labels.node_id }}{{ $labels.node_id | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ $labels.node_id }}{{ end }} in region {{ $labels.region }}, and see whether the rejections stop. The leader rejected {{ $value | printf "%.0f" }} plans for this client within 10m (alert threshold: 15). Nomad places allocations on this client late or not at all. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster''s problems.'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadPlanRejections&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&node_id={{ $labels.node_id | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadPlanRejections.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&node_id={{ $labels.node_id | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&viewPanel=303348
@@ -2544,7 +2544,7 @@ groups:
       severity: warning
     annotations:
       summary: Nomad has stopped scheduling because the evaluation broker is paused (cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: Run `nomad operator scheduler set-config -pause-eval-broker=false`, unless the pause is intended. {{ index $labels "__name__" }} Nomad does not place new allocations or replace failed allocations. Running tasks keep running. `outrider why` shows an overview of the cluster's problems.
+      description: Run `nomad operator scheduler set-config -address http://server-1:4646 -region global -pause-eval-broker=false`, unless the pause is intended. {{ index $labels "__name__" }} Nomad does not place new allocations or replace failed allocations. Running tasks keep running. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadEvalBrokerPaused&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadEvalBrokerPaused.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&viewPanel=108733
@@ -2563,7 +2563,7 @@ groups:
       severity: warning
     annotations:
       summary: Evaluations are stuck in Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }}.
-      description: 'Check the servers'' logs for scheduler workers that are stuck. A worker can hang while it processes an evaluation, or while it waits for the plan queue or for Raft. No evaluation has finished for 2m, so Nomad is not placing new allocations. Evaluations in progress: {{ $value }}. `outrider why` shows an overview of the cluster''s problems.'
+      description: 'Check the servers'' logs for scheduler workers that are stuck. A worker can hang while it processes an evaluation, or while it waits for the plan queue or for Raft. No evaluation has finished for 2m, so Nomad is not placing new allocations. Evaluations in progress: {{ $value }}. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster''s problems.'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadEvaluationsStuck&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadEvaluationsStuck.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&viewPanel=108733
@@ -2579,7 +2579,7 @@ groups:
       severity: warning
     annotations:
       summary: Evaluations are piling up in Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }}.
-      description: 'Look for a burst of job submissions, for jobs in a crash loop, and for slow schedulers. {{ $value }} evaluations are waiting for a worker (alert threshold: 100). Nomad is slow to start, stop and replace allocations. `outrider why` shows an overview of the cluster''s problems.'
+      description: 'Look for a burst of job submissions, for jobs in a crash loop, and for slow schedulers. {{ $value }} evaluations are waiting for a worker (alert threshold: 100). Nomad is slow to start, stop and replace allocations. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster''s problems.'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadEvaluationBacklog&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadEvaluationBacklog.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&viewPanel=710482
@@ -2595,7 +2595,7 @@ groups:
       severity: warning
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} cannot place some jobs in region {{ $labels.region }}.
-      description: 'Run `nomad eval list -namespace ''*'' -status blocked` to find the jobs. `nomad job status` then shows why Nomad cannot place each job. Evaluations that have been blocked for longer than 15m: {{ $value }}. `outrider why` shows an overview of the cluster''s problems.'
+      description: 'Run `nomad eval list -address http://server-1:4646 -region global -namespace ''*'' -status blocked` to find the jobs. `nomad job status -address http://server-1:4646 -region global` then shows why Nomad cannot place each job. Evaluations that have been blocked for longer than 15m: {{ $value }}. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster''s problems.'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadEvaluationsBlocked&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadEvaluationsBlocked.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-jobs?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}
@@ -2633,7 +2633,7 @@ groups:
       severity: warning
     annotations:
       summary: Evaluations are failing in Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }}.
-      description: Check the servers' logs for scheduler errors. {{ $value | printf "%.0f" }} evaluations failed within 10m. Nomad tried each evaluation several times. The affected jobs are not placed until an evaluation succeeds. `outrider why` shows an overview of the cluster's problems.
+      description: Check the servers' logs for scheduler errors. {{ $value | printf "%.0f" }} evaluations failed within 10m. Nomad tried each evaluation several times. The affected jobs are not placed until an evaluation succeeds. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadEvaluationsFailing&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadEvaluationsFailing.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&viewPanel=703281
@@ -2678,7 +2678,7 @@ groups:
       severity: warning
     annotations:
       summary: Region {{ $labels.region }} of Nomad cluster {{ $labels.cluster }} is cut off from the other regions.
-      description: 'Check ports 4647 and 4648 between the regions. This region''s servers cannot reach the other regions through gossip, although at least one other region is running. Live gossip members visible from this region: {{ $value }}. Each region still runs and accepts jobs. Requests between regions fail, and ACL changes are not replicated. `outrider why` shows an overview of the cluster''s problems.'
+      description: 'Check ports 4647 and 4648 between the regions. This region''s servers cannot reach the other regions through gossip, although at least one other region is running. Live gossip members visible from this region: {{ $value }}. Each region still runs and accepts jobs. Requests between regions fail, and ACL changes are not replicated. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster''s problems.'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadRegionCutOff&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadRegionCutOff.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&viewPanel=574770
@@ -2716,7 +2716,7 @@ groups:
       severity: warning
     annotations:
       summary: ACL replication to region {{ $labels.region }} of Nomad cluster {{ $labels.cluster }} has stalled.
-      description: Read the error in the leader's log. Then check `acl.replication_token`, and check that port 4647 is reachable. The leader has had no contact with the authoritative region for {{ $value | humanizeDuration }}. Tokens that were revoked during that time still work in this region. `outrider why` shows an overview of the cluster's problems.
+      description: Read the error in the leader's log. Then check `acl.replication_token`, and check that port 4647 is reachable. The leader has had no contact with the authoritative region for {{ $value | humanizeDuration }}. Tokens that were revoked during that time still work in this region. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadAclReplicationStalled&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadAclReplicationStalled.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-fleet?var-cluster={{ $labels.cluster | urlquery }}
@@ -2735,7 +2735,7 @@ groups:
       severity: warning
     annotations:
       summary: Nomad agents cannot update Consul (cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: 'Check Nomad''s Consul token. Also check the Consul agent on each Nomad host. Nomad keeps failing to register or deregister services. Tasks keep running, but Consul''s catalog may be out of date. Deployments stall while they wait for Consul health checks. Agents affected: {{ $value }}. The runbook lists them. `outrider why` shows an overview of the cluster''s problems.'
+      description: 'Check Nomad''s Consul token. Also check the Consul agent on each Nomad host. Nomad keeps failing to register or deregister services. Tasks keep running, but Consul''s catalog may be out of date. Deployments stall while they wait for Consul health checks. Agents affected: {{ $value }}. The runbook lists them. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster''s problems.'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadConsulSyncFailing&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadConsulSyncFailing.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&viewPanel=256574
@@ -2793,7 +2793,7 @@ groups:
       severity: warning
     annotations:
       summary: Nomad servers keep dropping out of gossip and coming back (cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: Look for UDP packet loss between the servers. Also check whether a server's host freezes from time to time. A server dropped out of gossip and came back {{ $value | printf "%.0f" }} times within 10m. Prometheus saw no server outage that would explain this. On any server, `journalctl -u nomad | grep EventMemberFailed` names the server that dropped out. `outrider why` shows an overview of the cluster's problems.
+      description: Look for UDP packet loss between the servers. Also check whether a server's host freezes from time to time. A server dropped out of gossip and came back {{ $value | printf "%.0f" }} times within 10m. Prometheus saw no server outage that would explain this. On any server, `journalctl -u nomad | grep EventMemberFailed` names the server that dropped out. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadMemberFlapping&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadMemberFlapping.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&viewPanel=191202
@@ -2862,7 +2862,7 @@ groups:
       severity: warning
     annotations:
       summary: A Nomad server is running, but gossip has marked it as failed (cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: 'Check that port 4648 is open between the servers, for both TCP and UDP. Prometheus reaches every server, but gossip between the servers fails. Autopilot will remove the server that gossip has marked as failed. Gossip failures within 10m: {{ $value | printf "%.0f" }}. `nomad server members` names the failed server. `outrider why` shows an overview of the cluster''s problems.'
+      description: 'Check that port 4648 is open between the servers, for both TCP and UDP. Prometheus reaches every server, but gossip between the servers fails. Autopilot will remove the server that gossip has marked as failed. Gossip failures within 10m: {{ $value | printf "%.0f" }}. `nomad server members -address http://server-1:4646 -region global` names the failed server. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster''s problems.'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadMemberFailed&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadMemberFailed.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&viewPanel=191202
@@ -2888,7 +2888,7 @@ groups:
       severity: warning
     annotations:
       summary: Nomad servers disagree about which gossip members are alive (cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: Compare the output of `nomad server members` on all servers. If two servers show different lists, check port 4648 between them. The servers have disagreed about the number of live members for longer than 10m. Their counts differ by {{ $value }}. `outrider why` shows an overview of the cluster's problems.
+      description: Compare the output of `nomad server members -address SERVER_URL -region global` for all servers. If two servers show different lists, check port 4648 between them. The servers have disagreed about the number of live members for longer than 10m. Their counts differ by {{ $value }}. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadMembersDisagree&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadMembersDisagree.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&viewPanel=574770
@@ -2949,7 +2949,7 @@ groups:
       severity: warning
     annotations:
       summary: Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} is slow to answer scrapes.
-      description: Drop unneeded metrics with Nomad's `prefix_filter` setting, or scrape less often. Prometheus needs {{ $value | printf "%.1f" }} s to scrape this agent in region {{ $labels.region }}. That is more than 50 % of the scrape interval. A leader exports at least ten series per job. With many jobs, scrapes of the leader can be slow. If a scrape times out, Prometheus reports the agent as down. `outrider why` shows an overview of the cluster's problems.
+      description: Drop unneeded metrics with Nomad's `prefix_filter` setting, or scrape less often. Prometheus needs {{ $value | printf "%.1f" }} s to scrape this agent in region {{ $labels.region }}. That is more than 50 % of the scrape interval. A leader exports at least ten series per job. With many jobs, scrapes of the leader can be slow. If a scrape times out, Prometheus reports the agent as down. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadScrapeSlow&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadScrapeSlow.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=409389
@@ -2979,7 +2979,7 @@ groups:
       severity: warning
     annotations:
       summary: Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} reports frozen metrics.
-      description: Look for a proxy or cache in front of this server, or restart its agent. Prometheus can scrape this server in region {{ $labels.region }} (`up` is {{ $value }}), but every scrape returns the same values. While the metrics are frozen, other alerts about this server cannot fire. `outrider why` shows an overview of the cluster's problems.
+      description: Look for a proxy or cache in front of this server, or restart its agent. Prometheus can scrape this server in region {{ $labels.region }} (`up` is {{ $value }}), but every scrape returns the same values. While the metrics are frozen, other alerts about this server cannot fire. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadMetricsFrozen&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadMetricsFrozen.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=970548
@@ -3037,7 +3037,7 @@ groups:
       severity: critical
     annotations:
       summary: Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} has a certificate that is about to expire.
-      description: Renew this agent's certificate or its CA certificate now, and reload the agent. The certificate expires in {{ $value | humanizeDuration }}. If that time is negative, the certificate has already expired. Servers with expired certificates cannot connect to each other, so region {{ $labels.region }} can lose its quorum. `outrider why` shows an overview of the cluster's problems.
+      description: Renew this agent's certificate or its CA certificate now, and reload the agent. The certificate expires in {{ $value | humanizeDuration }}. If that time is negative, the certificate has already expired. Servers with expired certificates cannot connect to each other, so region {{ $labels.region }} can lose its quorum. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadCertificateAlmostExpired&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadCertificateAlmostExpired.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=307734
@@ -3059,7 +3059,7 @@ groups:
       severity: warning
     annotations:
       summary: Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} has a certificate that expires soon.
-      description: Renew this agent's certificate or its CA certificate, and reload the agent. The certificate expires in {{ $value | humanizeDuration }}. After that, TLS connections to this agent in region {{ $labels.region }} will fail. `outrider why` shows an overview of the cluster's problems.
+      description: Renew this agent's certificate or its CA certificate, and reload the agent. The certificate expires in {{ $value | humanizeDuration }}. After that, TLS connections to this agent in region {{ $labels.region }} will fail. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadCertificateExpiring&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadCertificateExpiring.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=307734
@@ -3079,7 +3079,7 @@ groups:
       severity: warning
     annotations:
       summary: Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} is running out of file descriptors.
-      description: 'Raise `LimitNOFILE` for this agent in region {{ $labels.region }}, and look for programs that leave connections open. The agent uses {{ $value | humanizePercentage }} of its file descriptors (alert threshold: 80 %). When file descriptors run out, the agent cannot accept new connections. `outrider why` shows an overview of the cluster''s problems.'
+      description: 'Raise `LimitNOFILE` for this agent in region {{ $labels.region }}, and look for programs that leave connections open. The agent uses {{ $value | humanizePercentage }} of its file descriptors (alert threshold: 80 %). When file descriptors run out, the agent cannot accept new connections. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster''s problems.'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadFileDescriptorsLow&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadFileDescriptorsLow.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=581939
@@ -3114,7 +3114,7 @@ groups:
       severity: warning
     annotations:
       summary: Servers of Nomad cluster {{ $labels.cluster }} run different versions in region {{ $labels.region }}.
-      description: Upgrade all servers to the same version. The servers have been running {{ $value }} different versions for longer than 1h. An upgrade may have stopped halfway. Older servers may not understand what newer servers write. `nomad server members` shows each version. `outrider why` shows an overview of the cluster's problems.
+      description: Upgrade all servers to the same version. The servers have been running {{ $value }} different versions for longer than 1h. An upgrade may have stopped halfway. Older servers may not understand what newer servers write. `nomad server members -address http://server-1:4646 -region global` shows each version. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadVersionSkew&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadVersionSkew.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-fleet?var-cluster={{ $labels.cluster | urlquery }}
@@ -3137,7 +3137,7 @@ groups:
       severity: warning
     annotations:
       summary: Nomad server {{ $labels.instance }} is running out of memory (cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: 'Run `free -m` on this server. The agent uses {{ $value | humanizePercentage }} of its memory limit (alert threshold: 90 %). The limit is the agent''s `GOMEMLIMIT`. If that variable is not set, the alert assumes a limit of 8 GiB. You can change the assumed limit in outrider.yaml. All servers hold the same state, so they can run out of memory together. `outrider why` shows an overview of the cluster''s problems.'
+      description: 'Run `free -m` on this server. The agent uses {{ $value | humanizePercentage }} of its memory limit (alert threshold: 90 %). The limit is the agent''s `GOMEMLIMIT`. If that variable is not set, the alert assumes a limit of 8 GiB. You can change the assumed limit in outrider.yaml. All servers hold the same state, so they can run out of memory together. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster''s problems.'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadServerMemoryLow&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadServerMemoryLow.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=491821
@@ -3233,7 +3233,7 @@ groups:
       severity: warning
     annotations:
       summary: Outrider's Nomad token is not allowed to run the test job in namespace {{ $labels.namespace }} (cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: Run `outrider build`, then `nomad acl policy apply -description Outrider outrider generated/policy.hcl`. The token of `outrider serve` needs the capability `submit-job` in this namespace. Without that capability, the test job cannot run. `outrider why` shows an overview of the cluster's problems.
+      description: Run `outrider build`, then `nomad acl policy apply -address http://server-1:4646 -region global -description Outrider outrider generated/policy.hcl`. The token of `outrider serve` needs the capability `submit-job` in this namespace. Without that capability, the test job cannot run. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=OutriderTestJobDenied&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderTestJobDenied.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&viewPanel=256574
@@ -3256,7 +3256,7 @@ groups:
       severity: warning
     annotations:
       summary: Outrider serve (instance {{ $labels.instance }}) of Nomad cluster {{ $labels.cluster }} is down.
-      description: Start `outrider serve`. Either Prometheus cannot scrape it (`up` is {{ $value }}), or it is missing from Prometheus's targets. Without a working serve process, you are not paged when a job in region {{ $labels.region }} goes down. Job alerts that are already firing do not resolve. `outrider why` shows an overview of the cluster's problems.
+      description: Start `outrider serve`. Either Prometheus cannot scrape it (`up` is {{ $value }}), or it is missing from Prometheus's targets. Without a working serve process, you are not paged when a job in region {{ $labels.region }} goes down. Job alerts that are already firing do not resolve. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       runbook_url: runbooks/OutriderExporterDown.md
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=256574
       __dashboardUid__: outrider-telemetry
@@ -3296,7 +3296,7 @@ groups:
       severity: warning
     annotations:
       summary: Outrider serve (instance {{ $labels.instance }}) of Nomad cluster {{ $labels.cluster }} cannot monitor the jobs of region {{ $labels.region }}.
-      description: '{{ with $text := index $labels "__name__" }}{{ $text }}{{ else }}Upgrade and restart `outrider serve` if it is older than the rules. Otherwise read its log, because it keeps restarting.{{ end }} If a job goes down now, you may not be paged. Job alerts that are already firing do not resolve. `outrider why` shows an overview of the cluster''s problems.'
+      description: '{{ with $text := index $labels "__name__" }}{{ $text }}{{ else }}Upgrade and restart `outrider serve` if it is older than the rules. Otherwise read its log, because it keeps restarting.{{ end }} If a job goes down now, you may not be paged. Job alerts that are already firing do not resolve. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster''s problems.'
       incident_url: http://127.0.0.1:4650/incident?alert=OutriderJobsUnwatched&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderJobsUnwatched.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=628172
@@ -3322,7 +3322,7 @@ groups:
       severity: critical
     annotations:
       summary: The jobs of Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }} are not being monitored.
-      description: Run `outrider check`. The serve process is down, cannot read Nomad, or is older than the rules. No serve process has been able to read the jobs for 15m. If a job goes down, you may not be paged. Job alerts that are already firing do not resolve. `outrider why` shows an overview of the cluster's problems.
+      description: Run `outrider check`. The serve process is down, cannot read Nomad, or is older than the rules. No serve process has been able to read the jobs for 15m. If a job goes down, you may not be paged. Job alerts that are already firing do not resolve. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       runbook_url: runbooks/OutriderBlind.md
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&viewPanel=628172
       __dashboardUid__: outrider-telemetry
@@ -3348,7 +3348,7 @@ groups:
       severity: warning
     annotations:
       summary: Outrider serve (instance {{ $labels.instance }}) of Nomad cluster {{ $labels.cluster }} monitors only some namespaces.
-      description: Give the serve process a token that has the policy from generated/policy.hcl. {{ index $labels "__name__" }} No alerts fire for jobs in the other namespaces of region {{ $labels.region }}. If this is intended, set `rules.OutriderNamespacesUnwatched.enabled` to `false` in outrider.yaml. `outrider why` shows an overview of the cluster's problems.
+      description: Give the serve process a token that has the policy from generated/policy.hcl. {{ index $labels "__name__" }} No alerts fire for jobs in the other namespaces of region {{ $labels.region }}. If this is intended, set `rules.OutriderNamespacesUnwatched.enabled` to `false` in outrider.yaml. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=OutriderNamespacesUnwatched&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderNamespacesUnwatched.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=628172
@@ -3375,7 +3375,7 @@ groups:
       severity: warning
     annotations:
       summary: Outrider serve (instance {{ $labels.instance }}) of Nomad cluster {{ $labels.cluster }} has a token with too few permissions.
-      description: Give the serve process a token that has the policy from generated/policy.hcl. {{ index $labels "__name__" }} Alerts that need these sources fire late or not at all. `outrider check` names the missing rules. `outrider why` shows an overview of the cluster's problems.
+      description: Give the serve process a token that has the policy from generated/policy.hcl. {{ index $labels "__name__" }} Alerts that need these sources fire late or not at all. `outrider check` names the missing rules. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=OutriderExporterDenied&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderExporterDenied.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=994930
@@ -3402,7 +3402,7 @@ groups:
       severity: warning
     annotations:
       summary: Some jobs in namespace {{ $labels.namespace }} are not fully monitored (Nomad cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: Run `outrider check`. {{ index $labels "__name__" }} If one of them fails, you may not be notified. `outrider why` shows an overview of the cluster's problems.
+      description: Run `outrider check`. {{ index $labels "__name__" }} If one of them fails, you may not be notified. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=OutriderJobsSkipped&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderJobsSkipped.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&viewPanel=994930
@@ -3423,7 +3423,7 @@ groups:
       severity: warning
     annotations:
       summary: Outrider serve (instance {{ $labels.instance }}) of Nomad cluster {{ $labels.cluster }} has a {{ $labels.credential }} that expires soon.
-      description: Renew the {{ if match "[^ -_a-~]" $labels.credential }}{{ $labels.credential | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ $labels.credential }}{{ end }} with which the serve process reads Nomad. It expires in {{ $value | humanizeDuration }}. After that, you are not paged when a job in region {{ $labels.region }} goes down. `outrider why` shows an overview of the cluster's problems.
+      description: Renew the {{ if match "[^ -_a-~]" $labels.credential }}{{ $labels.credential | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ $labels.credential }}{{ end }} with which the serve process reads Nomad. It expires in {{ $value | humanizeDuration }}. After that, you are not paged when a job in region {{ $labels.region }} goes down. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=OutriderCredentialExpiring&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderCredentialExpiring.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=307734
@@ -3450,7 +3450,7 @@ groups:
       severity: warning
     annotations:
       summary: The discovery service {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} cannot list the agents of region {{ $labels.region }}.
-      description: Read the log of `outrider serve`, and check its Nomad token. Either the discovery service is down, or it has had no answer from any Nomad server for more than 1m. Prometheus keeps scraping the known agents, but does not discover new clients. `outrider why` shows an overview of the cluster's problems.
+      description: Read the log of `outrider serve`, and check its Nomad token. Either the discovery service is down, or it has had no answer from any Nomad server for more than 1m. Prometheus keeps scraping the known agents, but does not discover new clients. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       runbook_url: runbooks/OutriderDiscoveryStale.md
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=256574
       __dashboardUid__: outrider-telemetry
@@ -3464,7 +3464,7 @@ groups:
       severity: warning
     annotations:
       summary: Outrider serve (instance {{ $labels.instance }}) of Nomad cluster {{ $labels.cluster }} cannot save the history of job failures.
-      description: Read the log of `outrider serve`, and check the disk that it writes to. The serve process reports the problem as "{{ if match "[^ -_a-~]" $labels.reason }}{{ $labels.reason | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ $labels.reason }}{{ end }}". Alerts are not affected. After Nomad garbage-collects a failed allocation, `outrider why` may be unable to explain the failure. `outrider why` shows an overview of the cluster's problems.
+      description: Read the log of `outrider serve`, and check the disk that it writes to. The serve process reports the problem as "{{ if match "[^ -_a-~]" $labels.reason }}{{ $labels.reason | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ $labels.reason }}{{ end }}". Alerts are not affected. After Nomad garbage-collects a failed allocation, Outrider may be unable to explain the failure. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=OutriderHistoryFailing&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderHistoryFailing.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=628172
@@ -3583,7 +3583,7 @@ groups:
       severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} ran out of memory (namespace {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ with $text := reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}{{ $text }}{{ else }}In the last hour, the kernel killed a task that reached its memory limit. `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause. `nomad alloc logs -stderr -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs.{{ end }} Raise `memory` in the task''s `resources`, or fix the leak.{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      description: '{{ with $text := reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}{{ $text }}{{ else }}In the last hour, the kernel killed a task that reached its memory limit. `outrider why -address http://server-1:4646 -region global -cluster demo -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause. `nomad alloc logs -address http://server-1:4646 -region global -stderr -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs.{{ end }} Raise `memory` in the task''s `resources`, or fix the leak.{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadJobOutOfMemory&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobOutOfMemory.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
@@ -4200,7 +4200,7 @@ groups:
       severity: warning
     annotations:
       summary: Disk {{ $labels.disk }} on Nomad client {{ $labels.instance }} is almost full, or will be full within four hours (cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: Free up space on this disk. Look for large logs, old allocations and unused images. The disk is {{ $value | printf "%.0f" }} % full. The forecast assumes that the disk keeps filling as fast as in the last 30 minutes. Allocations fail when the disk is full. `outrider why` shows an overview of the cluster's problems.
+      description: Free up space on this disk. Look for large logs, old allocations and unused images. The disk is {{ $value | printf "%.0f" }} % full. The forecast assumes that the disk keeps filling as fast as in the last 30 minutes. Allocations fail when the disk is full. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadClientDiskFilling&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadClientDiskFilling.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=230639
@@ -4224,7 +4224,7 @@ groups:
       severity: warning
     annotations:
       summary: Nomad client {{ $labels.instance }} is running out of memory or inodes (cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: 'Run `free -m` and `df -i` on this client, then stop tasks or delete files. The client is using {{ $value | printf "%.0f" }} % of its memory or inodes (alert threshold: 95 %). When memory runs out, the kernel kills tasks. When inodes run out, tasks cannot create files. `outrider why` shows an overview of the cluster''s problems.'
+      description: 'Run `free -m` and `df -i` on this client, then stop tasks or move files to another disk. The client is using {{ $value | printf "%.0f" }} % of its memory or inodes (alert threshold: 95 %). When memory runs out, the kernel kills tasks. When inodes run out, tasks cannot create files. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster''s problems.'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadClientExhausted&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadClientExhausted.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=210323
@@ -4247,7 +4247,7 @@ groups:
       severity: info
     annotations:
       summary: Task {{ $labels.task }} of Nomad job {{ $labels.exported_job }} is throttled by its CPU limit (group {{ $labels.task_group }}, namespace {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: The kernel has throttled the task for longer than 10m. The task is throttled in {{ $value | printf "%.0f" }} % of its CPU periods. `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the state of the job. Raise the task's `cpu`, or set `cpu_hard_limit = false` to let it use idle CPU.{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$'{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}'{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}
+      description: The kernel has throttled the task for longer than 10m. The task is throttled in {{ $value | printf "%.0f" }} % of its CPU periods. `outrider why -address http://server-1:4646 -region global -cluster demo -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the state of the job. Raise the task's `cpu`, or set `cpu_hard_limit = false` to let it use idle CPU.{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$'{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}'{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}
       incident_url: http://127.0.0.1:4650/incident?alert=NomadTaskThrottled&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery }}&task={{ $labels.task | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadTaskThrottled.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}&task={{ $labels.task | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&viewPanel=206879
@@ -4310,7 +4310,7 @@ groups:
       severity: warning
     annotations:
       summary: Nomad does not have enough spare capacity to lose a client (cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: Add a client{{ with $labels.node_pool }} to node pool {{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }}, or lower the `resources` of jobs. If the largest client fails, the other clients will not have room for all of its allocations. Some jobs would then stay down. To prevent that, the amount of free memory or CPU must grow by a factor of {{ $value | printf "%.1f" }}. Spare capacity has been too low for longer than 15m. `outrider why` shows an overview of the cluster's problems.
+      description: Add a client{{ with $labels.node_pool }} to node pool {{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }}, or lower the `resources` of jobs. If the largest client fails, the other clients will not have room for all of its allocations. Some jobs would then stay down. To prevent that, the amount of free memory or CPU must grow by a factor of {{ $value | printf "%.1f" }}. Spare capacity has been too low for longer than 15m. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadNoRoomForLostClient&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&node_pool={{ $labels.node_pool | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadNoRoomForLostClient.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&node_pool={{ $labels.node_pool | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&viewPanel=667112
@@ -4330,7 +4330,7 @@ groups:
       severity: warning
     annotations:
       summary: Task {{ $labels.task }} of Nomad job {{ $labels.exported_job }} will reach its memory limit within four hours (group {{ $labels.task_group }}, namespace {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: The task uses {{ $value | printf "%.0f" }} % of its memory limit. Its memory usage has been growing for longer than 30m. The kernel will kill the task when it reaches the limit. `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the state of the job. `nomad alloc status -stats ID` shows the usage of an allocation. Raise the task's `memory`, or restart the task if it leaks memory.{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$'{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}'{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}
+      description: The task uses {{ $value | printf "%.0f" }} % of its memory limit. Its memory usage has been growing for longer than 30m. The kernel will kill the task when it reaches the limit. `outrider why -address http://server-1:4646 -region global -cluster demo -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the state of the job. `nomad alloc status -address http://server-1:4646 -region global -stats ID` shows the usage of an allocation. Raise the task's `memory`, or restart the task if it leaks memory.{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$'{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}'{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}
       incident_url: http://127.0.0.1:4650/incident?alert=NomadTaskMemoryFilling&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery }}&task={{ $labels.task | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadTaskMemoryFilling.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}&task={{ $labels.task | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&viewPanel=990092
@@ -4381,7 +4381,7 @@ groups:
       severity: warning
     annotations:
       summary: CSI plugin {{ $labels.plugin }} of Nomad cluster {{ $labels.cluster }} is unhealthy in region {{ $labels.region }}.
-      description: '{{ index $labels "__name__" }} This has lasted longer than 10m. Tasks that need the plugin''s volumes may not start. `outrider why` shows an overview of the cluster''s problems.'
+      description: '{{ index $labels "__name__" }} This has lasted longer than 10m. Tasks that need the plugin''s volumes may not start. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster''s problems.'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadCsiUnhealthy&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&plugin={{ $labels.plugin | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadCsiUnhealthy.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&plugin={{ $labels.plugin | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-jobs?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}
@@ -4548,7 +4548,7 @@ groups:
       severity: none
     annotations:
       summary: Alerting for Nomad cluster {{ $labels.cluster }} works.
-      description: 'Do nothing: this alert always fires (value: {{ $value }}). If this alert stops arriving, other alerts cannot reach you either. In that case, check Prometheus, Alertmanager and the connection to the receiver. `outrider why` shows an overview of the cluster''s problems.'
+      description: 'Do nothing: this alert always fires (value: {{ $value }}). If this alert stops arriving, other alerts cannot reach you either. In that case, check Prometheus, Alertmanager and the connection to the receiver. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/Watchdog.md?cluster={{ $labels.cluster | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&viewPanel=594582
       __dashboardUid__: outrider-telemetry

@@ -6,6 +6,7 @@ from typing import Any
 
 from compose.inspection.check.facts import Facts
 from compose.inspection.check.remedies import in_a_job, self_managed
+from telemetry.shared.commands import with_place
 from telemetry.shared.finding import Finding, Weight
 
 
@@ -50,13 +51,14 @@ class Check:
         for subject in self.subjects(facts):
             for seen in self.look(subject, facts):
                 remedy = seen.remedy or self.remedy
+                remedy = in_a_job(remedy) if facts.job else self_managed(remedy)
                 yield Finding(
                     check=self.name,
                     weight=seen.weight,
                     place=seen.place,
                     seen=seen.seen,
                     why=seen.why or self.why,
-                    remedy=in_a_job(remedy) if facts.job else self_managed(remedy),
+                    remedy=with_place(remedy, facts.place_of(subject)),
                     metric=seen.metric,
                 )
 

@@ -50,6 +50,7 @@ def expected_of(description: ClusterDescription, file: Path) -> dict[str, Expect
 def _listed(description: ClusterDescription, file: Path) -> Iterator[Configured]:
     text = read_text(file).splitlines()
     for region in description.regions:
+        access = description.access_of(region)
         for word, role in _ROLES.items():
             for target in region.scraped(word):
                 yield Configured(
@@ -58,25 +59,30 @@ def _listed(description: ClusterDescription, file: Path) -> Iterator[Configured]
                     role=Role.AGENT if target in region.servers_and_clients else role,
                     place=f"{file}:{_line_of(target.address, text)}",
                     region=f"{region.cluster or description.cluster}/{region.name}",
-                    server_name=description.access.server_name_of(word.value, region.name),
+                    server_name=access.server_name_of(word.value, region.name),
+                    cluster=description.cluster_of(region),
+                    is_https=access.is_https,
                 )
 
 
 def _found(
     description: ClusterDescription, watchers: Sequence[PrometheusFacts], dialect: Dialect
 ) -> Iterator[Configured]:
+    accesses = {description.cluster_of(each): description.access_of(each) for each in description.regions}
     for prometheus in watchers:
         for target in agents_among(prometheus, description.clusters, dialect):
             role = _WORDS.get(target.labels.get(ROLE, "")) or roles_of(target, dialect)
             cluster, region = (_label_value(target, name, dialect) for name in (CLUSTER, REGION))
-            if role and cluster and (address := target.address):
+            if role and cluster in accesses and (address := target.address):
                 yield Configured(
                     name=target.labels.get(dialect.label(INSTANCE), address),
                     address=address,
                     role=role,
                     place=f"found by {prometheus.url}",
                     region=f"{cluster}/{region}",
-                    server_name=description.access.server_name_of(_certified(role), region),
+                    server_name=accesses[cluster].server_name_of(_certified(role), region),
+                    cluster=cluster,
+                    is_https=accesses[cluster].is_https,
                 )
 
 

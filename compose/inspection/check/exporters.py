@@ -198,7 +198,7 @@ def _skipped(watched: Watched) -> Iterator[Gap]:
     for each in watched.of(workload.SKIPPED):
         if _label(each, "reason") == "skipped":  # `_round` reports the reason "behind".
             text = f"skips {each.last:g} of the jobs in namespace {_label(each, 'namespace')}. {_label(each, 'cause')}"
-            remedy = "change or purge these jobs; see `outrider runbook OutriderJobsSkipped`"
+            remedy = "change or purge these jobs; see the runbook of OutriderJobsSkipped"
             yield Gap(Weight.WARNING, text, remedy, _OF_JOBS, why="A skipped job gets no alerts.")
         elif _label(each, "reason") == "catalog":
             text = f"cannot read the services of {each.last:g} of the jobs in namespace {_label(each, 'namespace')}"

@@ -4,7 +4,7 @@ This module does no I/O. `compose.inspection.check.gather` fills the values from
 """
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Any
 from urllib.parse import urlsplit
@@ -24,6 +24,7 @@ from telemetry.judging.quorum import Quorum
 from telemetry.nomad.bodies import Member, Node, typed
 from telemetry.scrape.duration import parse_duration
 from telemetry.shared.address import is_host_port
+from telemetry.shared.commands import Place
 from telemetry.shared.scraped import Scrape
 
 _OUR_SERIES = "outrider_agent_info"
@@ -326,6 +327,8 @@ class Configured:
     place: str
     region: str
     server_name: str = ""
+    cluster: str = ""
+    is_https: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -424,6 +427,18 @@ class Facts:
         """The thresholds of OutriderCredentialExpiring that the settings change."""
         choice = self.settings.choices.get("OutriderCredentialExpiring") if self.settings else None
         return choice.numbers if choice else {}
+
+    def place_of(self, subject: object) -> Place:
+        """Return where the commands in a remedy for *subject* go. The place is unknown if several regions could be meant."""
+        answering = [agent for agent in (*self.servers, *self.agents) if agent.answered]
+        if isinstance(subject, AgentFacts):
+            answering = [agent for agent in answering if agent.region == subject.region]
+        if len({agent.region for agent in answering}) != 1:
+            return Place()
+        agent = answering[0]
+        places = self.settings.links.places if self.settings else ()
+        listed = next((each for each in places if agent.group == f"{each.cluster}/{each.region}"), Place())
+        return replace(listed, address=agent.address, region=str(agent.config.get("Region", listed.region)))
 
     def servers_of(self, region: str) -> tuple[AgentFacts, ...]:
         """Return the servers of one region."""

@@ -1,7 +1,7 @@
 """Collects facts from agents and Prometheus over HTTP, without evaluating them."""
 
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -84,16 +84,18 @@ class Wanted:
 
 
 def ask_agents(wanted: Sequence[Wanted], api: ApiSettings, clock: Clock | None = None) -> tuple[AgentFacts, ...]:
+    """Return the facts of agents that share the credentials of *api*, in the given order."""
+    return ask_each({agent: named(api, agent.server_name) for agent in wanted}, clock)
+
+
+def ask_each(wanted: Mapping[Wanted, ApiSettings], clock: Clock | None = None) -> tuple[AgentFacts, ...]:
     """Return each agent's facts, in the given order. Requests are concurrent, because a hung agent costs seconds."""
-    if not wanted:
-        return ()
-    with ThreadPoolExecutor(max_workers=min(_AT_ONCE_MAX, len(wanted)), thread_name_prefix="check") as threads:
-        return tuple(
-            threads.map(
-                lambda each: ask_agent(each.address, named(api, each.server_name), clock, each.place, each.group),
-                wanted,
-            )
-        )
+
+    def ask(agent: Wanted) -> AgentFacts:
+        return ask_agent(agent.address, wanted[agent], clock, agent.place, agent.group)
+
+    with ThreadPoolExecutor(max_workers=_AT_ONCE_MAX, thread_name_prefix="check") as threads:
+        return tuple(threads.map(ask, wanted))
 
 
 def with_disks(agent: AgentFacts, api: ApiSettings) -> AgentFacts:

@@ -19,6 +19,11 @@ TIMEOUT_SECONDS = 10.0
 """Timeout per request. It is short, so that hung agents do not delay the report."""
 
 
+def with_agent_options(command: Callable[..., None]) -> Callable[..., None]:
+    """Add the options to *command*, which receives `addresses`, `as_json` and the credentials."""
+    return with_credentials(_JSON(command), _ADDRESS)
+
+
 def asks_agents(command: Callable[..., None]) -> Callable[..., None]:
     """Add the options to *command*, which receives them as `api` (connection settings), `addresses` and `as_json`."""
 
@@ -33,7 +38,7 @@ def asks_agents(command: Callable[..., None]) -> Callable[..., None]:
             raise click.UsageError(str(error)) from None
         command(*args, api=api, **options)
 
-    return with_credentials(_JSON(wrapped), _ADDRESS)
+    return with_agent_options(wrapped)
 
 
 def url_of(address: str, api: ApiSettings, *, is_https: bool) -> str:

@@ -60,6 +60,8 @@ class Alert:
 class Facts:
     """A snapshot of a region. Unknown values are None, and *notes* explain why."""
 
+    cluster: str = ""
+    """Empty without settings that name the cluster."""
     region: str
     asked: str
     """URL of the agent that answered."""

@@ -75,9 +75,8 @@ def _printable(value: Any) -> Any:
 
 
 def _head(facts: Facts) -> Text:
-    return Text.assemble(
-        ("Nomad ", _DIM), (facts.region, "bold"), (f"  asked {facts.asked} at {_clock(facts.at)} UTC", _DIM)
-    )
+    place = f"{facts.cluster}/{facts.region}" if facts.cluster else facts.region
+    return Text.assemble(("Nomad ", _DIM), (place, "bold"), (f"  asked {facts.asked} at {_clock(facts.at)} UTC", _DIM))
 
 
 def _summary(facts: Facts) -> Table:

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
+from telemetry.shared.commands import Place
 from telemetry.shared.terminal import printable
 
 LETTERS_MAX = 200
@@ -33,10 +34,11 @@ class Answer:
     """Trouble that was there before the newest incident."""
 
 
-def screen(answer: Answer) -> Iterator[str]:
+def screen(answer: Answer, place: Place) -> Iterator[str]:
     """Yield the lines for a terminal, in which control characters are escaped."""
     yield printable(answer.state)
     yield ""
+    yield printable(f"Where    {place}")
     cause = (f"{answer.kind[:1].upper()}{answer.kind[1:]}: {answer.cause}",) if answer.kind else ()
     sections = (
         ("Earlier" if answer.is_over else "Cause", cause, False),
@@ -49,9 +51,9 @@ def screen(answer: Answer) -> Iterator[str]:
         ("Older", answer.older, True),
     )
     for title, lines, is_cut in sections:
-        for place, line in enumerate(map(printable, lines)):
+        for number, line in enumerate(map(printable, lines)):
             text = f"{line[:LETTERS_MAX]}..." if is_cut and len(line) > LETTERS_MAX else line
-            yield f"{'' if place else title:<9}{text}".rstrip()
+            yield f"{'' if number else title:<9}{text}".rstrip()
 
 
 def span(seconds: float) -> str:

@@ -23,7 +23,8 @@ from telemetry.nomad.job_bodies import NANOSECONDS, JobStub
 from telemetry.nomad.reader import Reader
 from telemetry.nomad.refusals import RESTARTED, is_refusal
 from telemetry.nomad.source import ANY_NAMESPACE
-from telemetry.shared.terminal import command, printable
+from telemetry.shared.commands import Place, command
+from telemetry.shared.terminal import printable
 
 JOBS_MAX = 4
 """The maximum number of jobs to explain."""
@@ -55,19 +56,18 @@ class Problem:
     answer: Answer | None = None
 
 
-def explain_cluster(reader: Gatherer, sources: AlertSources, flags: Sequence[str] = ()) -> Answer:
+def explain_cluster(reader: Gatherer, sources: AlertSources, place: Place, flags: Sequence[str] = ()) -> Answer:
     """Return the answer about the region. Raises CannotExplain if neither Nomad nor the alerts can be read.
 
     *flags* are added to the `outrider why` command that the answer suggests.
     """
     notes: list[str] = []
-    place = ("-region", reader.nomad.api.region) if reader.nomad.api.region else ()
     try:
         leader = reader.nomad.leader()
     except ApiFailure as error:
         leader = None
         notes.append(f"Cannot read Nomad: {error}. To ask another agent, add -f outrider.yaml or --address URL.")
-    region = reader.nomad.region() if leader is not None else reader.nomad.api.region
+    region = place.region
     with ThreadPoolExecutor(JOBS_MAX, thread_name_prefix="why") as threads:
         asked = threads.submit(
             sources.read, region, reader.now(), lambda text: notes.append(f"Cannot read the alerts: {text}")
@@ -86,7 +86,7 @@ def explain_cluster(reader: Gatherer, sources: AlertSources, flags: Sequence[str
     if leader == "" and any(is_refusal(each.error) for each in surveyed.result().replies if each.error):
         notes.append(RESTARTED)
     seen = [*_of_servers(leader, surveyed.result().quorum(), place, flags), *_of_clients(nodes or [], place)]
-    problems = _ranked(ordered, seen, jobs, (*place, *flags))
+    problems = _ranked(ordered, seen, jobs, place, flags)
     if len(keys) > len(chosen):
         notes.append(
             f"Other jobs that may be in trouble: {_some([f'{key[0]}/{key[1]}' for key in keys[len(chosen) :]])}."
@@ -150,26 +150,29 @@ def _suspects(stubs: Sequence[JobStub]) -> Iterator[_Key]:
     yield from (each[2:] for each in sorted(found))
 
 
-def _job(reader: Gatherer, key: _Key, place: tuple[str, ...], notes: list[str]) -> Answer | None:
+def _job(reader: Gatherer, key: _Key, place: Place, notes: list[str]) -> Answer | None:
     try:
-        return explain(reader.evidence(*key), reader.stderr, *place[1:])
+        return explain(reader.evidence(*key), place, reader.stderr)
     except CannotExplain as error:
         notes.append(f"Cannot explain job {key[0]}/{key[1]}: {error}")
         return None
 
 
-def _of_servers(leader: str | None, quorum: Quorum, place: tuple[str, ...], flags: Sequence[str]) -> Iterator[Problem]:
+def _of_servers(leader: str | None, quorum: Quorum, place: Place, flags: Sequence[str]) -> Iterator[Problem]:
     # A server that Raft has removed is missed only while the region is smaller than it should be.
     is_short = len(quorum.voters) < quorum.expected
     down = [each for each in quorum.servers.values() if each.answer in GONE and (is_short or not each.is_removed)]
     if leader == "":
         text = f"The servers have no leader, so Nomad cannot schedule work or accept changes. {outage(quorum, {})}"
         text += f" Servers with a new address: {_some(_moved(quorum))}." * bool(_moved(quorum))
-        sources = (word for pair in pairwise(flags) if pair[0] in {"-f", "--address"} for word in pair)
-        yield Problem(kind="no leader", text=text.strip(), next=outage_commands(quorum, (*place, *sources)))
+        yield Problem(kind="no leader", text=text.strip(), next=outage_commands(quorum, place, _file_option(flags)))
     elif down:
         text = " ".join(f"Server {each.name} {state(each, Seen())}." for each in down[:NAMES_MAX])
-        yield Problem(kind="lost server", text=text, next=(command("nomad", "server", "members", *place),))
+        yield Problem(kind="lost server", text=text, next=(command(place, "nomad server members"),))
+
+
+def _file_option(flags: Sequence[str]) -> tuple[str, ...]:
+    return next((pair for pair in pairwise(flags) if pair[0] == "-f"), ())
 
 
 def _moved(quorum: Quorum) -> list[str]:
@@ -178,37 +181,37 @@ def _moved(quorum: Quorum) -> list[str]:
     return [name for name, e in quorum.servers.items() if e.own and listed.get(e.raft_id, e.address) != e.address]
 
 
-def outage_commands(quorum: Quorum, flags: Sequence[str] = ()) -> tuple[str, ...]:
+def outage_commands(quorum: Quorum, place: Place, flags: Sequence[str] = ()) -> tuple[str, ...]:
     """Return what to run in a region without a leader."""
     if _moved(quorum):
-        return (command("outrider", "recovery-plan", *flags),)
+        return (command(place, "outrider recovery-plan", *flags),)
     if not (quorum.gone and quorum.missing):
-        return ("outrider runbook NomadNoLeader",)
+        return (command(place, "outrider runbook", *flags, "NomadNoLeader"),)
     down = sorted(name for name in quorum.gone if quorum.may_vote(quorum.servers[name]))
     lost = (word for name in down for word in ("--lost", name))
     return (
         f"systemctl start nomad    # on {printable(', '.join(down))}",
-        f"{command('outrider', 'recovery-plan', *flags, *lost)}    # only if they cannot come back",
+        f"{command(place, 'outrider recovery-plan', *flags, *lost)}    # only if they cannot come back",
     )
 
 
-def _of_clients(nodes: Sequence[Node], place: tuple[str, ...]) -> Iterator[Problem]:
-    counts, status = node_counts(nodes), ("nomad", "node", "status", *place)
+def _of_clients(nodes: Sequence[Node], place: Place) -> Iterator[Problem]:
+    counts = node_counts(nodes)
     if lost := sorted(counts.down):
         text = f"Clients that have stopped sending heartbeats: {_some([name for name, _ in lost])}."
-        yield Problem(kind=Kind.LOST_CLIENT.value, text=text, next=(command(*status, lost[0][1]),))
+        yield Problem(kind=Kind.LOST_CLIENT.value, text=text, next=(command(place, "nomad node status", lost[0][1]),))
     if unhealthy := counts.unhealthy_drivers:
         text = f"Drivers that cannot run tasks: {_some([f'{driver} on {name}' for name, _, driver, _ in unhealthy])}."
-        yield Problem(kind="unhealthy driver", text=text, next=(command(*status, unhealthy[0][1]),))
+        yield Problem(kind="unhealthy driver", text=text, next=(command(place, "nomad node status", unhealthy[0][1]),))
 
 
 def _ranked(
-    alerts: Sequence[Firing], seen: list[Problem], jobs: dict[_Key, Answer | None], flags: tuple[str, ...]
+    alerts: Sequence[Firing], seen: list[Problem], jobs: dict[_Key, Answer | None], place: Place, flags: Sequence[str]
 ) -> list[Problem]:
     """Return all problems, the most likely cause of the others first."""
 
     def of_job(key: _Key, answer: Answer, since: float = 0.0) -> Problem:
-        why = command("outrider", "why", "-namespace", key[0], *flags, "--", key[1])
+        why = command(place, "outrider why", "-namespace", key[0], *flags, "--", key[1])
         text = f"{key[0]}/{key[1]:.100}: {answer.cause}"
         return Problem(kind=answer.kind, text=text, next=(*answer.next, why), since=since, answer=answer)
 
@@ -224,7 +227,11 @@ def _ranked(
             keys = list(dict.fromkeys(each.job for each in own if each.job))
             details = next((troubled[key] for key in keys if key in troubled), None)
             text = f"{alert.incident[1]}." + (f" Jobs: {_some(['/'.join(key) for key in keys])}." if keys else "")
-            steps = details.next if details and alert.job else (command("outrider", "runbook", alert.name),)
+            steps = (
+                details.next
+                if details and alert.job
+                else (command(place, "outrider runbook", *_file_option(flags), alert.name),)
+            )
             since = min(each.since for each in own)
             firing[alert.incident] = Problem(kind="incident", text=text, next=steps, since=since, answer=details)
         elif alert.incident:
@@ -234,7 +241,7 @@ def _ranked(
         elif alert.name not in firing:
             more = sum(each.name == alert.name and each.job not in troubled for each in alerts) - 1
             text = alert.summary + (f" Number of other {alert.name} alerts firing: {more}." if more else "")
-            runbook = (command("outrider", "runbook", alert.name),)
+            runbook = (command(place, "outrider runbook", *_file_option(flags), alert.name),)
             firing[alert.name] = Problem(kind=alert.name, text=text, next=runbook, since=alert.since)
     silent = (key for key in troubled if all(key != each.job for each in alerts))
     others = sorted((of_job(key, troubled[key], troubled[key].since) for key in silent), key=lambda each: -each.since)

@@ -151,7 +151,7 @@ class Gatherer:
         notes: list[str] = []
         if optional("the leader", "", notes, lambda: self.nomad.find("/v1/status/leader", str)) == "":
             notes.append(
-                "Nomad has no leader, so this is the last state that it knew. `outrider why` explains the cluster."
+                "Nomad has no leader, so this is the last state that it knew. To explain the cluster, leave out the job."
             )
         return notes
 
@@ -222,7 +222,7 @@ class Gatherer:
             in_consul = [each.Name for each in group.checked_services if each.provider == "consul"]
             if own and in_consul:
                 notes.append(
-                    "`outrider why` does not read Consul's health checks. Look in Consul for failing checks of these"
+                    "This command does not read Consul's health checks. Look in Consul for failing checks of these"
                     f" services: {', '.join(in_consul)}."
                 )
             if len(in_consul) < len(group.checked_services):

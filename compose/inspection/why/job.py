@@ -13,7 +13,7 @@ from telemetry.jobs.owner import owner_of
 from telemetry.judging.records import duration
 from telemetry.nomad.diagnosis import Fault, Kind, faults_of, unplaced
 from telemetry.nomad.job_bodies import NANOSECONDS, Allocation
-from telemetry.shared.terminal import command
+from telemetry.shared.commands import Place, command
 
 EVENTS_MAX = STDERR_LINES_MAX = 5
 CHANGES_MAX = 4
@@ -32,8 +32,8 @@ ReadStderr = Callable[[Allocation, str], tuple[str, str]]
 """Returns the end of a task's stderr, or else a note about why there is none."""
 
 
-def explain(evidence: Evidence, read_stderr: ReadStderr | None = None, region: str = "") -> Answer:
-    """Return the answer about the job. *region* is written into the commands, if there is one."""
+def explain(evidence: Evidence, place: Place, read_stderr: ReadStderr | None = None) -> Answer:
+    """Return the answer about the job in *place*."""
     job = evidence.job
     verdicts = reports_of(evidence, job) if job else []
     if evidence.later_runs:
@@ -45,11 +45,10 @@ def explain(evidence: Evidence, read_stderr: ReadStderr | None = None, region: s
     subject = _subject(evidence, verdict) if answer.kind != Kind.STOPPED.value else None
     stderr, notes = _stderr(evidence, verdict, subject, read_stderr) if subject else ((), ())
     others = [each for each in verdicts[1:] if each.is_current and each.fault]
-    place = ("-namespace", evidence.namespace, *(("-region", region) if region else ()))
     answer = replace(answer, next=(_next(evidence, verdict, answer, subject, place),))
     if evidence.culprit and not answer.is_well:
         own = (answer.cause,) * (answer.kind != Kind.UNKNOWN.value)
-        status = command("outrider", "why", *place[2:])
+        status = command(place, "outrider why")
         answer = replace(
             answer,
             kind=Kind.OUTSIDE.value,
@@ -233,7 +232,7 @@ def _changed(evidence: Evidence, verdict: GroupReport) -> Iterator[str]:
     yield f"{text} Changes from version {before}:" if changes else f"{text} The job is unchanged from version {before}."
     yield from (f"  {change}" for change in changes[:CHANGES_MAX])
     if len(changes) > CHANGES_MAX:
-        yield f"  and {len(changes) - CHANGES_MAX} more; `nomad job history -p` lists them all"
+        yield f"  and {len(changes) - CHANGES_MAX} more; the job's history in Nomad lists them all"
 
 
 def _events(evidence: Evidence, allocation: Allocation, task: str) -> Iterator[str]:
@@ -275,29 +274,31 @@ def _next(
     verdict: GroupReport,
     answer: Answer,
     subject: tuple[Allocation, str] | None,
-    place: tuple[str, ...],
+    place: Place,
 ) -> str:
     """Return the command that fixes the cause, or else a command that shows details."""
     fault, job, name = verdict.fault, evidence.job, evidence.run or evidence.name
-    status = command("nomad", "job", "status", *place, "--", name)
+    namespace = ("-namespace", evidence.namespace)
+    status = command(place, "nomad job status", *namespace, "--", name)
     if job is None:
-        return command("nomad", "job", "status", *place)
+        return command(place, "nomad job status", *namespace)
     if fault is None or not verdict.is_current or answer.kind == Kind.STOPPED.value:
         is_starting = subject is not None and answer.kind in {Kind.UNKNOWN.value, Kind.WAITING.value}
-        return command("nomad", "alloc", "status", *place, subject[0].ID) if subject and is_starting else status
+        return command(place, "nomad alloc status", *namespace, subject[0].ID) if subject and is_starting else status
     if verdict.blamed is not None:
-        return command("nomad", "job", "revert", *place, "--", name, str(evidence.before(verdict.blamed).Version))
+        return command(place, "nomad job revert", *namespace, "--", name, str(evidence.before(verdict.blamed).Version))
     allocation = fault.allocation
     if allocation is None:
-        return command("nomad", "node", "status", *place[2:], "-allocs") if fault.kind is Kind.NO_ROOM else status
+        return command(place, "nomad node status", "-allocs") if fault.kind is Kind.NO_ROOM else status
     if fault.kind in {Kind.LOST_CLIENT, Kind.DRAIN}:
         is_listed = evidence.nodes is None or allocation.NodeID in evidence.nodes
-        return command("nomad", "node", "status", *place[2:], *([allocation.NodeID] if is_listed else []))
+        return command(place, "nomad node status", *([allocation.NodeID] if is_listed else []))
     if allocation.ID in evidence.collected:
         # The allocation was garbage collected, so there is nothing to inspect until the task fails again.
-        return status if evidence.run else command("nomad", "job", "eval", "-force-reschedule", *place, "--", name)
+        return status if evidence.run else command(place, "nomad job eval", "-force-reschedule", *namespace, "--", name)
     if fault.kind in {Kind.CHECK, Kind.UNREGISTERED} and not fault.task:
-        return command("nomad", "alloc", "checks" if fault.kind is Kind.CHECK else "stop", *place, allocation.ID)
+        subcommand = "nomad alloc checks" if fault.kind is Kind.CHECK else "nomad alloc stop"
+        return command(place, subcommand, *namespace, allocation.ID)
     if fault.kind in {Kind.EXIT, Kind.PRESTART, Kind.CHECK}:
-        return command("nomad", "alloc", "logs", *place, "-stderr", "-task", fault.task, allocation.ID)
-    return command("nomad", "alloc", "status", *place, allocation.ID)
+        return command(place, "nomad alloc logs", *namespace, "-stderr", "-task", fault.task, allocation.ID)
+    return command(place, "nomad alloc status", *namespace, allocation.ID)

@@ -172,8 +172,7 @@ def wanted(task: Task, items: Sequence[str]) -> Wanted:
     values = {name: found.get(name, "").removeprefix("\ufeff").strip() for name in items}
     if missing := [name for name, text in values.items() if not text]:
         raise DeployError(
-            f"the Nomad variable {paths[1]} is missing these items: {', '.join(missing)}; add each item with"
-            " `nomad var put`"
+            f"the Nomad variable {paths[1]} is missing these items: {', '.join(missing)}; add them to that variable"
         )
     return Wanted(update.name if update else "", text, values)
 

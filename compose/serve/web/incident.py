@@ -19,6 +19,7 @@ from telemetry.judging.alerts import BY_NAME, JOB_DOWN
 from telemetry.judging.causes import namespaces_in
 from telemetry.judging.records import AND_MORE, Ending, Record, Subject
 from telemetry.shared.address import watcher
+from telemetry.shared.commands import command
 
 CHANGES_MAX = 8
 _MATCHED = ("namespace", "exported_job", "instance", "datacenter", "server", "client", "plugin")
@@ -97,9 +98,9 @@ class IncidentView:
     def commands(self) -> Sequence[str]:
         """The next commands."""
         if (quorum := self._view.status.quorum).is_leaderless:
-            return outage_commands(quorum)
+            return outage_commands(quorum, self._view.place)
         is_about_a_job = not self.incident or self.incident.main.job
-        return (self.why.next if self.why and is_about_a_job else ()) or ("outrider why",)
+        return (self.why.next if self.why and is_about_a_job else ()) or (command(self._view.place, "outrider why"),)
 
     def state(self, record: Record) -> str:
         """Return the current state of the job of *record*. It may be down again in another incident."""

@@ -34,6 +34,7 @@ class RegionView:
         self.is_signed_in = bool(token)
         self.plan, self.watched, self.now = service.plan, service.regions[key], now
         self.board = self.watched.exporter.board
+        self.place = self.board.place()
         self.status = self.watched.exporter.status()
         self.problems = self.watched.problems()
         own = self.watched.exporter.leader_first(service.plan.regions[key].exporter)
@@ -158,7 +159,7 @@ class RegionView:
             evidence = self._gatherer.evidence(*job)
         except CannotExplain as error:
             return Answer(state=f"Outrider cannot explain {'/'.join(job)}: {error}", is_well=False), None
-        return explain(evidence, self._gatherer.stderr), evidence
+        return explain(evidence, self.place, self._gatherer.stderr), evidence
 
     def link(self, record: Record) -> str:
         """Return the relative URL of the incident page for *record*. That page explains the record's job."""

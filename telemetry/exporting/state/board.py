@@ -40,6 +40,7 @@ from telemetry.metrics.registry import Sampled
 from telemetry.nomad.answers import Answer
 from telemetry.nomad.bodies import Autopilot, Client, NodeCounts, Troubles
 from telemetry.nomad.source import OF_EACH_SERVER, OF_THE_CLUSTER, Source
+from telemetry.shared.commands import Place
 
 TASKS = (
     "server",
@@ -349,7 +350,21 @@ class Board:
 
     def records(self, wall: float) -> list[Sampled]:
         """Return the series of the records."""
+        self.ledger.place = self.place()
         return self.ledger.samples(wall, self._settings.hold_seconds)
+
+    def place(self) -> Place:
+        """Return the place for printed commands: the first listed server that works.
+
+        Following the leader would change the series of every open alert at each election.
+        """
+        with self._lock:
+            listed = self._settings.servers
+            led = [each for each in listed if self._servers[each.name].answer is Answer.LEADER]
+            running = [each for each in listed if self._servers[each.name].answer is Answer.NO_LEADER]
+            server = (led or running or listed)[0]
+            regions = (each.view.own.region for each in self._servers.values() if each.view.own)
+            return self._settings.place(server, next(regions, ""))
 
     def check_invariants(self) -> None:
         """Assert what must always hold; for tests."""

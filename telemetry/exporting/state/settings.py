@@ -131,11 +131,11 @@ class ExporterSettings:
             retry_seconds=0.0,
         )
 
-    def place(self, server: Target) -> Place:
-        """Return the place for printed commands that ask *server*."""
+    def place(self, server: Target, region: str = "") -> Place:
+        """Return the place for printed commands that ask *server*. *region* is Nomad's own name, if it is known."""
         return Place(
             cluster=self.cluster,
-            region=self.region,
+            region=region or self.region,
             address=f"{self.scheme}://{server.address}",
             tls_server_name=self.api.tls_server_name,
         )

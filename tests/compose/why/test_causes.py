@@ -14,6 +14,7 @@ from telemetry.jobs.groups import Group
 from telemetry.nomad.bodies import Node
 from telemetry.nomad.job_bodies import CheckResult, Evaluation, Reschedules, Task, TaskLifecycle, Transition
 from tests.compose.why.bodies import NOW, allocation, crash, diff, event, task, unplaced, version
+from tests.places import PLACE
 
 OLD = version(0, 90_000, stable=True)
 
@@ -27,7 +28,7 @@ def why(versions, *allocations, diffs=None, **more):
     evidence = Evidence(
         namespace="prod", name="web", now=NOW, versions=tuple(versions), diffs=diffs, allocations=allocations, **more
     )
-    return explain(evidence, lambda *_: ("", ""))
+    return explain(evidence, PLACE, lambda *_: ("", ""))
 
 
 @pytest.mark.parametrize(
@@ -249,7 +250,7 @@ def test_any_evidence_gives_one_screen_of_plain_text(seed):
             diffs=(diff(text(), text(), text()),), evaluations=(unplaced(rng.randrange(999)),) * rng.randrange(2),
             collected=frozenset(each.ID for each in allocations if rng.random() < 0.3),
         )  # fmt: skip
-        lines = list(screen(explain(evidence, lambda *_: ("\n".join(text() for _ in range(40)), ""))))
+        lines = list(screen(explain(evidence, PLACE, lambda *_: ("\n".join(text() for _ in range(40)), "")), PLACE))
 
         assert all(line.isprintable() for line in lines), f"seed {seed}"
         assert len(lines) <= 24

@@ -21,6 +21,7 @@ from telemetry.apis.nomad_api import ApiSettings
 from telemetry.judging import alerts, conditions
 from telemetry.nomad.reader import Reader
 from tests.compose.check.fakes import Answer, serving
+from tests.places import PLACE
 from tests.telemetry.judging.region import Region
 
 OF_SERVERS = (alerts.QUORUM_LOST, alerts.NO_LEADER, alerts.AT_RISK, alerts.SERVER_DOWN, alerts.SERVER_UNHEALTHY)
@@ -60,7 +61,7 @@ def nomad(servers, nodes):
 
 
 def why(url, *firing):
-    return explain_cluster(Gatherer(Reader(ApiSettings(address=url)), None, lambda: 100.0), Alerts(firing))
+    return explain_cluster(Gatherer(Reader(ApiSettings(address=url)), None, lambda: 100.0), Alerts(firing), PLACE)
 
 
 @pytest.mark.parametrize("seed", range(40))

@@ -13,6 +13,7 @@ from telemetry.judging.ledger import Ledger
 from telemetry.nomad import job_bodies as bodies
 from telemetry.nomad.diagnosis import Kind
 from tests.compose.why.bodies import NOW, allocation, crash, event, task, unplaced, version
+from tests.places import PLACE
 
 OLD = 9_000
 RAN = [event("Started", OLD)]
@@ -144,7 +145,7 @@ SCENES = {
 def test_serve_alerts_exactly_if_why_calls_the_job_broken(name):
     evidence, expected = SCENES[name]
 
-    found, answer = alerts(watched(evidence)), explain(evidence)
+    found, answer = alerts(watched(evidence)), explain(evidence, PLACE)
 
     assert (bool(expected), bool(expected)) == (bool(found), not answer.is_well), (found, answer)
     assert expected in found
@@ -153,7 +154,7 @@ def test_serve_alerts_exactly_if_why_calls_the_job_broken(name):
 
 def test_every_cause_of_why_has_a_scene():
     """A stop is no fault. A new version and a cause outside the job are task failures with a culprit."""
-    named = {explain(evidence).kind for evidence, expected in SCENES.values() if expected}
+    named = {explain(evidence, PLACE).kind for evidence, expected in SCENES.values() if expected}
 
     assert {each.value for each in set(Kind) - {Kind.STOPPED, Kind.NEW_VERSION, Kind.OUTSIDE, Kind.UNKNOWN}} == named
 

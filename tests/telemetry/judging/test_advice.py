@@ -10,13 +10,14 @@ from telemetry.judging.advice import shell_word
 from telemetry.judging.alerts import BY_NAME
 from telemetry.judging.incidents import JOBS_BYTES_MAX
 from telemetry.judging.records import LABEL_BYTES_MAX, Record, Shared
+from tests.places import PLACE
 
 LETTERS = "ab-./ `'\"\\$(){};*~#!=\n\t\x1bü\u202e😀"
 TITLED = {spec.alert for spec in SPECS if spec.title}
 
 
 def text(cause, argument="", job="web"):
-    return Record("NomadJobDown", ("shop", job, "g"), 1, 1, cause=cause, argument=argument).labels[-1]
+    return Record("NomadJobDown", ("shop", job, "g"), 1, 1, cause=cause, argument=argument).labels(PLACE)[-1]
 
 
 def test_a_bad_version_gets_every_command():
@@ -50,7 +51,9 @@ def test_a_text_fits_into_a_label_with_whole_commands_and_all_affected_jobs(name
         jobs = "j" * random.choice((0, JOBS_BYTES_MAX)) * alert.can_share
         shared = Shared("1", "title", "key", 1, 1, is_page=True, jobs=jobs) if jobs else None
 
-        whole = Record(name, (word,) * len(alert.subject), 1, 1, cause=cause, argument=word, shared=shared).labels[-1]
+        whole = Record(name, (word,) * len(alert.subject), 1, 1, cause=cause, argument=word, shared=shared).labels(
+            PLACE
+        )[-1]
 
         sentences = whole.partition("\t")[0]
         assert len(whole.encode()) <= LABEL_BYTES_MAX
