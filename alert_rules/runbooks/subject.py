@@ -34,6 +34,7 @@ VARIABLES: Mapping[str, str] = {
     "ALERTMANAGER": "the URL of your Alertmanager",
     "ADDRESS": "the URL of the alert's `instance`, without a path. Prometheus lists it on its Targets page",
     **{name: f"the alert's label `{label}`" for name, label in LABELS.items()},
+    "REGION": "the name of the Nomad region",
 }
 """What a reader must set each variable to, if the page does not know its value."""
 

@@ -281,7 +281,7 @@ def _next_step(file: Path, out: Path, merges: Sequence[Merged], kind: Kind, *, a
 
 def notes(settings: Settings) -> Iterator[str]:
     """Yield advice about links in notifications, selectors, and the number of servers."""
-    if settings.rules.links == Links(dashboard_url="") and any(
+    if settings.rules.links == Links(dashboard_url="", places=settings.rules.links.places) and any(
         _leaves(receiver.channel) for receiver in settings.rules.receivers
     ):
         yield (

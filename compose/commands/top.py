@@ -122,7 +122,7 @@ def top_command(
     try:
         facts = looked()
     except NobodyAnswered as error:
-        say(f"Error: {error}", f"Cannot tell the state of {destination.place()}.", err=True)
+        say(f"Error: cannot tell the state of {destination.place()}: {error}", err=True)
         sys.exit(COULD_NOT_LOOK)
     _print(console, facts, is_json=as_json)
     sys.exit(LED if facts.leader else LEADERLESS)

@@ -245,5 +245,5 @@ inhibit_rules:
   - cluster
   - region
 time_intervals:
-- name: outrider/demo/built-883263a8
+- name: outrider/demo/built-df5157fb
   time_intervals: []

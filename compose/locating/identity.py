@@ -1,8 +1,8 @@
 """Tells whether two addresses lead to the same servers.
 
 One agent has many addresses: loopback, an advertised address, a DNS name, a load balancer or a tunnel. The servers' IDs
-decide, but reading them needs a token. Raft's peer addresses need none, so they are compared first, and they stand in
-where the IDs cannot be read.
+decide, but reading them needs a token. Raft's peer addresses need none, so they are compared first. Where the IDs cannot
+be read, the peers and the region's public signing keys stand in.
 """
 
 import socket
@@ -11,10 +11,13 @@ from concurrent.futures import Future, ThreadPoolExecutor, as_completed
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from enum import Enum
+from http import HTTPStatus
 from typing import TypeVar
 from urllib.parse import urlsplit
 
-from telemetry.apis.nomad_api import ApiFailure, ApiSettings, NomadApi
+import msgspec
+
+from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, NomadApi
 from telemetry.nomad.bodies import Gossip
 from telemetry.nomad.reader import read
 from telemetry.shared.address import join_host_port
@@ -41,8 +44,16 @@ class Contact:
     peers: frozenset[str]
 
 
+class _Key(msgspec.Struct):
+    kid: str = ""
+
+
+class _KeySet(msgspec.Struct):
+    keys: list[_Key] | None = None
+
+
 class Agents:
-    """Agents of one region. They are asked only when a fact is needed, and only once.
+    """Agents of one region. They are asked only when a fact is needed.
 
     *ways* are the connections to try. Each must hold only a token that belongs to its address.
     """
@@ -97,6 +108,13 @@ class Agents:
                 self._regions = _read(replace(self.contact.api, token=""), "/v1/regions", list[str]) or []
         return self._regions
 
+    def key_ids(self) -> set[str]:
+        """Return the IDs of the keys that sign workload identities; empty before Nomad 1.7."""
+        if self.contact is None:
+            return set()
+        found = _read(replace(self.contact.api, token=""), "/.well-known/jwks.json", _KeySet) or _KeySet()
+        return {key.kid for key in found.keys or ()}
+
     def own_region(self) -> str:
         """Return the name of the agents' region; empty if it is unknown."""
         if len(self.regions) == 1:
@@ -138,7 +156,10 @@ def same_region(one: Agents, other: Agents) -> Match:
     # Two private networks can use the same addresses, so the IDs overrule equal peers.
     if other.ids and one.ids:
         return Match.DIFFERENT if one.ids.isdisjoint(other.ids) else Match.SAME
-    if one.peers & other.peers or _is_silent_server(one, of=other) or _is_silent_server(other, of=one):
+    if one.peers & other.peers:
+        keys, other_keys = one.key_ids(), other.key_ids()
+        return Match.DIFFERENT if keys and other_keys and keys.isdisjoint(other_keys) else Match.SAME
+    if _is_silent_server(one, of=other) or _is_silent_server(other, of=one):
         return Match.SAME
     return Match.UNKNOWN
 
@@ -183,12 +204,21 @@ def _resolved(host: str) -> set[str]:
 
 
 def _contact(api: ApiSettings) -> Contact | None:
-    peers = _read(replace(api, token=""), "/v1/status/peers", list[str])
-    return None if peers is None else Contact(api, frozenset(peers))
+    try:
+        with _session(replace(api, token="")) as session:
+            return Contact(api, frozenset(read(session, "/v1/status/peers", list[str])))
+    except ApiFailure as error:
+        # A proxy may pass only some paths.
+        is_hidden = isinstance(error, ApiError) and error.status in {HTTPStatus.FORBIDDEN, HTTPStatus.NOT_FOUND}
+        return Contact(api, frozenset()) if is_hidden else None
+
+
+def _session(api: ApiSettings) -> NomadApi:
+    return NomadApi(replace(api, namespace="", timeout_seconds=TIMEOUT_SECONDS))
 
 
 def _read(api: ApiSettings, path: str, kind: type[T]) -> T | None:
     """Return None if the read fails. The command repeats its own reads, and reports their errors."""
-    with suppress(ApiFailure), NomadApi(replace(api, namespace="", timeout_seconds=TIMEOUT_SECONDS)) as session:
+    with suppress(ApiFailure), _session(api) as session:
         return read(session, path, kind)
     return None

@@ -215,7 +215,9 @@ class FileSearch:
                 if agent.contact:
                     working = replace(agent.contact.api, token=api.token, http_auth=api.http_auth)
                     return working, dict.fromkeys((url, *inside), "") | servers
-        agents = dict.fromkeys(inside, "") | servers or dict.fromkeys(elsewhere, "")
+        # The listed servers are surer than an agent that only the shell names.
+        first = [url for url in inside if url in self._given or url in servers or not servers]
+        agents = (dict.fromkeys(first, "") | servers) or dict.fromkeys(elsewhere, "")
         if agents:
             return direct, agents
         if trusts_file:

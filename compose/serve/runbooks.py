@@ -4,23 +4,20 @@ from collections.abc import Mapping
 
 from alert_rules.runbooks.pages import runbook_names
 from compose.runbooks import as_html, filled_page
-from compose.serve.plan import chosen_by
-from compose.serve.service import Service
+from compose.settings.file import Settings
+from telemetry.shared.commands import Place
 
 POLICY = "default-src 'none'; style-src 'unsafe-inline'"
 """The pages' Content-Security-Policy. It is strict because pages show labels from the URL, which anybody can craft."""
 
 
-def page(service: Service, alert: str, labels: Mapping[str, str]) -> tuple[str, str] | None:
+def page(
+    settings: Settings, alert: str, labels: Mapping[str, str], place: Place | None = None
+) -> tuple[str, str] | None:
     """Return the runbook of *alert* and its content type, or None if there is none. *labels* come from the link."""
     if alert not in runbook_names():
         return None
-    regions = service.regions
-    chosen = chosen_by(labels, regions)
-    place = regions[chosen[0]].exporter.board.place() if len(chosen) == 1 else None
-    return as_html(
-        alert, filled_page(service.plan.settings, alert, labels, place=place), labels
-    ), "text/html; charset=utf-8"
+    return as_html(alert, filled_page(settings, alert, labels, place=place), labels), "text/html; charset=utf-8"
 
 
 def index() -> str:

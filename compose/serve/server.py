@@ -143,7 +143,10 @@ class Server(HttpServer):
         if request.path == RUNBOOKS_PATH:
             return Response(HTTPStatus.FOUND, headers={"Location": f".{RUNBOOKS_PATH}/"})
         alert = request.path.removeprefix(f"{RUNBOOKS_PATH}/").removesuffix(".md")
-        found = runbooks.page(self.service, alert, request.query) if alert else (runbooks.index(), HTML)
+        settings, regions = self.service.plan.settings, self.service.regions
+        chosen = chosen_by(request.query, regions)
+        place = regions[chosen[0]].exporter.board.place() if len(chosen) == 1 else None
+        found = runbooks.page(settings, alert, request.query, place) if alert else (runbooks.index(), HTML)
         if found is None:
             return Response(HTTPStatus.NOT_FOUND, f"there is no such runbook; see {RUNBOOKS_PATH}\n".encode())
         return Response(HTTPStatus.OK, found[0].encode(), found[1], {"Content-Security-Policy": runbooks.POLICY})

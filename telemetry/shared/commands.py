@@ -26,7 +26,7 @@ SUBCOMMAND = re.compile(
     rf"(?<![\w./-])(?:nomad (?:{'|'.join(_OF_NOMAD)})|outrider (?:why|top|ok-to-stop|recovery-plan|runbook))(?![\w-])"
 )
 """Matches the beginning of a command that talks to Nomad. Its options follow directly."""
-IN_TEXT = re.compile(rf"(?P<subcommand>{SUBCOMMAND.pattern})(?: -address (?P<address>[^\s`]+))?")
+IN_TEXT = re.compile(rf"(?P<subcommand>{SUBCOMMAND.pattern})(?: -address (?P<address>[^\s`;|)]+))?")
 
 Quote = Callable[[str], str]
 

@@ -37,7 +37,18 @@ def problems(alert):
     except RunbookError as error:
         yield str(error)
         return
-    for rule in (unscoped_queries, _form, _names, _variables, _namespaces, _outputs, _versions, _own_commands):
+    for rule in (
+        unscoped_queries,
+        _form,
+        _names,
+        _variables,
+        _namespaces,
+        _places,
+        _deletions,
+        _outputs,
+        _versions,
+        _own_commands,
+    ):
         yield from (f"{alert}.md: {problem}" for problem in rule(page))
 
 
@@ -92,10 +103,27 @@ def _variables(page):
     for name in sorted(set(re.findall(r"\$\{?([A-Z_]+)", page.text))):
         if name not in known:
             yield f"nothing sets ${name}: set it in a command, or write 'Set `{name}` to'"
-        elif name in LABELS and LABELS[name] not in own_labels(page.alert):
+        elif name in LABELS and LABELS[name] not in own_labels(page.alert) and name in _written_by_author(page):
             yield f"it uses ${name}, but the alert has no label {LABELS[name]}"
     if "$ADDRESS" in page.text and "instance" not in own_labels(page.alert):
         yield "it uses $ADDRESS, but the alert has no label instance"
+
+
+def _written_by_author(page):
+    """Return the page without the option that the builder of commands adds, and without its explanation."""
+    return page.text.replace('-region "${REGION:?}"', "").replace("`REGION`", "").replace("read -r REGION", "")
+
+
+def _places(page):
+    for command in nomad_commands("\n".join(page.sections.values())):
+        if not re.search(r" -address \S+ -region \S", command):
+            yield f"`nomad {command}` would go where the reader's shell points: add it to telemetry/shared/commands.py"
+
+
+def _deletions(page):
+    text = " ".join(page.sections["Remedy"].split())
+    for advice in re.findall(r"(?i)\brm -|\b(?:wipe|erase|delete|empty|remove|move) (?:\S+ ){0,2}data director", text):
+        yield f"{advice!r} can destroy host volumes: move the exact folder aside"
 
 
 def nomad_commands(text):
@@ -137,7 +165,7 @@ def _versions(page):
 def _own_commands(page):
     """The live test runs the checks on a real Nomad. Here our own command line parses them."""
     texts = {each for look in page.runnable for each in nomad_commands(look.command)}
-    for text in sorted(texts - {'plugin status -- "$PLUGIN"'}):
+    for text in sorted(each for each in texts if not each.startswith("plugin status ")):
         words = shlex.split(text.replace('"$LOG"', "-stderr").replace("2>&1", ""))
         command, context = outrider, click.Context(outrider, info_name="outrider")
         try:

@@ -69,4 +69,5 @@ def test_an_alert_about_a_job_names_outrider_why(spec):
 
     first = next(each for each in commands if each.startswith(("nomad ", "outrider ")))
     namespace = "*namespace* *job*" if spec.judged else '{{ template "word" $labels.namespace }}'
-    assert first.startswith(f"outrider why -namespace {namespace}")
+    place = "" if spec.judged else " -address SERVER_URL -region REGION"
+    assert first.startswith(f"outrider why{place} -namespace {namespace}")

@@ -116,7 +116,7 @@ def test_a_token_file_that_cannot_be_read_is_a_note(nomad, command):
 
     done = run(command, NOMAD_ADDR=f"http://{nomad.target.address}")
 
-    assert "note: serve.token_file is not used (token: No such file or directory)" in done.stderr
+    assert "note: The token_file of cluster demo is not used (token: No such file or directory)" in done.stderr
     assert done.stdout
 
 

@@ -98,13 +98,17 @@ def test_any_name_stays_text_in_the_shell_in_promql_and_in_html(seed, tmp_path):
 
     def words(command):
         done = subprocess.run(
-            ["bash", "-c", TOOLS + command], cwd=tmp_path, capture_output=True, check=True, timeout=60
+            ["bash", "-c", f"SERVER=a SERVER_c_r=a REGION=r\n{TOOLS}{command}"],
+            cwd=tmp_path,
+            capture_output=True,
+            check=True,
+            timeout=60,
         )
         return done.stdout.decode().split("\0")[:-1]
 
     selector = promql_parser.parse(words(page.looks[0].command)[-1]).expr
     assert name == next(each.value for each in selector.matchers.matchers if each.name == "exported_job")
-    assert ["--"] * name.startswith("-") + [name] == words(page.looks[-1].command)[5:]
+    assert ["--"] * name.startswith("-") + [name] == words(page.looks[-1].command)[9:]
     assert json.loads(words(page.silences[0])[-1].removeprefix("exported_job="), strict=False) == name
     assert [] == list(tmp_path.iterdir())
     assert tags(as_html(alert, plain, {})) == tags(as_html(alert, text, {}))
@@ -134,11 +138,12 @@ def test_a_page_has_the_addresses_of_the_alerts_cluster(prometheus):
     def set_up(alert, cluster, instance):
         return parse_runbook(alert, filled_page(settings, alert, {"cluster": cluster, "instance": instance})).set_up
 
-    assert (
-        f"PROMETHEUS=http://{prometheus}\nADDRESS=http://10.0.1.2:4646\n"
-        "unset NOMAD_REGION; export NOMAD_ADDR=http://10.0.1.1:4646"
-    ) == set_up("NomadClientDown", "staging", "c1")
-    assert "ADDRESS=http://staging.invalid:4646\n" in set_up("NomadClientDown", "staging", "c9")
+    assert (f"PROMETHEUS=http://{prometheus}\nADDRESS=http://10.0.1.2:4646") == set_up(
+        "NomadClientDown", "staging", "c1"
+    )
+    page = filled_page(settings, "NomadClientDown", {"cluster": "staging", "instance": "c1"})
+    assert "nomad node status -address http://10.0.1.1:4646 -region global" in page
+    assert "ADDRESS=http://staging.invalid:4646" in set_up("NomadClientDown", "staging", "c9")
     assert "ADDRESS" not in set_up("NomadClientDown", "staging", "other.invalid:4646")
     assert " in http://10.0.0.2:4646 http://10.0.0.1:4646; " in set_up("NomadServerDown", "production", "p1")
     assert "PROMETHEUS=http://127.0.0.1:2\n" in set_up("OutriderPrometheusDown", "", prometheus)

@@ -120,16 +120,16 @@ def test_no_leader_is_said_at_once_although_a_nomad_holds_the_question(serve):
     assert "s2.global 127.0.0.12:4647 failed - -" in lines
 
 
-def test_a_client_that_reaches_no_server_tells_of_no_leader(serve):
+def test_a_client_that_reaches_no_server_cannot_tell(serve):
     """With what it said, as a Nomad's client did without its servers."""
     said = "rpc error: failed to get conn: dial tcp 127.0.0.13:4647: connect: connection refused"
     paths = healthy_paths() | {"/v1/status/leader": Answer(said, 500)}
 
     done = top("--address", serve(paths))
 
-    assert 1 == done.exit_code
-    assert "no leader" in done.output
-    assert f"leader: Unexpected response code: 500 ({said})" in " ".join(done.output.split())
+    assert 2 == done.exit_code
+    assert "no leader" not in done.output
+    assert f"Unexpected response code: 500 ({said})" in " ".join(done.output.split())
 
 
 def test_an_address_where_nobody_listens_is_one_clear_error():
@@ -138,7 +138,7 @@ def test_an_address_where_nobody_listens_is_one_clear_error():
 
     assert 2 == done.exit_code
     said = "no agent answered: http://127.0.0.1:1: connection refused; pass other agents with --address"
-    assert f"Error: {said}\n" == done.stderr
+    assert f"Error: cannot tell the state of cluster at http://127.0.0.1:1, region unknown: {said}\n" == done.stderr
     assert "" == done.stdout
 
 

@@ -14,7 +14,7 @@ from telemetry.jobs.groups import Group
 from telemetry.nomad.bodies import Node
 from telemetry.nomad.job_bodies import CheckResult, Evaluation, Reschedules, Task, TaskLifecycle, Transition
 from tests.compose.why.bodies import NOW, allocation, crash, diff, event, task, unplaced, version
-from tests.places import PLACE
+from tests.places import FOR_NOMAD, PLACE
 
 OLD = version(0, 90_000, stable=True)
 
@@ -97,7 +97,7 @@ def test_a_version_is_blamed_only_if_the_failures_began_with_it(new, allocations
     answer = why([new, OLD], *allocations, diffs=(changed,))
 
     assert kind == answer.kind
-    assert (kind == "new version") == (answer.next == ("nomad job revert -namespace prod -- web 0",))
+    assert (kind == "new version") == (answer.next == (f"nomad job revert {FOR_NOMAD} -namespace prod web 0",))
 
 
 def test_a_failing_canary_is_trouble_although_the_old_version_works():

@@ -110,8 +110,12 @@ def test_the_answer_has_every_part_and_logs_stay_text(nomad, why):
     assert 'task "g/t" > Config > args[1]: "sleep 300" => "echo boom >&2; exit 3"' in said
     assert "Terminated: Exit Code: 3" in said
     assert "Stderr   boom\\x1b]0;title\\x07\ufffd\n" in said
-    assert said.endswith("Next     nomad job revert -namespace default -- bad 0\n")
-    assert all(path.startswith(("/v1/job/bad/", "/v1/client/", "/v1/status/leader")) for path in nomad.paths())
+    place = f"-address http://{nomad.target.address} -region global"
+    assert said.endswith(f"Next     nomad job revert {place} -namespace default bad 0\n")
+    assert all(
+        path.startswith(("/v1/job/bad/", "/v1/client/", "/v1/status/", "/v1/regions", "/v1/agent/members"))
+        for path in nomad.paths()
+    )
 
 
 def test_a_failing_check_is_read_from_the_client(nomad, why):
@@ -227,7 +231,10 @@ def test_the_cluster_is_explained_by_the_alert_that_causes_the_others(nomad, oth
     assert (
         "Cause    NomadManyClientsDown: NomadManyClientsDown \\x1b fires.\nAlso     new version: default/bad: " in said
     )
-    assert (False, True) == ("Quorum" in said, "Next     outrider runbook NomadManyClientsDown" in said)
+    assert "Quorum" not in said
+    assert (
+        f"Next     outrider runbook -address http://{nomad.target.address} -region global NomadManyClientsDown" in said
+    )
     assert (True, True) == ("Cause    New version: default/bad: " in of_job, "nomad job revert" in of_job)
     assert set() == other.asked_with("mine")
 

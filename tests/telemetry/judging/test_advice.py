@@ -10,7 +10,7 @@ from telemetry.judging.advice import shell_word
 from telemetry.judging.alerts import BY_NAME
 from telemetry.judging.incidents import JOBS_BYTES_MAX
 from telemetry.judging.records import LABEL_BYTES_MAX, Record, Shared
-from tests.places import PLACE
+from tests.places import FOR_NOMAD, FOR_OUTRIDER, PLACE
 
 LETTERS = "ab-./ `'\"\\$(){};*~#!=\n\t\x1bü\u202e😀"
 TITLED = {spec.alert for spec in SPECS if spec.title}
@@ -22,14 +22,14 @@ def text(cause, argument="", job="web"):
 
 def test_a_bad_version_gets_every_command():
     assert text("It failed. To go back, revert to version 4.", "app", "-a;b") == (
-        r"It failed. To go back, revert to version 4. `outrider why -namespace shop -- -a\;b` shows the likely cause."
-        r" `nomad job revert -namespace shop -- -a\;b 4` reverts the job."
-        r" `nomad alloc logs -stderr -task app -namespace shop -job -- -a\;b` shows the logs."
+        rf"It failed. To go back, revert to version 4. `outrider why {FOR_OUTRIDER} -namespace shop -- -a\;b` shows the likely cause."
+        rf" `nomad job revert {FOR_NOMAD} -namespace shop -- -a\;b 4` reverts the job."
+        rf" `nomad alloc logs {FOR_NOMAD} -stderr -task app -namespace shop -job -- -a\;b` shows the logs."
     )
 
 
 def test_a_task_that_never_ran_has_no_logs():
-    expected = "Image ?x? does not exist. `outrider why -namespace shop web` shows the likely cause."
+    expected = f"Image ?x? does not exist. `outrider why {FOR_OUTRIDER} -namespace shop web` shows the likely cause."
 
     assert expected == text("Image `x` does not exist", "app")
 

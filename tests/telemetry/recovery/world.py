@@ -18,6 +18,7 @@ from telemetry.exporting.state.region_clock import RegionClock
 from telemetry.exporting.state.settings import ConsulSettings, ExporterSettings
 from telemetry.judging.alerts import BY_NAME, MEMORY_SECONDS, Thresholds
 from telemetry.scrape.description import Target
+from tests.places import PLACE
 from tests.telemetry.recovery.jobs import Job
 from tests.telemetry.recovery.network import CONSUL, Network
 from tests.telemetry.recovery.region import START, Region
@@ -184,7 +185,7 @@ class World:
         """Return the first process's stored records that have *labels*."""
         wanted = {each for each in labels.items() if each[0] != "instance"}
         stored = decoded(self.first.saved()).records
-        return [each for each in stored if wanted.issubset(zip(ALERT.labels, each.labels, strict=True))]
+        return [each for each in stored if wanted.issubset(zip(ALERT.labels, each.labels(PLACE), strict=True))]
 
     def _tick(self, seconds):
         self.region.advance(seconds)
