@@ -87,6 +87,7 @@ STEPS = (
     Step("others", "victoriametrics", 10, _drill(_BOTH_PAGES, "--servers 3 --stack victoriametrics")),
     Step("installs", "compose-up", 10, "compose-up"),
     Step("installs", "existing", 10, "install-existing ARGS='--source wheel'"),
+    Step("installs", "clusters", 10, "install-clusters"),
     Step("installs", "deploy", 15, "install-deploy DRIVERS=docker AGENTS=nomad ARGS='--parts pages'"),
     Step("code", "upgrade", 8, "upgrade"),
     Step("code", "sim", 5, "sim ARGS='--first {seed}'"),

@@ -52,12 +52,8 @@ class FileSearch:
             )
         of_addresses = [home.cluster for home in self._homes.values() if home]
         cluster = request.cluster or (of_addresses[0] if of_addresses else self._unnamed_cluster())
-        for url, home in self._homes.items():
-            if self._match(self._given[url], home, cluster) is Match.DIFFERENT:
-                raise NotLocated(
-                    f"the agent at {Place(address=url).public_address} is not in cluster {cluster} of {request.path};"
-                    " leave out the address, or name the agent's own cluster and file"
-                )
+        for url in self._given:
+            self._confirm(url, cluster)
         return cluster
 
     def credentials(self, cluster: str) -> ApiSettings:
@@ -101,6 +97,22 @@ class FileSearch:
             trusts_file=trusts_file,
             notes=tuple(dict.fromkeys(self.notes)),
         )
+
+    def _confirm(self, url: str, cluster: str) -> None:
+        """Raise NotLocated unless the given *url* is in *cluster*. A file without servers must take the person's word."""
+        match = self._match(self._given[url], self._homes[url], cluster)
+        has_servers = any(region.spellings for region in self._listing.regions_of(cluster).values())
+        if match is Match.SAME or (match is Match.UNKNOWN and not has_servers):
+            return
+        agent = f"the agent at {Place(address=url).public_address}"
+        there = f"cluster {cluster} of {self._request.path}"
+        if match is Match.DIFFERENT:
+            problem = f"{agent} is not in {there}"
+        elif self._given[url].contact is None:
+            problem = f"{agent} does not answer, and is not listed in {there}"
+        else:
+            problem = f"Outrider cannot tell whether {agent} is in {there}"
+        raise NotLocated(f"{problem}; give either the address or the file")
 
     def _unnamed_cluster(self) -> str:
         listing = self._listing

@@ -20,9 +20,9 @@ ROOT = Path(__file__).parents[2]
 COMMAND_SECONDS = 600
 
 
-def readme_commands(heading):
-    """Return the commands of the first `sh` block below *heading* in the README, without comments."""
-    text = (ROOT / "README.md").read_text(encoding="utf-8")
+def readme_commands(heading, page="README.md"):
+    """Return the commands of the first `sh` block below *heading* in *page*, without comments."""
+    text = (ROOT / page).read_text(encoding="utf-8")
     block = re.search(rf"^#+ {re.escape(heading)}\n.*?```sh\n(.*?)```", text, re.DOTALL | re.MULTILINE)[1]
     lines = (re.sub(r"(^|\s+)# .*", "", line) for line in re.sub(r"\\\n\s*", "", block).splitlines())
     return [line for line in lines if line]

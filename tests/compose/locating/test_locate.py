@@ -47,7 +47,7 @@ def run(line):
 def test_any_request_reaches_what_it_names_or_fails_and_no_token_leaves_its_cluster(fleet, shell, seed):
     random = Random(seed)
     clusters = ("production", "staging")[: 1 + seed % 2]
-    file = fleet.write("outrider.yaml", *clusters, has_ids=seed < 2)
+    file = fleet.write("outrider.yaml", *clusters, has_ids=seed % 4 < 2)
     settings, addresses, answered = load_settings(file), list(fleet.by_url.values()), 0
     for _ in range(60):
         fleet.has_keys = fleet.has_same_networks = random.random() < 0.3
