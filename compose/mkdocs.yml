@@ -33,6 +33,7 @@ nav:
   - Operator:
       - Change: operate/change.md
       - Upgrade or remove: operate/upgrade.md
+      - Production and staging: operate/clusters.md
       - Secure: operate/secure.md
       - Size: operate/size.md
       - Run serve: operate/serve.md
