@@ -11,7 +11,9 @@ from telemetry.nomad.answers import Answer
 from telemetry.nomad.bodies import Autopilot, OwnView, RaftPeer
 
 RUNNING = (Answer.LEADER, Answer.NO_LEADER)
-GONE = (Answer.REFUSED, Answer.SILENT)
+UNREACHED = (Answer.SILENT, Answer.PROXY_ERROR)
+"""The server may be down, or only the caller may be cut off from it."""
+GONE = (Answer.REFUSED, *UNREACHED)
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,6 +35,16 @@ class Server:
     """Whether it times out, and nothing shows that the leader still hears from it."""
     is_removed: bool = False
     """Whether Raft does not list it. `quorum_of` sets this."""
+    peer_addresses: tuple[str, ...] = ()
+    """The servers that it lists. It shows them even if it rejects the token."""
+    raft_address: str = ""
+    """Empty on Nomad, whose Raft uses the RPC port."""
+
+    def lists(self, other: "Server") -> bool:
+        """Return whether its own Raft configuration is known to have *other*."""
+        if self.own and other.raft_id:
+            return any(peer.raft_id == other.raft_id for peer in self.own.peers)
+        return other.address in self.peer_addresses or other.raft_address in self.peer_addresses
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,6 +58,8 @@ class Quorum:
     newest: OwnView | None = None
     """The most recent Raft state: the leader's, if it answers."""
     tolerated: int | None = None
+    voter_count: int = 0
+    """The number of voters, which can be known without *peers*; 0 if unknown."""
 
     @property
     def answers(self) -> dict[str, Answer]:
@@ -74,21 +88,50 @@ class Quorum:
     @property
     def needed(self) -> int:
         """The size of a majority."""
-        return (len(self.voters) or self.expected) // 2 + 1
+        return majority(self.voter_count or self.expected)
 
     @property
     def missing(self) -> int:
         """How many servers must come back before a majority runs."""
-        running = (each for each in self.servers.values() if each.answer not in GONE and self.may_vote(each))
-        return max(0, self.needed - sum(1 for _ in running))
+        return max(0, self.needed - self._votes_without(self.gone))
+
+    @property
+    def is_lost(self) -> bool:
+        """Whether no leader can be elected until a server that does not answer comes back."""
+        return bool(self.gone) and not self.has_quorum_without(self.gone)
 
     def may_vote(self, server: Server) -> bool:
         """Return False if *server* is known to have no vote."""
         return not server.is_removed and (not (server.raft_id and self.peers) or server.raft_id in self.voters)
 
     def has_quorum_without(self, servers: Collection[str]) -> bool:
-        """Return whether the other servers are a majority of the expected ones."""
-        return self.size - len(servers) > self.expected // 2
+        """Return whether the other servers can elect a leader. Every verdict on that question comes from here."""
+        return self._votes_without(servers) >= self.needed
+
+    def _votes_without(self, absent: Collection[str]) -> int:
+        """Return the most votes that a candidate can get. A voter that is not among `servers` may be running."""
+        lacking = {*absent, *self._outsiders(absent)}
+        if not self.voters:
+            voters = self.voter_count or self.expected
+            return min(voters, max(voters, len(self.servers)) - len(lacking))
+        present = {server.raft_id for name, server in self.servers.items() if name not in lacking}
+        identified = {server.raft_id for server in self.servers.values()}
+        # A server that has lost its data has a new ID. The voter that had its address is gone.
+        reused = {server.address for server in self.servers.values() if server.is_removed and server.address}
+        replaced = {peer.raft_id for peer in self.peers if peer.address in reused}
+        unidentified = self.voters - identified - replaced
+        lacking_without_id = [name for name in lacking if not self.servers[name].raft_id]
+        return len(self.voters & present) + max(0, len(unidentified) - len(lacking_without_id))
+
+    def _outsiders(self, absent: Collection[str]) -> set[str]:
+        """Return the running servers that cannot vote for the best candidate. Voter and candidate must list each other."""
+        leaderless = [self.servers[name] for name in sorted(self.having(Answer.NO_LEADER)) if name not in absent]
+        candidates = [server for server in leaderless if self.may_vote(server) and server.lists(server)]
+
+        def outsiders_of(candidate: Server) -> set[str]:
+            return {voter.name for voter in candidates if not (voter.lists(candidate) and candidate.lists(voter))}
+
+        return min(map(outsiders_of, candidates), key=len, default=set())
 
     @property
     def is_leaderless(self) -> bool | None:
@@ -122,6 +165,11 @@ class Quorum:
         return next((text for text, is_true in troubles.items() if is_true), "")
 
 
+def majority(voters: int) -> int:
+    """Return how many of *voters* elect a leader."""
+    return voters // 2 + 1
+
+
 def quorum_of(
     servers: Iterable[Server],
     *,
@@ -140,12 +188,13 @@ def quorum_of(
     newest = max(views, key=_recency, default=None)
     peers = newest.peers if newest else peers
     placed = {each.name: _placed(each, peers, autopilot) for each in given}
-    quorum = Quorum(placed, max(expected or len(given), voters), clients, peers, newest)
+    voter_count = sum(peer.is_voter for peer in peers) or voters
+    quorum = Quorum(placed, max(expected or len(given), voters, 1), clients, peers, newest, voter_count=voter_count)
     # Behind a load balancer, only autopilot knows the servers.
     is_reported = clients is Answer.LEADER and autopilot and quorum.having(Answer.UNCLEAR)
     if not quorum.having(Answer.LEADER) and not is_reported:
         return quorum
-    return replace(quorum, tolerated=_tolerated(quorum, len(quorum.voters) or voters, autopilot))
+    return replace(quorum, tolerated=_tolerated(quorum, autopilot))
 
 
 def _recency(own: OwnView) -> tuple[bool, int, bool, int]:
@@ -164,13 +213,14 @@ def _placed(server: Server, peers: Sequence[RaftPeer], pilot: Autopilot | None) 
     return server if server.is_removed == (peer is None) else replace(server, is_removed=peer is None)
 
 
-def _tolerated(quorum: Quorum, voters: int, pilot: Autopilot | None) -> int:
+def _tolerated(quorum: Quorum, pilot: Autopilot | None) -> int:
     """Return how many more servers may fail."""
-    needed = (voters or quorum.expected) // 2 + 1
+    voters = quorum.voter_count
+    needed = quorum.needed
     healthy = pilot.voters_healthy if pilot else None
 
     def has_failed(server: Server) -> bool:
-        if server.answer in {Answer.SILENT, Answer.MOVED}:
+        if server.answer in {*UNREACHED, Answer.MOVED}:
             return server.is_unheard or healthy is None
         return server.answer in {Answer.NO_LEADER, Answer.REFUSED} or (
             server.answer is Answer.LEADER and server.is_behind

@@ -11,7 +11,7 @@ from telemetry.judging import alerts
 from telemetry.judging import quorum_texts as texts
 from telemetry.judging.definition import Alert
 from telemetry.judging.ledger import Ledger
-from telemetry.judging.quorum import GONE, RUNNING, Quorum, Server, quorum_of
+from telemetry.judging.quorum import GONE, RUNNING, UNREACHED, Quorum, Server, quorum_of
 from telemetry.judging.records import Basis, Clear, Ending, Finding, Findings, Judgement, listed
 from telemetry.nomad.answers import Answer
 from telemetry.nomad.bodies import Autopilot, OwnView
@@ -120,11 +120,12 @@ class Servers:
         self.known = {name: each for name, each in self.known.items() if name in evidence.servers}
         self._views = {name: each for name, each in self._views.items() if name in evidence.servers}
         self._note_contacts(evidence.autopilot, now)
+        has_leader = Answer.LEADER in evidence.servers.values()
         self.quorum = quorum_of(
             (self._server(name, evidence) for name in evidence.servers),
             expected=max(evidence.expected or len(evidence.servers), self._voters),
-            voters=evidence.voters,
-            peers=() if Answer.LEADER in evidence.servers.values() else self.quorum.peers,
+            voters=evidence.voters if has_leader else self._voters,
+            peers=() if has_leader else self.quorum.peers,
             clients=evidence.clients,
             autopilot=evidence.autopilot,
         )
@@ -197,7 +198,7 @@ class Servers:
             lost = SMALL_SECONDS if self._has_seen_leader else FORMING_SECONDS
             leaderless = lost - alerts.NO_LEADER.hold_seconds
         waits = {alerts.QUORUM_LOST: lost, alerts.NO_LEADER: leaderless}
-        is_lost = not quorum.has_quorum_without(quorum.gone) and ledger.thresholds.is_enabled(alerts.QUORUM_LOST)
+        is_lost = quorum.is_lost and ledger.thresholds.is_enabled(alerts.QUORUM_LOST)
         chosen = next(filter(ledger.notified, waits), alerts.QUORUM_LOST if is_lost else alerts.NO_LEADER)
         cause = texts.outage(quorum, self.seen())
         title = texts.outage_title(quorum, is_lost=chosen is alerts.QUORUM_LOST)
@@ -214,7 +215,7 @@ class Servers:
         if not evidence.leaders or len(evidence.servers) < self.quorum.expected:
             return {alerts.TWO_LEADERS: None}
         # An unresponsive server may still act as leader.
-        is_hidden = self.quorum.having(Answer.SILENT, Answer.DENIED, Answer.UNCLEAR) | set(evidence.unviewed)
+        is_hidden = self.quorum.having(*UNREACHED, Answer.DENIED, Answer.UNCLEAR) | set(evidence.unviewed)
         return {alerts.TWO_LEADERS: [] if is_hidden - self.quorum.having(Answer.REFUSED) else [Clear()]}
 
     def _warnings(self, evidence: Evidence, now: float) -> Findings:
@@ -226,9 +227,7 @@ class Servers:
             return {alert: None if is_unknown else [] for alert in _WARNINGS}
         # A server may be healthy although it does not respond to our probes: only this process may be cut off from it.
         is_disputed = pilot is not None and (pilot.voters_healthy or 0) > quorum.size - len(quorum.gone)
-        disputed = {
-            name for name in quorum.having(Answer.SILENT) if is_disputed and not quorum.servers[name].is_unheard
-        }
+        disputed = {name for name in quorum.having(*UNREACHED) if is_disputed and not quorum.servers[name].is_unheard}
         troubles = "".join(f"Server {name} {trouble}. " for name, trouble in self._troubles(pilot).items())
         cause = f"{troubles}Failures tolerated: {self.tolerated}."
         is_short = not quorum.gone and self.tolerated < (quorum.expected - 1) // 2
@@ -256,7 +255,7 @@ class Servers:
 
     def _basis(self, evidence: Evidence) -> Basis:
         """Return the sources that show a fault which the leader probes do not show."""
-        is_unexplained = not self.quorum.having(Answer.NO_LEADER, Answer.REFUSED, Answer.SILENT) and not self._stuck
+        is_unexplained = not self.quorum.having(Answer.NO_LEADER, *GONE) and not self._stuck
         is_stuck = bool(self._stuck & self.quorum.answers.keys())
         return Basis((_AUTOPILOT,) * (is_unexplained and evidence.autopilot is not None) + (_RAFT,) * is_stuck)
 
@@ -288,7 +287,7 @@ class Servers:
         """Return for how long the missing servers have hung. It takes three reads of autopilot to confirm that."""
         starts = (
             max(self._answered_at.get(name, now), self._unheard[each.member] - 2 * _VIEW_SECONDS)
-            if each.is_unheard and each.answer is Answer.SILENT
+            if each.is_unheard and each.answer in UNREACHED
             else now
             for name, each in self.quorum.servers.items()
             if each.answer in GONE and not each.is_removed

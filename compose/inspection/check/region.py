@@ -151,7 +151,7 @@ def _autopilot(region: RegionFacts, _: Facts) -> Iterator[Seen]:
 def _leader(region: RegionFacts, facts: Facts) -> Iterator[Seen]:
     leaders = [agent.name for agent in facts.servers_of(region.name) if agent.is_leader]
     if not region.leader and not leaders:
-        is_lost = bool(region.quorum.gone and region.quorum.missing)
+        is_lost = region.quorum.is_lost
         remedy = f"{outage(region.quorum, {})} Read the runbook: `outrider runbook NomadQuorumLost`." * is_lost
         yield Seen(Weight.ERROR, _named(region), "the region has no leader", remedy=remedy)
     if len(leaders) > 1:

@@ -3,127 +3,45 @@
 Source: Nomad, "Outage recovery".
 """
 
-import json
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass
-from datetime import UTC, datetime
 from pathlib import PurePosixPath
 from urllib.parse import urlsplit
 
-from compose.inspection.servers.survey import Found, Survey
-from telemetry.judging.quorum import GONE, RUNNING, Quorum, Server
+from compose.inspection.servers.recovery_steps import FILE, UNKNOWN_DATA_DIR, Machine, Plan
+from compose.inspection.servers.stopping import Code, unread
+from compose.inspection.servers.survey import RAFT_TAG, Found, Survey
+from telemetry.judging.quorum import GONE, RUNNING, Quorum, Server, majority
 from telemetry.judging.records import listed
 from telemetry.nomad.answers import Answer
 from telemetry.nomad.refusals import is_refusal
 from telemetry.shared.address import join_host_port
-from telemetry.shared.nomad_version import is_older
-from telemetry.shared.terminal import command
+from telemetry.shared.commands import Place, shell_word
 
-FILE = "peers.json"
-_RAFT_TAG = "raft"
-"""Only Outrider's agent has this tag. Its Raft has a port of its own."""
-_UNKNOWN_FOLDER = "DATA_DIR/server"
+__all__ = ["FILE", "CannotTell", "Refused", "plan"]
 
 
 class Refused(Exception):
-    """`peers.json` is not the remedy. The message says what is."""
+    """`peers.json` is not the remedy. The message says what is, and *code* is the exit code."""
+
+    code = Code.NO
 
 
-@dataclass(frozen=True, slots=True)
-class Survivor:
-    """A server of the recovered region. *version* is empty if unknown."""
+class CannotTell(Refused):
+    """The plan depends on something that cannot be read."""
 
-    name: str
-    raft_id: str
-    address: str
-    folder: str = _UNKNOWN_FOLDER
-    version: str = ""
-    is_nomad: bool = True
-    is_given: bool = False
-    """Whether a person gave its ID."""
-
-    def run(self, *words: str) -> str:
-        """Return a line with a command for its host."""
-        return f"   on {self.name}: {command(*words)}"
+    code = Code.UNKNOWN
 
 
-@dataclass(frozen=True, slots=True)
-class Plan:
-    """*strangers* run, but are not in the Raft configuration."""
-
-    region: str
-    survivors: Sequence[Survivor]
-    lost: Sequence[Server]
-    strangers: Sequence[str]
-    expected: int
-
-    @property
-    def peers(self) -> str:
-        """The content of `peers.json`."""
-        entries = [{"id": each.raft_id, "address": each.address, "non_voter": False} for each in self.survivors]
-        return json.dumps(entries, indent=2) + "\n"
-
-    def lines(self, now: float) -> Iterator[str]:
-        """Yield the text."""
-        yield "Recent writes can be lost: only what the surviving servers have in their logs is kept."
-        if self.lost:
-            yield "The lost hosts must never run Nomad with their old data, or they can form a second cluster. Turn them"
-            yield "off for good, or wipe their data directories before they start:"
-            yield from (f"   {each.name} ({each.address})" for each in self.lost)
-        if running := [each.name for each in self.lost if each.answer is Answer.REFUSED]:
-            yield f"These hosts are up: {listed(running)}. If one has its data, start Nomad there and skip this plan."
-        versions = listed(
-            {f"{'Nomad' if each.is_nomad else 'Outrider'} {each.version}".strip() for each in self.survivors}
-        )
-        yield ""
-        yield f"Recovery of region {self.region} ({versions}). {FILE} is in the current folder. No server was changed."
-        if any(each.folder == _UNKNOWN_FOLDER for each in self.survivors):
-            yield "Replace DATA_DIR with `data_dir` from the server's configuration."
-        for number, (text, *commands) in enumerate(self._steps(now), 1):
-            yield from ("", f"{number}. {text}", *commands)
-
-    def _steps(self, now: float) -> Iterator[tuple[str, ...]]:
-        all_, stamp = self.survivors, f"{datetime.fromtimestamp(now, UTC):%Y%m%d-%H%M%S}"
-        if self.strangers:
-            yield (f"Stop {listed(self.strangers)}, which Raft does not list. Wipe each one's data directory.",)
-        if given := [each for each in all_ if each.is_given]:
-            yield (
-                "Check that each command prints the ID that you gave for that server. If not, delete peers.json and start again.",
-                *(each.run("cat", f"{each.folder}/node-id") for each in given),
-            )
-        yield "Stop every surviving server.", *(each.run("systemctl", "stop", "nomad") for each in all_)
-        yield "Back up their data.", *(each.run("cp", "-a", each.folder, f"{each.folder}.{stamp}") for each in all_)
-        if keyed := [each for each in all_ if each.is_nomad and _has_key_files(each.version)]:
-            yield (
-                "Nomad 1.4 to 1.8 needs its key files to decrypt variables. If no server has any, restore them from a backup.",
-                *(each.run("find", f"{each.folder}/keystore", "-name", "*.nks.json") for each in keyed),
-            )
-        keep = " Keep peers.info there, or Nomad ignores peers.json." * all_[0].is_nomad
-        yield (
-            f"Copy {FILE} to every surviving server, and put it into the Raft folder.{keep}",
-            *(each.run("install", "-m", "644", FILE, f"{each.folder}/raft/{FILE}") for each in all_),
-        )
-        yield (
-            "Start them. Each one reads and deletes the file.",
-            *(each.run("systemctl", "start", "nomad") for each in all_),
-        )
-        yield ("Check that `outrider top` shows a leader. That takes a few seconds.",)
-        if len(all_) < self.expected:
-            yield (f"Start new servers with empty data directories, until the region has {self.expected} again.",)
-        settings = "`servers` on every client, `retry_join` on every server, and outrider.yaml"
-        yield (f"If addresses have changed, correct {settings}. Then run `outrider build --apply`.",)
-
-
-def _has_key_files(version: str) -> bool:
-    return not version or (is_older(version, "1.9") and not is_older(version, "1.4"))
-
-
-def plan(found: Survey, words: Collection[str], ids: Mapping[str, str], listens: Callable[[str], bool]) -> Plan:
+def plan(
+    found: Survey, words: Collection[str], ids: Mapping[str, str], listens: Callable[[str], bool], cluster: str = ""
+) -> Plan:
     """Return the plan for a region without the servers that *words* name. Raises Refused.
 
     *ids* has Raft IDs by address, of survivors that do not show theirs. *listens* says whether a port is open.
     """
     quorum = found.quorum()
+    if quorum.is_leaderless is None:
+        raise CannotTell(f"no server of region {found.region} can be read: {unread(found)}.")
     if not quorum.is_leaderless:
         raise Refused(
             f"region {found.region} has a leader, so it needs no recovery. To replace a dead server, start a new one."
@@ -131,48 +49,111 @@ def plan(found: Survey, words: Collection[str], ids: Mapping[str, str], listens:
     lost = _lost(found, quorum, words)
     if answering := [each for each in lost if each.answer in RUNNING]:
         raise Refused(_not_lost(answering[0]))
+    is_nomad = not any(reply.raft_address for reply in found.replies)
+    machines = {name: _machine(server, ids, is_nomad=is_nomad) for name, server in found.found.items()}
     members = [each for each in quorum.servers.values() if not each.is_removed and each not in lost]
-    survivors = [_survivor(found.found[each.name], ids) for each in members if each.answer in RUNNING]
-    if not all(each.raft_id for each in survivors) or not (survivors or ids):
-        unused = ids.keys() - {each.address for each in survivors}
-        raise Refused(f"Raft lists no server at {listed(unused)}, and " * bool(unused) + _without_ids(found, survivors))
-    taken = {each.address for each in survivors}
-    is_nomad = not any(each.raft_address for each in found.replies)
-    added = [
-        Survivor(address, raft_id, address, is_nomad=is_nomad, is_given=True)
-        for address, raft_id in ids.items()
-        if address not in taken
-    ]
+    running = [each for each in members if each.answer in RUNNING]
+    absent = [each for each in members if each.answer not in RUNNING and each.raft_id not in ids.values()]
+    survivors = [machines[each.name] for each in running]
+    _require_ids(found, survivors, absent, ids)
+    added = _added(survivors, ids, listens, is_nomad=is_nomad)
     survivors += added
-    if closed := [each.address for each in added if not listens(each.address)]:
-        raise Refused(f"nothing listens at {listed(closed)}. Start that server, or correct --survivor.")
     if len({each.raft_id for each in survivors}) < len(survivors):
         raise Refused("two survivors have the same ID. Each server has its own in DATA_DIR/server/node-id.")
     taken = {each.address for each in survivors}
     for each in lost:
         if each.address not in taken and listens(each.address):
             raise Refused(_not_lost(each))
-    absent = [each for each in members if each.answer not in RUNNING and each.raft_id not in ids.values()]
+        if each.answer is Answer.DENIED:
+            raise CannotTell(f"{each.name} {each.answer.value}, so it may not be lost. Fix the access, or stop it.")
     # Without IDs, a server that has moved cannot be told from a lost one.
     if any(each.raft_id for each in absent) or len(absent) > len(added):
-        raise Refused(_about_absent(absent, quorum, len(members)))
-    stored = {peer for each in members if each.own for peer in each.own.peers}
-    voting = {each.name for each in members if each.answer in RUNNING and quorum.may_vote(each)}
-    in_place = [
-        each
-        for each in survivors
-        if each.name in voting
-        if all(each.address == (peer.raft_address or peer.address) for peer in stored if peer.raft_id == each.raft_id)
-    ]
-    if len(in_place) >= quorum.needed:
-        ports = listed(each.address for each in in_place)
+        raise _about_absent(absent, quorum, lost)
+    _require_no_majority(quorum, running, machines)
+    _require_newest_log_to_win(running, len(survivors))
+    strangers = [each for each in quorum.servers.values() if each.is_removed and each.answer in RUNNING]
+    return Plan(
+        place=_place(found, running, cluster),
+        survivors=survivors,
+        lost=[machines[each.name] for each in lost if machines[each.name].address not in taken],
+        strangers=[machines[each.name] for each in strangers],
+        expected=quorum.expected,
+        warnings=list(_warnings(quorum, running, lost)),
+    )
+
+
+def _require_ids(found: Survey, survivors: Sequence[Machine], absent: Sequence[Server], ids: Mapping[str, str]) -> None:
+    """Raise Refused unless there is a survivor, and each survivor has an ID."""
+    if (survivors or ids) and all(each.raft_id for each in survivors):
+        return
+    if problem := _without_ids(found, survivors):
+        if unused := ids.keys() - {each.address for each in survivors}:
+            problem = f"Raft lists no server at {listed(unused)}, and {problem}"
+        raise CannotTell(problem)
+    if unreadable := [each.name for each in absent if each.answer is not Answer.REFUSED]:
+        raise CannotTell(f"{listed(unreadable)} cannot be read from here. Give their HTTP addresses with --address.")
+    raise Refused("no server that runs has the region's data. Start the servers that have it, or restore a snapshot.")
+
+
+def _added(
+    survivors: Sequence[Machine], ids: Mapping[str, str], listens: Callable[[str], bool], *, is_nomad: bool
+) -> list[Machine]:
+    """Return the survivors that are known only from *ids*."""
+    taken = {each.address for each in survivors}
+    addresses = [address for address in ids if address not in taken]
+    if closed := [address for address in addresses if not listens(address)]:
+        raise Refused(f"nothing listens at {listed(closed)}. Start that server, or correct --survivor.")
+    return [Machine(name=address, raft_id=ids[address], address=address, is_nomad=is_nomad) for address in addresses]
+
+
+def _require_no_majority(quorum: Quorum, running: Sequence[Server], machines: Mapping[str, Machine]) -> None:
+    """Raise Refused if the voters that have kept their addresses can elect a leader."""
+    stored = {peer for server in running if server.own for peer in server.own.peers}
+    in_place = []
+    for server in filter(quorum.may_vote, running):
+        machine = machines[server.name]
+        addresses = {peer.raft_address or peer.address for peer in stored if peer.raft_id == machine.raft_id}
+        if addresses <= {machine.address}:
+            in_place.append(server.name)
+    if in_place and quorum.has_quorum_without(quorum.servers.keys() - in_place):
+        ports = listed(machines[name].address for name in in_place)
         raise Refused(
-            f"{listed(each.name for each in in_place)} are a majority, and can elect a leader without {FILE}. Open the"
-            f" TCP ports {ports} between them. If those are open, check their disks and certificates: `outrider runbook"
-            " NomadNoLeader`."
+            f"{listed(in_place)} are a majority, and can elect a leader without {FILE}. Open the TCP ports {ports}"
+            " between them. If those are open, check their disks and certificates: `outrider runbook NomadNoLeader`."
         )
-    strangers = [name for name, each in quorum.servers.items() if each.is_removed and each.answer in RUNNING]
-    return Plan(found.region, survivors, lost, strangers, quorum.expected)
+
+
+def _disputed(running: Sequence[Server]) -> list[str]:
+    """Return the survivors that another survivor does not list."""
+    comparable = [server for server in running if server.lists(server)]
+    return [server.name for server in comparable if not all(other.lists(server) for other in comparable)]
+
+
+def _require_newest_log_to_win(running: Sequence[Server], survivors: int) -> None:
+    """Raise CannotTell if servers that Raft may have removed could elect one of themselves, with its old log."""
+    disputed = _disputed(running)
+    if len(disputed) >= majority(survivors) and not all(server.own for server in running):
+        raise CannotTell(
+            f"not every survivor lists {listed(disputed)}, and the Raft states cannot be read, so old data could win the"
+            " election. Stop the servers that had left the cluster before the outage, and name them with --lost."
+        )
+
+
+def _warnings(quorum: Quorum, running: Sequence[Server], lost: Sequence[Server]) -> Iterator[str]:
+    if up := [each.name for each in lost if each.answer is Answer.REFUSED]:
+        yield f"These hosts are up: {listed(up)}. If one has its data, start Nomad there and skip this plan."
+    unreached = [each.name for each in lost if each.answer is not Answer.REFUSED]
+    if unreached and quorum.has_quorum_without(quorum.servers.keys() - unreached):
+        yield f"Make sure that {listed(unreached)} are off. If only the network is cut, they may still have a leader."
+    if disputed := _disputed(running):
+        yield f"The survivors' lists of peers differ: not every survivor lists {listed(disputed)}."
+
+
+def _place(found: Survey, running: Sequence[Server], cluster: str) -> Place:
+    """Return the region, with a survivor's address if one is known."""
+    replies = [*(found.found[server.name].reply for server in running), *found.replies]
+    api = next(reply.api for reply in replies if reply and reply.answer in RUNNING)
+    return Place(cluster=cluster, region=found.region, address=api.address, tls_server_name=api.tls_server_name)
 
 
 def _lost(found: Survey, quorum: Quorum, words: Collection[str]) -> list[Server]:
@@ -182,7 +163,8 @@ def _lost(found: Survey, quorum: Quorum, words: Collection[str]) -> list[Server]
             known = ", ".join(
                 name if name == each.address else f"{name} ({each.address})" for name, each in quorum.servers.items()
             )
-            known += ". No server shows their names, so use an address" * (not quorum.peers)
+            if not quorum.peers and not named:
+                raise CannotTell(f"no server shows the names, so give --lost {word} as an address: {known}.")
             raise Refused(
                 f"--lost {word} names {'several servers' if named else 'no server'}. The servers are {known}."
             )
@@ -190,21 +172,30 @@ def _lost(found: Survey, quorum: Quorum, words: Collection[str]) -> list[Server]
     return [quorum.servers[name] for name in sorted(names)]
 
 
-def _survivor(found: Found, ids: Mapping[str, str]) -> Survivor:
-    server, member, config = found.server, found.member, found.reply.config if found.reply else {}
-    below = config.get("DataDir") and PurePosixPath(config["DataDir"], "server")
-    folder = PurePosixPath((config.get("Server") or {}).get("DataDir") or below or _UNKNOWN_FOLDER)
-    own_port = member.tag(_RAFT_TAG) or (found.reply.raft_address if found.reply else "")
-    address = own_port or server.address
-    raft_id, version = server.raft_id or ids.get(address, ""), member.tag("build")
-    return Survivor(server.name, raft_id, address, str(folder), version, not own_port, not server.raft_id)
+def _machine(found: Found, ids: Mapping[str, str], *, is_nomad: bool) -> Machine:
+    server = found.server
+    config = found.reply.config if found.reply else {}
+    data_dir = PurePosixPath(config.get("DataDir") or UNKNOWN_DATA_DIR)
+    folder = PurePosixPath((config.get("Server") or {}).get("DataDir") or data_dir / "server")
+    raft_address = found.member.tag(RAFT_TAG) or server.raft_address
+    address = raft_address or server.address
+    return Machine(
+        name=server.name,
+        raft_id=server.raft_id or ids.get(address, ""),
+        address=address,
+        folder=str(folder),
+        is_folder_shared=data_dir.is_relative_to(folder),
+        version=found.member.tag("build"),
+        is_nomad=is_nomad and not raft_address,
+    )
 
 
-def _without_ids(found: Survey, survivors: Sequence[Survivor]) -> str:
+def _without_ids(found: Survey, survivors: Sequence[Machine]) -> str:
+    """Return how to give the IDs of the servers that hide their state, or "" if no server does."""
     running = [each for each in found.replies if each.answer in RUNNING]
     errors = [each.error for each in running if each.error and not each.config]
     if not errors:
-        return "no server that runs has the region's data. Start the servers that have it, or restore a snapshot."
+        return ""
     urls = [urlsplit(each.api.address) for each in running]
     named = {each.raft_address for each in running if each.raft_address and not each.own}
     addresses = sorted(named | {each.address for each in survivors if not each.raft_id})
@@ -228,15 +219,20 @@ def _not_lost(server: Server) -> str:
     return f"{server.name} answers, so it is not lost. Leave out `--lost {server.name}`."
 
 
-def _about_absent(absent: Sequence[Server], quorum: Quorum, remaining: int) -> str:
+def _about_absent(absent: Sequence[Server], quorum: Quorum, lost: Sequence[Server]) -> Refused:
     def advice(server: Server) -> str:
         if server.answer not in GONE:
             return f"{server.name} {server.answer.value}: give its HTTP address with --address."
+        if server.answer is Answer.PROXY_ERROR:
+            return f"{server.name} {server.answer.value}: start Nomad there, or fix the proxy."
         step = "start Nomad there" if server.answer is Answer.REFUSED else "start its host, or open its ports"
         return f"{server.name} {server.answer.value}: {step}."
 
-    outlook = f" If {quorum.missing or 1} of them can start, {FILE} is not needed." * (remaining >= quorum.needed)
-    return (
-        f"{' '.join(map(advice, absent))}{outlook} If a server has a new address, give that with --address. If it is gone"
-        f" for good, add {' '.join(command('--lost', each.name) for each in absent)}."
-    )
+    sentences = [advice(server) for server in absent]
+    if quorum.has_quorum_without([server.name for server in lost]):
+        sentences.append(f"If {quorum.missing or 1} of them can start, {FILE} is not needed.")
+    flags = " ".join(f"--lost {shell_word(server.name)}" for server in absent)
+    sentences.append(f"If a server has a new address, give that with --address. If it is gone for good, add {flags}.")
+    if all(server.answer is Answer.REFUSED for server in absent):
+        return Refused(" ".join(sentences))
+    return CannotTell(" ".join(sentences))

@@ -1,18 +1,17 @@
 """Decides whether servers and clients may be stopped. It only reads."""
 
 from collections.abc import Callable, Collection, Mapping, Sequence
-from dataclasses import dataclass
-from difflib import get_close_matches
+from dataclasses import dataclass, replace
 from enum import IntEnum
 
+from compose.inspection.servers.choosing import choose, read_clients
 from compose.inspection.servers.survey import Survey, survey
 from compose.inspection.servers.workloads import Unseen, Workloads
 from telemetry.apis.nomad_api import ApiFailure, ApiSettings
 from telemetry.judging.causes import counted
-from telemetry.judging.quorum import GONE, RUNNING
+from telemetry.judging.quorum import GONE, RUNNING, UNREACHED, Quorum, majority
 from telemetry.judging.records import listed
 from telemetry.nomad.answers import Answer
-from telemetry.nomad.bodies import Node
 from telemetry.nomad.refusals import explained, is_refusal
 from telemetry.shared.clock import Clock
 
@@ -20,7 +19,6 @@ SETTLE_SECONDS = 0.2
 """The pause between two reads of the servers. A follower hears from its leader every 0.1 s."""
 SLOW_SECONDS = 1.5
 """How long a follower may take to hear from its leader, which `raft_multiplier` slows down."""
-_ID_LETTERS_MIN = 8
 
 
 class Code(IntEnum):
@@ -59,8 +57,7 @@ def decide(
     began, first = clock.monotonic(), survey(api, given)
     quorum = first.quorum()
     if quorum.is_leaderless and first.found:
-        down = f", and these servers are down: {listed(quorum.gone)}" * bool(quorum.gone)
-        return Verdict(Code.NO, f"the region has no leader{down}")
+        return _without_leader(first, quorum)
     led = [each for each in first.replies if each.answer is Answer.LEADER]
     if not led:
         return Verdict(Code.UNKNOWN, unread(first) or "no agent knows a server")
@@ -78,28 +75,31 @@ def decide(
             pause(SETTLE_SECONDS)
 
     # The servers come first, because a list of clients can hang while they have a problem.
-    servers = _chosen(question, first, [])[0]
+    chosen = choose(question.names, question.datacenters, first)
+    servers = chosen.servers
     verdict = judged(servers) if servers else Verdict(Code.YES, "")
     if verdict.code is not Code.YES:
-        return verdict
+        return replace(verdict, notes=chosen.notes)
     if quorum.newest and any(quorum.servers[each].address == quorum.newest.leader_address for each in quorum.gone):
         return Verdict(Code.UNKNOWN, "the leader does not answer")
     try:
         nodes = workloads.nodes()
-        hosts, clients, unknown = _chosen(question, first, nodes)
-        if unknown:
-            raise UnknownName(unknown[0])
-        verdict = verdict if hosts == servers else judged(hosts)
-        if verdict.code is not Code.YES or not clients:
-            return verdict
-        if harm := workloads.harm(clients, nodes):
-            return Verdict(Code.NO, harm)
+        clients = read_clients(workloads.api, nodes, question.names)
+        chosen = choose(question.names, question.datacenters, first, clients)
+        if chosen.unknown:
+            raise UnknownName(chosen.unknown[0])
+        if chosen.servers != servers:
+            verdict = judged(chosen.servers)
+        if verdict.code is not Code.YES or not chosen.clients:
+            return replace(verdict, notes=chosen.notes)
+        if harm := workloads.harm(chosen.clients, nodes):
+            return Verdict(Code.NO, harm, chosen.notes)
     except ApiFailure as error:
         return Verdict(Code.UNKNOWN, explained(workloads.api.address, error, api))
     except Unseen as error:
         return Verdict(Code.UNKNOWN, str(error))
     spared = "every job keeps a serving allocation, and no batch run is killed"
-    return Verdict(Code.YES, "; ".join(filter(None, (verdict.reason, spared))), workloads.notes())
+    return Verdict(Code.YES, "; ".join(filter(None, (verdict.reason, spared))), [*chosen.notes, *workloads.notes()])
 
 
 def unread(found: Survey) -> str:
@@ -116,26 +116,17 @@ def unread(found: Survey) -> str:
     return ""
 
 
-def _chosen(question: Question, found: Survey, nodes: Sequence[Node]) -> tuple[set[str], set[str], list[str]]:
-    """Return the names of the servers, the IDs of the clients, and a message for each word that matches no agent."""
-    names: set[str] = set()
-    unknown, place = [], f"in region {found.region}"
-    for word in question.names:
-        is_id = len(word) >= _ID_LETTERS_MIN
-        clients = (e.Name for e in nodes if word in {e.Name, e.Address} or (is_id and e.ID.startswith(word)))
-        if not (agents := {*found.named(word), *clients}):
-            similar = get_close_matches(word, {*found.found, *(each.Name for each in nodes)})
-            remedy = f"did you mean {' or '.join(similar)}?" if similar else f"the servers are {listed(found.found)}"
-            unknown.append(f"no server or client is called {word!r} {place}; {remedy}")
-        names |= agents
-    zones = [(each.member.tag("dc"), name) for name, each in found.found.items()]
-    zones += ((each.Datacenter, each.Name) for each in nodes)
-    for zone in question.datacenters:
-        if not (agents := {name for each, name in zones if each == zone}):
-            known = listed({each for each, _ in zones} - {""})
-            unknown.append(f"no agent is in datacenter {zone!r} {place}; the datacenters are {known}")
-        names |= agents
-    return names & found.found.keys(), {each.ID for each in nodes if each.Name in names}, unknown
+def _without_leader(found: Survey, quorum: Quorum) -> Verdict:
+    """Return no, unless the servers that cannot be read are enough to have a leader among themselves."""
+    proven = quorum.having(Answer.NO_LEADER, Answer.REFUSED)
+    if quorum.has_quorum_without(proven):
+        states = [f"{name} {answer.value}" for name, answer in quorum.answers.items() if name not in proven]
+        details = ", ".join(states) or unread(found)
+        return Verdict(Code.UNKNOWN, f"the servers that cannot be read from here may have a leader: {details}")
+    reason = "the region has no leader"
+    if quorum.gone:
+        reason += f", and these servers are down: {listed(quorum.gone)}"
+    return Verdict(Code.NO, reason)
 
 
 def of_servers(found: Survey, stopped: Collection[str], contact_seconds: float) -> Verdict:
@@ -162,14 +153,16 @@ def of_servers(found: Survey, stopped: Collection[str], contact_seconds: float) 
         if each.member.vote and statuses[name] == "alive" and (name in stopped or each.server.answer not in RUNNING)
     }
     voters = len(quorum.voters | promotable)
-    needed = voters // 2 + 1
+    needed = majority(voters)
     names = f" ({listed(working)})" * bool(working)
     left = f"{len(working)} of {counted(voters, 'voter')} would be left{names}, and the quorum needs {needed}"
     details = ", ".join(f"{name} {trouble}" for name, trouble in troubles.items() if trouble)
     if len(working) >= needed:
         return Verdict(Code.YES, left)
     unsure = {name for name, each in others.items() if quorum.may_vote(each) and not each.own}
-    unsure -= quorum.having(*GONE, Answer.NO_LEADER)
+    unsure -= quorum.having(Answer.REFUSED, Answer.NO_LEADER)
+    # Only this host may be cut off from a server, unless gossip has lost that server too.
+    unsure -= {name for name in quorum.having(*UNREACHED) if statuses[name] not in {"alive", ""}}
     if len(working | unsure) >= needed:
         replies = (found.found[name].reply for name in sorted(unsure))
         remedy = unread(Survey(others=[each for each in replies if each]))

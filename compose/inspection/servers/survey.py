@@ -20,10 +20,13 @@ from telemetry.nomad.bodies import BodyError, Gossip, Health, Member, NotAServer
 from telemetry.nomad.guessing import http_addresses
 from telemetry.nomad.reader import read
 from telemetry.shared.address import is_host_port, split_address
+from telemetry.shared.agent_names import AgentNames, can_mean, matching
 
 TIMEOUT_SECONDS = 1.0
 """A server that hangs delays the answer by this long."""
 ASKED_MAX = 64
+RAFT_TAG = "raft"
+"""Only Outrider's agent has this gossip tag. It holds the server's Raft address."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,12 +52,15 @@ class Found:
     member: Member
     reply: Reply | None = None
     alias: str = ""
+    hosts: tuple[str, ...] = ()
+    """Its HTTP addresses, and its names in the settings."""
 
     @property
-    def names(self) -> set[str]:
+    def names(self) -> AgentNames:
         """The words by which a person can mean it."""
-        server, host = self.server, self.member.rpc_address.rpartition(":")[0].strip("[]")
-        return {server.name, self.member.Name, self.alias, server.raft_id, server.address, host} - {""}
+        server = self.server
+        addresses = (server.address, server.raft_address, self.member.rpc_address, self.member.tag(RAFT_TAG))
+        return AgentNames((server.name, self.alias, *addresses, *self.hosts), ids=(self.member.Name, server.raft_id))
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,7 +93,17 @@ class Survey:
 
     def named(self, word: str) -> list[str]:
         """Return the servers that *word* can mean."""
-        return [word] if word in self.found else [name for name, each in self.found.items() if word in each.names]
+        if word in self.found:
+            return [word]
+        if self.is_in_another_region(word):
+            return []
+        return matching(word, {name: each.names for name, each in self.found.items()})
+
+    def is_in_another_region(self, word: str) -> bool:
+        """Return whether *word* is the gossip name of another region's server. Such a name looks like an FQDN."""
+        members = (member for reply in self.replies for member in reply.gossip.Members or ())
+        foreign = (member for member in members if member.tag("region", self.region) != self.region)
+        return any(member.Name.casefold() == word.casefold() for member in foreign)
 
     def again(self) -> "Survey":
         """Read the Raft states once more. A server is behind if it lacks what was committed at this survey."""
@@ -249,10 +265,30 @@ def _matched(known: _Known, replies: Mapping[str, Reply], given: Mapping[str, st
         address = known.raft_address(member) if answer in GONE else member.rpc_address
         own = reply.own if reply else None
         server = Server(name, answer, own, member.Name, member.raft_id, address, is_unheard=answer in GONE)
-        found[name] = Found(server, member, reply, alias)
+        if reply:
+            server = replace(server, peer_addresses=tuple(reply.peers), raft_address=reply.raft_address)
+        hosts = (*map(_host_of, guesses[member.Name]), *_given_hosts(member, replies, given))
+        found[name] = Found(server, member, reply, alias, hosts)
     used = {each.reply.api.address for each in found.values() if each.reply}
     others = [replies[url] for url in given if url not in used]
     return Survey(known.region, dict(sorted(found.items())), others)
+
+
+def _given_hosts(member: Member, replies: Mapping[str, Reply], given: Mapping[str, str]) -> Iterator[str]:
+    """Yield the names and addresses in *given* that belong to *member*."""
+    agent = AgentNames((member.agent,))
+    for url, name in given.items():
+        own = replies[url].own
+        if own and own.member != member.Name:
+            continue
+        # A URL that is not in the settings may be a load balancer, whose name means no particular server.
+        if (own and name) or can_mean(name or _host_of(url), agent):
+            yield name
+            yield _host_of(url)
+
+
+def _host_of(url: str) -> str:
+    return urlsplit(url).netloc.rpartition("@")[2]
 
 
 def _unclaimed(replies: Iterable[Reply]) -> Iterator[Reply]:

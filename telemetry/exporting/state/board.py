@@ -34,6 +34,7 @@ from telemetry.judging.clients import Clients
 from telemetry.judging.definition import Alert
 from telemetry.judging.figures import FIGURES
 from telemetry.judging.ledger import Ledger
+from telemetry.judging.quorum import GONE
 from telemetry.judging.records import Judgement
 from telemetry.judging.servers import Evidence, Servers
 from telemetry.metrics.registry import Sampled
@@ -442,7 +443,7 @@ class Board:
         yield Sampled(exporter.SERVERS_WATCHED, float(len(self._servers)))
         for name, server in self._servers.items():
             fresh = now - server.viewed_at <= self._settings.view_kept_seconds
-            is_gone = server.answer in {Answer.REFUSED, Answer.SILENT}
+            is_gone = server.answer in GONE
             yield Sampled(exporter.SERVER_REACHABLE, float(server.reachable and fresh and not is_gone), (name,))
             for source in OF_EACH_SERVER:
                 succeeded = self._reads[name, source].succeeded_at

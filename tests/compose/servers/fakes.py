@@ -30,6 +30,12 @@ class Fake:
     index: int = 100
     contact: str = "20ms"
     listed: str = ""
+    unlisted: tuple = ()
+    """The servers that its own Raft configuration is missing."""
+    error: int = 0
+    """The status of every response, if it is not 0."""
+    data_dir: str = ""
+    tags: dict = field(default_factory=dict)
     port: int = 0
     asked: list = field(default_factory=list)
 
@@ -48,6 +54,8 @@ class _Paths:
 
     def get(self, path, missing):
         self._server.asked.append(path)
+        if self._server.error:
+            return Answer("failed", self._server.error)
         if self._server.denies and not path.startswith("/v1/status/"):
             return Answer("Permission denied", 403)
         bodies = self._region.bodies(self._server)
@@ -60,6 +68,7 @@ class FakeRegion(ExitStack):
     def __init__(self, *servers, version="1.11.3"):
         super().__init__()
         self.servers, self._version = servers, version
+        self.nodes = []
         for each in servers:
             while not each.port:
                 self._listen(each)
@@ -83,10 +92,12 @@ class FakeRegion(ExitStack):
     def _member(self, server):
         tags = {"id": server.raft_id, "port": str(server.port + 1), "region": "global", "role": "nomad"}
         tags |= {"dc": server.zone, "build": self._version, "expect": str(len(self.servers))}
-        return {"Name": f"{server.name}.global", "Addr": "127.0.0.1", "Status": server.status, "Tags": tags}
+        tags |= server.tags
+        return {"Name": f"{server.name}.{tags['region']}", "Addr": "127.0.0.1", "Status": server.status, "Tags": tags}
 
     def bodies(self, own):
         leader, peers = self.servers[0].address * own.has_leader, [each for each in self.servers if each.suffrage]
+        peers = [each for each in peers if each.name not in own.unlisted]
         listed = (f"{{Suffrage:{e.suffrage} ID:{e.raft_id} Address:{e.listed or e.address}}}" for e in peers)
         raft = dict.fromkeys(("last_log_index", "commit_index", "applied_index"), str(own.index))
         raft |= {"term": str(own.term), "last_snapshot_index": "0", "latest_configuration": f"[{' '.join(listed)}]"}
@@ -95,7 +106,7 @@ class FakeRegion(ExitStack):
         config = {
             "Region": "global",
             "NodeName": own.name,
-            "DataDir": f"/opt/{own.name} data",
+            "DataDir": own.data_dir or f"/opt/{own.name} data",
             "Server": {"Enabled": True},
         }
         return {
@@ -108,7 +119,8 @@ class FakeRegion(ExitStack):
                 "member": self._member(own),
                 "stats": {"nomad": nomad, "raft": raft, "serf": {"members": "3"}},
             },
-            "/v1/nodes": [],
+            "/v1/nodes": self.nodes,
+            **{f"/v1/node/{node['ID']}": node for node in self.nodes},
             "/v1/jobs": [],
         }
 

@@ -8,8 +8,11 @@ import pytest
 
 from compose.inspection.check.gather import ask_region
 from compose.inspection.servers import stopping
+from compose.inspection.servers.choosing import choose, read_clients
 from compose.inspection.servers.survey import survey
 from telemetry.apis.nomad_api import ApiSettings
+from telemetry.nomad.bodies import Node, typed
+from telemetry.shared.agent_names import AgentNames, can_mean
 from tests.compose.check.fakes import Answer, serving
 from tests.compose.servers.fakes import TOKEN, Fake, FakeRegion
 
@@ -142,3 +145,65 @@ def test_every_command_names_both_dead_servers():
     assert "outrider recovery-plan --lost s2 " in why
     assert "1 alive, 2 needed" in top
     assert ({"s2", "s3"}, 1) == (checked.gone, checked.missing)
+
+
+@pytest.mark.parametrize(("status", "code"), [("alive", 2), ("failed", 1)])
+def test_an_unreached_server_is_down_only_if_gossip_agrees(status, code):
+    with three(error=504, status=status) as region:
+        assert code == region.run("ok-to-stop", "s2")[0]
+
+
+@pytest.mark.parametrize("error", [401, 500, 504])
+def test_a_majority_that_cannot_be_read_may_have_a_leader(error):
+    with FakeRegion(Fake("s1", has_leader=False), Fake("s2", error=error), Fake("s3", error=error)) as region:
+        code, text = region.run("ok-to-stop", "s1")
+
+    assert (2, False) == (code, "no leader" in text), text
+
+
+@pytest.mark.parametrize(
+    ("word", "hosts", "is_match"),
+    [
+        ("NOMAD-2", "nomad-2.prod.example.com", True),
+        ("nomad-2.prod.example.com.", "Nomad-2", True),
+        ("nomad-2.staging.example.com", "nomad-2.prod.example.com", False),
+        ("nomad-2.staging.example.com", "nomad-2 nomad-2.prod.example.com:4646", False),
+        ("nomad-2", "nomad-20", False),
+        ("nomad-2:4646", "nomad-2 10.0.0.2:4646", True),
+        ("10.0.0.2:5646", "10.0.0.2:4646", False),
+        ("10.0", "10.0.0.2", False),
+        ("[FD00:0::2]:4646", "[fd00::2]:4646", True),
+        ("fd00::2", "[fd00::2]:4646", True),
+        ("", "nomad-2", False),
+    ],
+)
+def test_names_of_an_inventory(word, hosts, is_match):
+    assert is_match == can_mean(word, AgentNames(tuple(hosts.split())))
+
+
+def test_an_ambiguous_name_means_every_match():
+    with FakeRegion(Fake("s1"), Fake("s2.a.example"), Fake("s2.b.example")) as region:
+        codes = {"S2": 1, "S2.a.example": 0, "s2.c.example": 2, region.servers[1].url.removeprefix("http://"): 0}
+
+        assert codes == {word: region.run("ok-to-stop", word)[0] for word in codes}
+
+
+def test_the_gossip_name_in_another_region_is_no_fqdn():
+    with FakeRegion(Fake("s1"), Fake("s2"), Fake("s3"), Fake("s2", suffrage="", tags={"region": "eu"})) as region:
+        assert [0, 2] == [region.run("ok-to-stop", word)[0] for word in ("s2.lan", "s2.eu")]
+
+
+@pytest.mark.parametrize(
+    ("word", "ids"), [("127.0.0.2:2", {"2"}), ("C1.prod.example", {"1"}), ("c1.staging.example", set())]
+)
+def test_a_client_is_known_by_its_port_and_its_host_name(word, ids):
+    with three() as region:
+        for number in "12":
+            node = {"ID": number, "Name": f"c{number}", "Status": "ready", "Address": "127.0.0.2"}
+            node["HTTPAddr"] = f"127.0.0.2:{number}"
+            node["Attributes"] = {"unique.hostname": f"c{number}.prod.example"}
+            region.nodes.append(node)
+        api = ApiSettings(address=region.servers[0].url)
+        clients = read_clients(api, typed(region.nodes, list[Node]), [word])
+
+        assert ids == choose([word], [], survey(api, {api.address: ""}), clients).clients

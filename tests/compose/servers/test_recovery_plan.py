@@ -1,10 +1,15 @@
 """`recovery-plan`: its file, its steps, and each reason to refuse. tests/integration/quorum follows it on live servers."""
 
 import json
+import re
+import subprocess
 from pathlib import Path
 
 import pytest
 
+from compose.inspection.servers.recovery import CannotTell, plan
+from compose.inspection.servers.survey import survey
+from telemetry.apis.nomad_api import ApiSettings
 from tests.compose.servers.fakes import Fake, FakeRegion
 
 LOST = ("recovery-plan", "--lost", "s2", "--lost", "s3")
@@ -35,7 +40,7 @@ def test_the_plan_has_this_clusters_values(version, has_key_files):
     assert (0, [(first.raft_id, first.address, False)]) == (code, written())
     assert text.startswith("Recent writes can be lost")
     assert text.index("must never run Nomad with their old data") < text.index("1. ")
-    assert "on s1: install -m 644 peers.json '/opt/s1 data/server/raft/peers.json'" in text
+    assert "node-id' && install -m 644 peers.json '/opt/s1 data/server/raft/peers.json'" in text
     assert (True, True, has_key_files) == ("Keep peers.info" in text, version in text, "nks.json" in text)
 
 
@@ -104,3 +109,55 @@ def test_it_overwrites_no_file():
 def test_it_needs_a_survivor():
     with outage(DEAD, DEAD, DEAD) as region:
         assert 2 == region.run(*LOST, through=region.servers[0].url)[0]
+
+
+def planned(region, **options):
+    """Return the plan without the dead servers. It is given the IDs of the servers that reject the token."""
+    found = survey(ApiSettings(), {each.url: each.name for each in region.servers})
+    lost = [each.name.upper() + ".example.com" for each in region.servers if each.is_dead]
+    ids = {each.address: each.raft_id for each in region.servers if each.denies}
+    return "\n".join(plan(found, lost, ids, lambda _: False, **options).lines(0))
+
+
+@pytest.mark.parametrize("denies", [True, False])
+def test_survivors_that_do_not_list_each_other_are_no_majority(denies):
+    with outage({"denies": True, "unlisted": ("s3",)}, DEAD, {"denies": denies}) as region:
+        assert "not every survivor lists s3" in planned(region)
+
+
+def test_removed_servers_must_not_outvote_the_newest_log():
+    old = {"denies": True}
+    newest = {"denies": True, "unlisted": ("s4", "s5")}
+    with outage(newest, DEAD, DEAD, old, old) as region, pytest.raises(CannotTell, match="old data could win"):
+        planned(region)
+
+
+@pytest.mark.parametrize("changes", [({}, DEAD, {"error": 504}), ({}, DEAD, {"error": 401}), ({"error": 500},)])
+def test_it_cannot_tell_about_servers_that_it_cannot_read(changes):
+    with outage(*changes) as region, pytest.raises(CannotTell):
+        planned(region)
+
+
+def test_commands_name_the_cluster_and_the_unit():
+    with outage({"tags": {"raft": "127.0.0.1:4649"}}, DEAD, DEAD) as region:
+        text = planned(region, cluster="prod")
+
+    assert f"outrider top -address {region.servers[0].url} -region global -cluster prod" in text
+    assert "systemctl start outrider-agent" in text
+
+
+@pytest.mark.parametrize("is_right_machine", [True, False])
+def test_commands_keep_volumes_and_change_nothing_in_another_cluster(tmp_path, is_right_machine):
+    data = tmp_path / "data"
+    (data / "server/raft").mkdir(parents=True)
+    (data / "host_volumes").mkdir()
+    with outage({"data_dir": str(data)}, DEAD, {"suffrage": "", "data_dir": str(data)}) as region:
+        text = planned(region).replace("DATA_DIR", str(data))
+    (data / "server/node-id").write_text(region.servers[2].raft_id if is_right_machine else "another")
+
+    script = ['systemctl() { touch "data/$1"; }', *re.findall(r"   on .*?: (.*)", text)]
+    subprocess.run(["sh", "-c", "\n".join(script)], check=False, capture_output=True)
+
+    expected = {"server.19700101-000000", "stop", "start"} if is_right_machine else {"server"}
+    assert {"host_volumes", *expected} == {path.name for path in data.iterdir()}
+    assert "wipe" not in text.lower()

@@ -2,12 +2,11 @@
 
 import json
 import re
-import shutil
 import subprocess
 
 from tests.integration.quorum.lab import until
 
-_STEP = re.compile(r"   on (\S+): (.*)")
+_STEP = re.compile(r"   on (?:\S+ \()?(\S+:\d+)\)?: (.*)")
 NAMES = ("first", "second")
 
 
@@ -24,17 +23,20 @@ def fill(lab):
 
 def follow(lab, text, folder):
     """Run each command of the plan. The lab stands in for systemd."""
-    for host, command in _STEP.findall(text):
-        name = host if host in lab.servers else lab.server_at(host)
-        if command == "systemctl stop nomad":
-            lab.cluster.end([name])
-        elif command == "systemctl start nomad":
-            lab.cluster.restart(name)
-        else:
-            filled = command.replace("DATA_DIR", str(lab.data(name)))
-            done = subprocess.run(filled, shell=True, cwd=folder, capture_output=True, text=True, check=True)
-            if "nks.json" in command and re.search(r"\(Nomad 1\.[4-8]\.", text):
-                assert "nks.json" in done.stdout, f"{name} has no key file"
+    unit = "nomad" if lab.settings.nomad else "outrider-agent"
+    for address, line in _STEP.findall(text):
+        name = lab.server_at(address)
+        for command in line.split(" && "):
+            if command == f"systemctl stop {unit}":
+                lab.cluster.end([name])
+            elif command == f"systemctl start {unit}":
+                lab.cluster.restart(name)
+            else:
+                assert "systemctl" not in command, "the plan names the wrong unit"
+                filled = command.replace("DATA_DIR", str(lab.data(name)))
+                done = subprocess.run(filled, shell=True, cwd=folder, capture_output=True, text=True, check=True)
+                if "nks.json" in command and re.search(r"\(Nomad 1\.[4-8]\.", text):
+                    assert "nks.json" in done.stdout, f"{name} has no key file"
 
 
 def recover(lab, *, moves, restarts=False):
@@ -83,8 +85,6 @@ def recover(lab, *, moves, restarts=False):
         done = lab.outrider("recovery-plan", *words, cwd=folder)
     assert (0, "") == (done.returncode, done.stderr), done.stderr
     assert len(lab.present) == len(json.loads((folder / "peers.json").read_text()))
-    for name in lost:
-        shutil.rmtree(lab.data(name))
     follow(lab, done.stdout, folder)
     assert lab.takes_writes(60), "no leader after the recovery"
     assert set(NAMES) == {each["ID"] for each in lab.get("/v1/jobs")}

@@ -12,7 +12,7 @@ from telemetry.nomad.answers import Answer
 from telemetry.nomad.bodies import Autopilot, OwnView, RaftPeer, node_counts
 
 HOLD = 75
-ANSWERS = dict(zip("Lnr-x?m", Answer, strict=True))
+ANSWERS = dict(zip("Lnr-x?mp", Answer, strict=True))
 PAGES = (verdicts.QUORUM_LOST, verdicts.NO_LEADER, verdicts.UNKNOWN)
 
 

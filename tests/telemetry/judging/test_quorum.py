@@ -2,8 +2,10 @@
 
 import pytest
 
+from telemetry.apis.nomad_api import ApiError
 from telemetry.judging import alerts
 from telemetry.judging.alerts import AT_RISK, QUORUM_LOST, SERVER_DOWN, SHRUNK
+from telemetry.nomad.answers import Answer, answer_of
 from tests.telemetry.judging.region import Region
 
 WARNINGS = (AT_RISK, SHRUNK, SERVER_DOWN, alerts.SERVER_UNHEALTHY)
@@ -88,3 +90,28 @@ def test_a_server_that_raft_has_removed_cannot_bring_the_quorum_back():
 
 def test_running_servers_without_a_leader_have_their_own_title():
     assert ["No leader: the servers are running, but elect none"] == healthy().see("nnn", 20).titles(alerts.NO_LEADER)
+
+
+def test_a_failover_in_a_shrunk_cluster_is_no_lost_quorum():
+    region = healthy(5).raft(s1="s1", s2="s2", s3="s3").see("LLLrr", 60, healthy=3, voters=3)
+
+    assert [] == region.see("nnrrr", 5).titles(QUORUM_LOST, alerts.NO_LEADER)
+
+
+def test_a_running_server_without_a_vote_makes_no_majority():
+    region = healthy().raft(s1="s1", s2="s2").see("LLr", 60, healthy=2, voters=2)
+
+    assert ["Quorum lost: server s2 is down"] == region.see("nrn", 5).titles(QUORUM_LOST)
+
+
+@pytest.mark.parametrize("status", [502, 503, 504])
+def test_servers_that_die_behind_proxies_lose_the_quorum(status):
+    assert Answer.PROXY_ERROR is answer_of(ApiError(status, ""))
+    assert ["Quorum lost: 2 of 3 servers are down"] == healthy().see("npp", 12).titles(QUORUM_LOST)
+
+
+@pytest.mark.parametrize(("servers", "clients"), [("Lpp", "?"), ("ppp", "L"), ("ppp", "?")])
+def test_broken_proxies_before_healthy_servers_open_no_alert(servers, clients):
+    region = healthy().see(servers, 300, clients=clients, healthy=3, voters=3)
+
+    assert [] == region.titles(QUORUM_LOST, alerts.NO_LEADER, *WARNINGS)

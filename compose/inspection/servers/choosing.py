@@ -1,0 +1,103 @@
+"""Finds the servers and clients that the names in a question mean. An ambiguous name means all that match."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from difflib import get_close_matches
+from urllib.parse import quote
+
+import msgspec
+
+from compose.inspection.servers.survey import Survey
+from compose.inspection.servers.workloads import LIST_SECONDS
+from telemetry.apis.nomad_api import ApiSettings, NomadApi
+from telemetry.judging.records import listed
+from telemetry.nomad.bodies import Node
+from telemetry.nomad.reader import read
+from telemetry.shared.agent_names import AgentNames, can_mean, matching
+
+_ID_LETTERS_MIN = 8
+
+
+class _NodeDetails(msgspec.Struct, frozen=True):
+    HTTPAddr: str = ""
+    Attributes: dict[str, str] | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Client:
+    """A client, and the names by which a person can mean it."""
+
+    node: Node
+    names: AgentNames
+
+
+@dataclass(slots=True)
+class Chosen:
+    """The names of the servers, and the IDs of the clients. *unknown* has a message for each word without a match."""
+
+    servers: set[str] = field(default_factory=set)
+    clients: set[str] = field(default_factory=set)
+    unknown: list[str] = field(default_factory=list)
+    notes: list[str] = field(default_factory=list)
+
+
+def read_clients(api: ApiSettings, nodes: Sequence[Node], words: Sequence[str]) -> list[Client]:
+    """Return the clients with their names. Raises ApiFailure.
+
+    Nomad's list has neither ports nor host names. They are read for the clients that a word matches inexactly.
+    """
+    clients = []
+    with NomadApi(replace(api, timeout_seconds=LIST_SECONDS)) as session:
+        for node in nodes:
+            names = AgentNames((node.Name, node.Address))
+            if any(can_mean(word, names) for word in words if word not in names.hosts):
+                details = read(session, f"/v1/node/{quote(node.ID, safe='')}", _NodeDetails)
+                host_name = (details.Attributes or {}).get("unique.hostname", "")
+                names = names.joined(AgentNames((details.HTTPAddr, host_name)))
+            clients.append(Client(node, names))
+    return clients
+
+
+def choose(words: Sequence[str], datacenters: Sequence[str], found: Survey, clients: Sequence[Client] = ()) -> Chosen:
+    """Return the agents that *words* name, and those in *datacenters*. A server and a client of one name are one agent."""
+    agents = {name: server.names for name, server in found.found.items()}
+    zones: dict[str, set[str]] = {}
+    for name, server in found.found.items():
+        zones.setdefault(server.member.tag("dc"), set()).add(name)
+    for client in clients:
+        name = client.node.Name
+        agents[name] = agents.get(name, AgentNames()).joined(client.names)
+        zones.setdefault(client.node.Datacenter, set()).add(name)
+    chosen = Chosen()
+    names: set[str] = set()
+    for word in words:
+        meant = _with_id(word, clients)
+        if not found.is_in_another_region(word):
+            meant.update(matching(word, agents))
+        if not meant:
+            chosen.unknown.append(_about_unknown(word, found, agents))
+        elif meant != {word}:
+            chosen.notes.append(f"{word} was taken to mean {listed(meant)}")
+        names |= meant
+    for zone in datacenters:
+        if zone not in zones:
+            known = listed(zones.keys() - {""})
+            chosen.unknown.append(
+                f"no agent is in datacenter {zone!r} in region {found.region}; the datacenters are {known}"
+            )
+        names |= zones.get(zone, set())
+    chosen.servers = names & found.found.keys()
+    chosen.clients = {client.node.ID for client in clients if client.node.Name in names}
+    return chosen
+
+
+def _with_id(word: str, clients: Sequence[Client]) -> set[str]:
+    if len(word) < _ID_LETTERS_MIN:
+        return set()
+    return {client.node.Name for client in clients if client.node.ID.startswith(word.lower())}
+
+
+def _about_unknown(word: str, found: Survey, agents: Mapping[str, AgentNames]) -> str:
+    similar = get_close_matches(word, agents)
+    remedy = f"did you mean {' or '.join(similar)}?" if similar else f"the servers are {listed(found.found)}"
+    return f"no server or client is called {word!r} in region {found.region}; {remedy}"
