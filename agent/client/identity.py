@@ -45,5 +45,5 @@ def _read_or_make(path: Path) -> str:
         return str(uuid.UUID(text))
     except ValueError as error:
         raise ConfigError(
-            f"{path}: {text[:40]!r} is no UUID; restore the file, or remove it to join as a new node"
+            f"{path}: {text[:40]!r} is no UUID; restore the file, or move it aside to join as a new node"
         ) from error

@@ -43,7 +43,7 @@ def difference(own: str, other: str) -> str:
         return ""
     return (
         f"belongs to cluster {other}, but this server to cluster {own}: fix retry_join, or to move a server, "
-        "stop it and remove its data directory first"
+        "stop it and move its folder (data_dir/server, or server.data_dir) aside first"
     )
 
 

@@ -6,7 +6,10 @@ from agent.consensus.codec import CommandKind
 from agent.consensus.wal_format import Damage
 from telemetry.shared.clock import Clock
 
-REMEDY = "restore this server's data directory or remove it and rejoin"
+REMEDY = (
+    "restore this server: move its folder (data_dir/server, or server.data_dir) aside, then copy a backup there,"
+    " or rejoin without one if the other servers have a leader"
+)
 
 LogEntry = tuple[bytes, int, int]
 """(command, index, term)"""

@@ -36,10 +36,10 @@ def read_peers(path: Path, me: Peer) -> Configuration | None:
     except FileNotFoundError:
         return None
     except (OSError, msgspec.DecodeError, UnicodeDecodeError) as error:
-        raise ConfigError(f"{path} cannot be read: {error}; write it as {_EXAMPLE}, or remove it") from error
+        raise ConfigError(f"{path} cannot be read: {error}; write it as {_EXAMPLE}, or move it aside") from error
     trouble = _trouble_with(entries, me)
     if trouble:
-        raise ConfigError(f"{path}: {trouble}; mend it, or remove it")
+        raise ConfigError(f"{path}: {trouble}; fix it, or move it aside")
     servers = (ConfiguredServer(entry.id, "", entry.address, "", not entry.non_voter) for entry in entries)
     return Configuration(tuple(sorted(servers, key=lambda server: server.server_id)))
 

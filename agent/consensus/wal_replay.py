@@ -4,7 +4,7 @@ If the last bytes of the newest segment are not a complete record, they are cut 
 
 - A torn write was never acknowledged, so nothing is lost.
 - A damaged last record may have been acknowledged. The file `recovering` notes that before the cut, and the server does
-  not vote until it is healed (`engine/healing`).
+  not vote until it is healed (`engine/healing`). The bytes are kept in `last-record.damaged-N`.
 
 Everything else raises a ConfigError with file and offset: damage elsewhere, a missing segment (the vote file names the
 newest), a term that is too old, or a file of another cluster.
@@ -24,6 +24,7 @@ from agent.consensus.identity import decode_identity
 from agent.consensus.raft_log import REMEDY, LogEntry, mark
 from agent.consensus.wal_format import Damage, Record, RecordKind, Tail, TailKind, Vote
 from agent.errors import ConfigError
+from telemetry.shared.damaged_files import path_to_keep
 
 DAMAGE_FILE = "recovering"
 
@@ -126,6 +127,8 @@ def _cut(log: Replayed, tail: Tail, cut_bytes: int, logger: logging.Logger) -> N
     segment, torn = log.segments[-1], tail.kind is TailKind.TORN
     if not torn:
         _note_damage(log, tail, cut_bytes)
+        record = segment.path.read_bytes()[segment.size_bytes :]
+        replace_durably(path_to_keep(log.folder / "last-record", record), record)
     os.truncate(segment.path, segment.size_bytes)
     sync_file(segment.path)  # else a crash during the next write could bring the old bytes back
     logger.warning(

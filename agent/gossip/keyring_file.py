@@ -16,14 +16,14 @@ def read_keys(path: Path) -> list[bytes]:
         return []
     except (OSError, ValueError) as error:
         raise ConfigError(
-            f"the keyring {path} cannot be read: {error}; restore it, or remove it to use encrypt"
+            f"the keyring {path} cannot be read: {error}; restore it, or move it aside to use encrypt"
         ) from error
     if not isinstance(listed, list) or not listed:
-        raise ConfigError(f"the keyring {path} is no list of keys; restore it, or remove it to use encrypt")
+        raise ConfigError(f"the keyring {path} is no list of keys; restore it, or move it aside to use encrypt")
     try:
         return [parse_key(str(text)) for text in listed]
     except BadKey as error:
-        raise ConfigError(f"the keyring {path}: {error}; restore it, or remove it to use encrypt") from error
+        raise ConfigError(f"the keyring {path}: {error}; restore it, or move it aside to use encrypt") from error
 
 
 def write_keys(path: Path, keys: list[bytes]) -> None:

@@ -1,7 +1,7 @@
 """Remembers the members that a server met, so that it finds its cluster after a restart without any configured address.
 
 The file has a first line and one line per member, `checksum name host:port`, at most KNOWN_MAX, and is replaced in one
-step. Damaged lines are skipped, because configured addresses are joined in any case.
+step. Damaged lines are skipped, because configured addresses are joined in any case. The damaged file is kept.
 
 Source: Nomad, `server/serf/snapshot`; hashicorp/serf, snapshot.go. Serf forgets failed members. A server that was cut
 off from all others and restarted would then find nobody.
@@ -12,6 +12,8 @@ import os
 import zlib
 from collections.abc import Mapping
 from pathlib import Path
+
+from telemetry.shared.damaged_files import keep_aside
 
 HEADER = "outrider-members 1"
 
@@ -86,6 +88,7 @@ def _read(path: Path, logger: logging.Logger) -> dict[str, str]:
         return {}
     except OSError as error:
         logger.warning("cannot read the saved members: file=%s reason=%s", path, error)
+        _keep(path, logger)
         return {}
     header, *lines = content.split("\n")
     found: dict[str, str] = {}
@@ -97,4 +100,13 @@ def _read(path: Path, logger: logging.Logger) -> dict[str, str]:
     damaged = sum(bool(line) for line in lines) - len(found)
     if damaged or header != HEADER:
         logger.warning("skipped damaged lines in the file of saved members: file=%s lines=%d", path, damaged)
+        _keep(path, logger)
     return dict(list(found.items())[-KNOWN_MAX:])
+
+
+def _keep(path: Path, logger: logging.Logger) -> None:
+    try:
+        if path.is_file():
+            logger.info("kept the damaged file of saved members: file=%s", keep_aside(path))
+    except OSError as error:
+        logger.warning("cannot keep the damaged file of saved members: file=%s reason=%s", path, error)

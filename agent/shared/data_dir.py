@@ -98,8 +98,8 @@ class DataDir:
         former = self.path / "server"
         if (former / ID_NAME).exists() and not (folder / ID_NAME).exists():
             raise ConfigError(
-                f'server.data_dir = "{folder}": this server\'s state is in {former}: move what is there, or remove it '
-                "if this server is to begin anew"
+                f'server.data_dir = "{folder}": this server\'s state is in {former}: move what is there, or rename '
+                "that folder to start as a new server"
             )
         self.server = folder
 

@@ -1,6 +1,5 @@
 """The incidents of a region, open and ended, with their evidence and the jobs that were submitted just before."""
 
-import logging
 from bisect import bisect_left
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
@@ -8,13 +7,12 @@ from pathlib import Path
 
 import msgspec
 
+from compose.serve.damaged_state import read_state
 from compose.serve.snapshots import Snapshot, kept, opening_of
 from telemetry.judging.causes import JobKey
 from telemetry.judging.records import Record, Subject
 from telemetry.shared.compiled import compiled
 from telemetry.shared.whole_files import File, Way, write_files
-
-log = logging.getLogger("outrider.serve")
 
 KEPT_SECONDS = 30 * 86_400.0
 KEPT_MAX = 10_000
@@ -65,13 +63,9 @@ class Chronicle:
 
     def __init__(self, file: Path) -> None:
         self._file = file
-        self._stored = self._written = _Stored()
-        try:
-            self._stored = self._written = msgspec.json.decode(file.read_bytes(), type=compiled(_Stored))
-        except FileNotFoundError:
-            pass
-        except (OSError, ValueError, msgspec.MsgspecError, RecursionError) as error:
-            log.warning("cannot read the past incidents, starting without them file=%s error=%r", file, error)
+        decoder = msgspec.json.Decoder(compiled(_Stored))
+        self._stored = read_state(file, decoder.decode, "the past incidents") or _Stored()
+        self._written = self._stored
 
     def take(
         self,

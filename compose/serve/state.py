@@ -3,7 +3,6 @@
 A read or write error never stops the process, because no alert about a job can page without it.
 """
 
-import logging
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
@@ -11,14 +10,13 @@ from urllib.parse import quote
 
 import msgspec
 
-from telemetry.exporting.state.memory import BYTES_MAX, Memory, read_memory
+from compose.serve.damaged_state import read_state
+from telemetry.exporting.state.memory import BYTES_MAX, Memory, decoded
 from telemetry.scrape.description import AgentRole, Target
 from telemetry.scrape.discovery import Place
 from telemetry.scrape.members import Known
 from telemetry.shared.compiled import compiled
 from telemetry.shared.whole_files import File, Way, write_files
-
-log = logging.getLogger("outrider.serve")
 
 
 def default_folder(environment: Mapping[str, str], port: int) -> Path:
@@ -56,26 +54,12 @@ class RegionState:
 
     def memory(self) -> Memory:
         """Return the stored alerts and verdicts."""
-        try:
-            return read_memory(self.checks_file)
-        except ValueError:
-            log.warning("cannot read the saved alerts, starting without them file=%s", self.checks_file)
-            return Memory()
+        return read_state(self.checks_file, decoded, "the saved alerts", BYTES_MAX) or Memory()
 
     def agents(self) -> dict[Place, Known]:
         """Return the agents that were found before the restart."""
-        try:
-            with self._file("agents").open("rb") as file:
-                saved = msgspec.json.decode(file.read(BYTES_MAX), type=compiled(dict[AgentRole, list[Target]]))
-        except FileNotFoundError:
-            return {}
-        except (OSError, ValueError, msgspec.MsgspecError, RecursionError) as error:
-            log.warning(
-                "cannot read the saved list of agents, starting without the list file=%s error=%r",
-                self._file("agents"),
-                error,
-            )
-            return {}
+        decoder = msgspec.json.Decoder(compiled(dict[AgentRole, list[Target]]))
+        saved = read_state(self._file("agents"), decoder.decode, "the saved list of agents", BYTES_MAX) or {}
         return {Place(self.cluster, self.region, role): Known.of(targets) for role, targets in saved.items()}
 
     def save_agents(self, known: Mapping[Place, Known]) -> None:

@@ -41,6 +41,8 @@ CHANGES_MAX = 200_000
 PRUNE_SECONDS = 600.0
 LOGS_WAITING_MAX = 200
 SLOW_SECONDS = 30.0
+REPAIR_SECONDS = 30.0
+"""The least time between two attempts to repair the file, because each one reads all of it."""
 DAMAGE_REPORTED_SECONDS = 3_600.0
 
 
@@ -61,7 +63,10 @@ class Trouble(Enum):
             case Trouble.SLOW:
                 return "The disk of `outrider serve` is too slow for the history, so recent failures may be missing."
             case Trouble.DAMAGED:
-                return "The history file was damaged. `outrider serve` began a new file, so earlier failures are lost."
+                return (
+                    "The history file was damaged, so some records may be missing. `outrider serve` carried over the"
+                    " readable ones, and kept the damaged file in its state directory."
+                )
             case Trouble.LOGS_DENIED:
                 return "The token of `outrider serve` may not read logs. Apply generated/policy.hcl again."
 
@@ -82,6 +87,7 @@ class Keeper:
         self._tidy_at = 0.0
         self._damage: Damaged | None = None
         """Damage found during a read, for the writer thread to handle."""
+        self._repair_at = 0.0
         self._logbook = Logbook()
         self._unwritten: Changes | None = None
         self._earlier: tables.Earlier | None = None
@@ -207,9 +213,9 @@ class Keeper:
         self._saving_since = self._clock.monotonic()
         try:
             if self._damage is not None:
-                self._store.delete()
-                self._report(Trouble.DAMAGED, f"began a new file: {self._damage}", DAMAGE_REPORTED_SECONDS)
-                self._damage = None
+                if self._clock.monotonic() < self._repair_at:
+                    return
+                self._repair()
             if self._clock.monotonic() >= self._tidy_at:
                 self._tidy()
             self._save_changes()
@@ -221,6 +227,17 @@ class Keeper:
             self._report(Trouble.UNWRITABLE, str(error), 2 * TIDY_SECONDS)
         finally:
             self._saving_since = None
+
+    def _repair(self) -> None:
+        self._repair_at = self._clock.monotonic() + REPAIR_SECONDS
+        detail = str(self._damage)
+        if self._store.path.exists():
+            repaired = self._store.repair()
+            log.warning("repaired the history rows=%d damaged_file=%s", repaired.rows, repaired.kept)
+            detail += f"; the damaged file is kept as {repaired.kept}"
+        self._report(Trouble.DAMAGED, detail, DAMAGE_REPORTED_SECONDS)
+        self._damage = None
+        self._earlier = None
 
     def _tidy(self) -> None:
         self._tidy_at = self._clock.monotonic() + TIDY_SECONDS

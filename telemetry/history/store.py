@@ -4,17 +4,20 @@ Each call reopens the file, so deleting, replacing or repairing it needs no rest
 """
 
 import sqlite3
+import threading
 from collections.abc import Iterable, Iterator
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
 from pathlib import Path
-from typing import TypeVar
+from typing import NamedTuple, TypeVar
 
 import msgspec
 
 from telemetry.history import tables
 from telemetry.history.records import KEPT_SECONDS, History, Log, family_of, merged
+from telemetry.history.salvage import carry_over
 from telemetry.nomad.diagnosis import faults_of
 from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, Evaluation
+from telemetry.shared.damaged_files import keep_aside
 from telemetry.shared.whole_files import File, Way, write_files
 
 FORMAT = 1
@@ -53,12 +56,21 @@ class Damaged(StoreError):
     """The file is not a valid history database."""
 
 
+class Repaired(NamedTuple):
+    """Where the damaged file is kept, and how many of its rows the new file has."""
+
+    kept: Path
+    rows: int
+
+
 class Store:
     """The file at *path*. Every method may block on the disk, and raises StoreError. Safe to use from several threads."""
 
     def __init__(self, path: Path, bytes_max: int = BYTES_MAX) -> None:
         self.path = path
         self._bytes_max = bytes_max
+        self._idle = threading.Condition()
+        self._connections = 0
 
     def save(self, items: Iterable[Allocation | Evaluation], now: float) -> list[Allocation]:
         """Add *items*, prune old and excess records, and return the allocations that have a new failure."""
@@ -127,13 +139,41 @@ class Store:
                     history.logs.extend([_decoded(log, Log)] if log else [])
         return history
 
-    def delete(self) -> None:
-        """Delete the file. The next call begins an empty one."""
+    def repair(self) -> Repaired:
+        """Keep the damaged file aside, and replace it with a file that has its readable rows.
+
+        The last step is one rename. After a crash or on a full disk, the next call finds the damaged file again.
+        """
+        path = self.path.resolve()
+        draft = Path(f"{path}.repairing")
+        journal = Path(f"{path}-journal")
+        with self._idle:
+            # SQLite finds a journal by name, so a connection to the old file could roll back a write to the new one.
+            self._idle.wait_for(lambda: not self._connections)
+            try:
+                rows = _write_draft(path, draft)
+                kept = keep_aside(path)
+                if journal.exists():
+                    journal.replace(f"{kept}-journal")
+                draft.replace(path)
+            except (OSError, sqlite3.Error) as error:
+                with suppress(OSError):
+                    draft.unlink()
+                raise StoreError(f"{self.path} is damaged, and cannot be repaired yet: {error}") from error
+        return Repaired(kept, rows)
+
+    @contextmanager
+    def _connected(self) -> Iterator[sqlite3.Connection]:
+        """Yield a connection that `repair` waits for."""
+        with self._idle:
+            self._connections += 1
         try:
-            for path in (Path(f"{self.path}-journal"), self.path):
-                path.unlink(missing_ok=True)
-        except OSError as error:
-            raise StoreError(f"{self.path} cannot be deleted: {error.strerror}") from error
+            with closing(sqlite3.connect(self.path, timeout=LOCKED_SECONDS)) as database:
+                yield database
+        finally:
+            with self._idle:
+                self._connections -= 1
+                self._idle.notify_all()
 
     @contextmanager
     def _opened(self) -> Iterator[sqlite3.Connection]:
@@ -143,12 +183,12 @@ class Store:
                 self.path.parent.mkdir(parents=True, exist_ok=True)
                 # SQLite would make the file readable by everybody.
                 write_files([File(self.path, b"", Way.CREATE, mode=0o600)])
-            with closing(sqlite3.connect(self.path, timeout=LOCKED_SECONDS)) as database, database:
+            with self._connected() as database, database:
                 (version,) = database.execute("PRAGMA user_version").fetchone()
                 if version > FORMAT:
                     raise StoreError(
                         f"{self.path} has format {version}, and this Outrider reads format {FORMAT}; "
-                        "upgrade Outrider, or delete the file"
+                        "upgrade Outrider, or move the file aside"
                     )
                 if version < FORMAT:
                     database.executescript(_SCHEMA)
@@ -161,6 +201,17 @@ class Store:
             raise Damaged(f"{self.path}: a record cannot be read") from error
         except OSError as error:
             raise StoreError(f"{self.path}: {error.strerror}") from error
+
+
+def _write_draft(damaged: Path, draft: Path) -> int:
+    """Write a new file with the readable rows, and return their number. A crash may have left an earlier draft."""
+    draft.unlink(missing_ok=True)
+    write_files([File(draft, b"", Way.CREATE, mode=0o600)])
+    with closing(sqlite3.connect(draft)) as database, database:
+        database.execute("PRAGMA journal_mode = MEMORY")
+        database.execute("PRAGMA secure_delete = ON")
+        database.executescript(_SCHEMA + tables.SCHEMA)
+        return carry_over(damaged, database)
 
 
 def _put_allocation(database: sqlite3.Connection, key: tuple[str, ...], allocation: Allocation, now: float) -> bool:

@@ -92,9 +92,7 @@ def test_a_file_of_another_cluster_stops_the_start(two, name):
     assert 1 == south.wait(20)
 
     said = south.errors() + south.text()
-    assert re.search(
-        rf"{name}: offset \d+: .*was copied from another cluster; restore this server's data directory", said
-    )
+    assert re.search(rf"{name}: offset \d+: .*was copied from another cluster; restore this server: move", said)
     shutil.copy(kept, own)
     kept.unlink()
     south.start()

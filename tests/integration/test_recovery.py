@@ -117,7 +117,7 @@ def test_a_recovery_with_another_clusters_files_is_refused(group, what):
         assert 1 == mistaken.wait(20)
         said = mistaken.errors() + mistaken.text()
         assert re.search(
-            rf"{own}/\S+: offset \d+: .* of cluster {ids[1]} .*{ids[0]}.*; restore this server's data", said
+            rf"{own}/\S+: offset \d+: .* of cluster {ids[1]} .*{ids[0]}.*; restore this server: move", said
         )
         assert (own / "peers.json").exists()
 

@@ -100,5 +100,5 @@ def read_memory(path: Path) -> Memory:
         return Memory()
     except (OSError, ValueError) as error:
         raise ValueError(
-            f"{path} cannot be read as a state file: {error}; remove the file or name another one"
+            f"{path} cannot be read as a state file: {error}; move the file aside or name another one"
         ) from None

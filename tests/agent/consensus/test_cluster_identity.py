@@ -237,7 +237,7 @@ def test_files_of_another_cluster_stop_the_start(tmp_path, which):
     text = str(caught.value)
     assert text.startswith(place)
     assert said in text
-    assert "was copied from another cluster; restore this server's data directory or remove it and rejoin" in text
+    assert "was copied from another cluster; restore this server: move its folder" in text
     assert before == [path.read_bytes() for path in segments(ours)]
 
 

@@ -59,7 +59,7 @@ def test_servers_are_those_of_the_file(read):
 )
 def test_a_damaged_file_is_one_clear_error(read, content, reason):
     """It names the file, what is wrong, and what to do; the address of the RPC is told from Raft's."""
-    with pytest.raises(ConfigError, match=r"peers\.json.* or remove it") as caught:
+    with pytest.raises(ConfigError, match=r"peers\.json.* or move it aside") as caught:
         read(content)
 
     assert reason in str(caught.value)

@@ -274,3 +274,13 @@ def test_the_age_of_the_oldest_entry_survives(tmp_path):
     again.close()
 
     assert 60 == pytest.approx(again.oldest_age_seconds())
+
+
+def test_a_damaged_last_record_is_kept(tmp_path):
+    filled(tmp_path, count=3).close()
+    damaged = segment(tmp_path).read_bytes()[:-1] + b"?"
+    segment(tmp_path).write_bytes(damaged)
+
+    reopened(tmp_path)
+
+    assert damaged == segment(tmp_path).read_bytes() + (tmp_path / "last-record.damaged-1").read_bytes()

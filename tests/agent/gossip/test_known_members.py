@@ -151,3 +151,12 @@ async def test_who_left_is_forgotten_and_who_failed_is_not(file):
         await stage.until(lambda: Status.FAILED in {view.status for view in second.members()}, seconds=20)
         await asyncio.sleep(0.1)
         assert {"a.global"} == set(known(file))
+
+
+def test_a_damaged_file_is_kept(file):
+    file.parent.mkdir(parents=True)
+    file.write_text("damaged")
+
+    write(file, {"s1.global": "10.0.0.1:4648"})
+
+    assert "damaged" == file.with_name(f"{file.name}.damaged-1").read_text()

@@ -273,4 +273,4 @@ def test_a_server_of_another_cluster_is_not_taken_in(world, caplog):
     assert [world.cluster_id] == world.clusters
     (line,) = [record.getMessage() for record in caplog.records if "refused to add" in record.getMessage()]
     assert "server=s4.global id=id-s4 reason='belongs to cluster 22222222-" in line
-    assert "remove its data directory" in line
+    assert "move its folder (data_dir/server, or server.data_dir) aside" in line

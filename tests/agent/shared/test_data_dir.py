@@ -88,8 +88,8 @@ def test_state_at_the_former_place_stops_the_start(take, tmp_path):
         take(tmp_path / "data", moved, serves=True)
 
     assert str(caught.value) == (
-        f'server.data_dir = "{moved}": this server\'s state is in {tmp_path}/data/server: move what is there, or remove '
-        "it if this server is to begin anew"
+        f'server.data_dir = "{moved}": this server\'s state is in {tmp_path}/data/server: move what is there, or rename '
+        "that folder to start as a new server"
     )
     (tmp_path / "data/server/node-id").rename(moved / "node-id")
     assert own == take(tmp_path / "data", moved, serves=True).server_id()

@@ -75,7 +75,7 @@ def test_a_file_of_a_newer_format_is_left_alone(store):
         database.execute(f"PRAGMA user_version = {FORMAT + 1}")
     before = store.path.read_bytes()
 
-    with pytest.raises(StoreError, match="upgrade Outrider, or delete the file"):
+    with pytest.raises(StoreError, match="upgrade Outrider, or move the file aside"):
         store.save([FAILED], NOW)
     assert before == store.path.read_bytes()
 

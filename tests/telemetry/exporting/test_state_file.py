@@ -135,7 +135,7 @@ def test_another_file_is_refused_so_that_it_is_not_overwritten(tmp_path, content
     """The error names it."""
     (tmp_path / "other").write_bytes(content)
 
-    with pytest.raises(ValueError, match=r"other cannot be read as a state file: .*; remove the file"):
+    with pytest.raises(ValueError, match=r"other cannot be read as a state file: .*; move the file aside"):
         read_memory(tmp_path / "other")
 
 
