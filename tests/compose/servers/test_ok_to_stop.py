@@ -43,7 +43,7 @@ def test_a_server_in_trouble_does_not_count_but_may_be_stopped(trouble):
     with three(**TROUBLES[trouble]) as region:
         code, text = region.run("ok-to-stop", "s2")
 
-        assert (1, True) == (code, text.endswith(f": s3 {trouble}.")), text
+        assert (1, True) == (code, f": s3 {trouble}. Asked " in text), text
         assert 0 == region.run("ok-to-stop", "s3")[0]
 
 
@@ -82,9 +82,10 @@ def test_a_server_has_several_names_and_a_wrong_one_is_no_yes():
 
 def test_without_a_leader_even_a_dead_server_gets_a_no():
     with FakeRegion(Fake("s1", is_dead=True), Fake("s2", has_leader=False), Fake("s3", is_dead=True)) as region:
-        assert (1, "No: the region has no leader, and these servers are down: s1, s3.") == region.run(
-            "ok-to-stop", "s3"
-        )
+        code, text = region.run("ok-to-stop", "s3")
+
+    asked = f"Asked cluster at {region.servers[1].url}, region global."
+    assert (1, f"No: the region has no leader, and these servers are down: s1, s3. {asked}") == (code, text)
 
 
 def test_it_cannot_tell_what_it_cannot_read():
@@ -142,7 +143,7 @@ def test_every_command_names_both_dead_servers():
         checked = ask_region("global", region.servers[0].url, ApiSettings()).quorum
 
     assert "For a majority, s2 must come back. Server s2 refuses connections. Server s3 refuses" in why
-    assert "outrider recovery-plan --lost s2 " in why
+    assert f"outrider recovery-plan -address {region.servers[0].url} -region global --lost s2 " in why
     assert "1 alive, 2 needed" in top
     assert ({"s2", "s3"}, 1) == (checked.gone, checked.missing)
 

@@ -38,7 +38,7 @@ def test_the_plan_has_this_clusters_values(version, has_key_files):
         (code, text), first = region.run(*LOST), region.servers[0]
 
     assert (0, [(first.raft_id, first.address, False)]) == (code, written())
-    assert text.startswith("Recent writes can be lost")
+    assert text.splitlines()[1].startswith("Recent writes can be lost")
     assert text.index("must never run Nomad with their old data") < text.index("1. ")
     assert "node-id' && install -m 644 peers.json '/opt/s1 data/server/raft/peers.json'" in text
     assert (True, True, has_key_files) == ("Keep peers.info" in text, version in text, "nks.json" in text)

@@ -47,7 +47,7 @@ def test_a_client_may_be_stopped_if_no_job_needs_it(start):
 
         def ask(*words, **options):
             done = lab.outrider("ok-to-stop", *words, **options)
-            return done.returncode, done.stdout.strip()
+            return done.returncode, done.stdout.partition(" Asked cluster ")[0]
 
         lab.put("/v1/namespace/secret", {"Name": "secret"})
         run(lab, "web", "12")
