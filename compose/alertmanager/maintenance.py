@@ -16,7 +16,8 @@ from alert_rules.queries.matchers import alternatives, quoted
 from alert_rules.rule_set import rule_set
 from compose.alertmanager.api import Matcher
 from compose.settings.file import Settings
-from telemetry.scrape.description import AgentRole, Region
+from telemetry.scrape.description import AgentRole, Region, Target
+from telemetry.shared.agent_names import AgentNames, can_mean
 
 NEVER_SILENCED = OUTAGE
 AT_RISK = "NomadQuorumAtRisk"
@@ -65,8 +66,11 @@ def plan_agent(settings: Settings, name: str, where: Where, *, with_risk: bool) 
     NotListedError for an unknown name. Raises MaintenanceError for an ambiguous name, and for *with_risk* if nothing
     would be at risk.
     """
-    found, role, address = _find(settings, name, where)
-    instance = Matcher(_label(settings.rules, "instance"), alternatives(dict.fromkeys((name, address))), is_regex=True)
+    found, role, target = _find(settings, name, where)
+    name = target.name
+    instance = Matcher(
+        _label(settings.rules, "instance"), alternatives(dict.fromkeys((name, target.address))), is_regex=True
+    )
     silences = [(name, (instance, *_of_region(settings, found), _ours(settings.rules)))]
     if role is AgentRole.CLIENT:
         if with_risk:
@@ -128,16 +132,17 @@ def plan_region(settings: Settings, region: str, cluster: str | None = None) -> 
     return Plan(((f"region {found.name}", matchers),), (*_reach(settings.rules), "Critical alerts still arrive."))
 
 
-def _find(settings: Settings, name: str, where: Where) -> tuple[Region, AgentRole, str]:
-    """Return region, role and address of the agent *name*."""
+def _find(settings: Settings, name: str, where: Where) -> tuple[Region, AgentRole, Target]:
+    """Return the agent that *name* means, with its region and role."""
     regions = _regions(settings, where)
-    found = [
-        (each, role, target.address)
-        for each in regions
-        for role in _AGENTS
-        for target in each.scraped(role)
-        if name == target.name
-    ]
+    agents = [(region, role, target) for region in regions for role in _AGENTS for target in region.scraped(role)]
+    found = [(region, role, target) for region, role, target in agents if name == target.name]
+    if not found:
+        found = [
+            (region, role, target)
+            for region, role, target in agents
+            if can_mean(name, AgentNames((target.name, target.address)))
+        ]
     if not found:
         known = [target.name for each in regions for role in _AGENTS for target in each.scraped(role)]
         near = get_close_matches(name, known, n=1)
@@ -148,6 +153,8 @@ def _find(settings: Settings, name: str, where: Where) -> tuple[Region, AgentRol
         places = [each for each, *_ in found]
         if len({each.cluster for each in places}) > 1:
             raise MaintenanceError(f"{name!r} is in the clusters {_clusters(places)}; say which with --cluster")
+        if len({each.name for each in places}) == 1:
+            raise MaintenanceError(f"{name!r} can mean {', '.join(target.name for *_, target in found)}; give one name")
         names = ", ".join(each.name for each in places)
         raise MaintenanceError(f"{name!r} is in the regions {names}; say which with --region")
     return found[0]

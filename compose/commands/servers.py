@@ -138,7 +138,7 @@ def recovery_plan_command(*, lost: tuple[str, ...], ids: dict[str, str], **optio
     Use it if most servers are gone for good, or if the servers have new addresses. It changes nothing on any server,
     and overwrites no file.
 
-    The exit code is 0 with a plan, 1 if it refuses, and 2 if no agent answers.
+    The exit code is 0 with a plan, 1 if it refuses, and 2 if it cannot tell.
     """
     destination = _destination(options)
     say(f"Asked {destination.place()}.")
@@ -146,10 +146,10 @@ def recovery_plan_command(*, lost: tuple[str, ...], ids: dict[str, str], **optio
     if not any(each.answer in RUNNING for each in found.replies):
         fail(f"Error: {unread(found)}. A plan needs a surviving server that runs.", Code.UNKNOWN)
     try:
-        steps = plan(found, lost, ids, _listens)
+        steps = plan(found, lost, ids, _listens, destination.cluster)
     except Refused as error:
-        say(f"No plan: {error}", err=True)
-        sys.exit(Code.NO)
+        say(f"{'No plan' if error.code is Code.NO else _WORDS[error.code]}: {error}", err=True)
+        sys.exit(error.code)
     if os.path.lexists(path) and not _has(path, steps.peers):
         fail(f"Error: this folder has another {FILE}. Move it away, or run the command in another folder.")
     with errors_as_sentences(NotWritten):

@@ -3,7 +3,6 @@
 Commands print with `say` and `say_lines`. Only JSON and the bytes of logs, files and tasks are printed raw.
 """
 
-import shlex
 from typing import NoReturn
 
 import click
@@ -32,14 +31,3 @@ def fail(message: str, code: int = 1) -> NoReturn:
     """Print *message* on standard error, and exit with *code*."""
     say_lines(message, err=True)
     raise SystemExit(code)
-
-
-def command(*words: str) -> str:
-    """Return *words* as a command for bash or zsh. It runs as it is printed, whatever characters the words have."""
-    return " ".join(map(_quoted, words))
-
-
-def _quoted(word: str) -> str:
-    if word.isprintable():
-        return shlex.quote(word)
-    return "$'" + "".join(f"\\x{byte:02x}" for byte in word.encode(errors="replace")) + "'"

@@ -119,7 +119,7 @@ def _require_no_majority(quorum: Quorum, running: Sequence[Server], machines: Ma
         ports = listed(machines[name].address for name in in_place)
         raise Refused(
             f"{listed(in_place)} are a majority, and can elect a leader without {FILE}. Open the TCP ports {ports}"
-            " between them. If those are open, check their disks and certificates: `outrider runbook NomadNoLeader`."
+            " between them. If those are open, check their disks and certificates, as the runbook of NomadNoLeader describes."
         )
 
 

@@ -185,12 +185,14 @@ def outage_commands(quorum: Quorum, place: Place, flags: Sequence[str] = ()) -> 
     """Return what to run in a region without a leader."""
     if _moved(quorum):
         return (command(place, "outrider recovery-plan", *flags),)
-    if not (quorum.gone and quorum.missing):
+    if not quorum.is_lost:
         return (command(place, "outrider runbook", *flags, "NomadNoLeader"),)
     down = sorted(name for name in quorum.gone if quorum.may_vote(quorum.servers[name]))
     lost = (word for name in down for word in ("--lost", name))
+    is_our_agent = any(server.raft_address for server in quorum.servers.values())
+    unit = "outrider-agent" if is_our_agent else "nomad"
     return (
-        f"systemctl start nomad    # on {printable(', '.join(down))}",
+        printable(f"systemctl start {unit}    # on {', '.join(down)} of {place}"),
         f"{command(place, 'outrider recovery-plan', *flags, *lost)}    # only if they cannot come back",
     )
 
