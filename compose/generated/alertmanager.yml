@@ -245,5 +245,5 @@ inhibit_rules:
   - cluster
   - region
 time_intervals:
-- name: outrider/demo/built-df5157fb
+- name: outrider/demo/built-1f2f7e47
   time_intervals: []

@@ -183,7 +183,7 @@ def test_what_is_no_link_is_not_made_one(text, name):
     filled = text(name, notification(alert(runbook_url="runbooks/NomadServerDown.md", dashboard="")))
     folder = text(name, notification(alert(runbook_url="/srv/runbooks/NomadServerDown.md", dashboard="")))
 
-    assert "outrider runbook NomadServerDown" in filled
+    assert re.search(r"outrider runbook NomadServerDown -cluster \w+ -region \w+", filled)
     assert "/srv/runbooks/NomadServerDown.md" in folder
     for link in ('href="outrider', "<outrider", "(outrider", 'href="/srv', "</srv", "(/srv"):
         assert link not in filled + folder
