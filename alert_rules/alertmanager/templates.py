@@ -99,8 +99,8 @@ _VARIABLES = {
     "CONTROL": r'"[\\pC\\x{2028}\\x{2029}]"',
     # Characters that are mark-up in Markdown. Teams evaluates functions in braces.
     "MARKDOWN": r'"[][\\\\`*_~|<>&#{]"',
-    # The first 700 characters. A truncated command is removed, because it could name another job.
-    "SHORTENED": 'printf "%.700s" | reReplaceAll "^((?:[^`]*`[^`]*`)*[^`]*)`[^`]*$" "${1}..."',
+    # The first 900 characters. A truncated command is removed, because it could name another job.
+    "SHORTENED": 'printf "%.900s" | reReplaceAll "^((?:[^`]*`[^`]*`)*[^`]*)`[^`]*$" "${1}..."',
 }
 _VARIABLE = re.compile(rf"(?<= )({'|'.join(_VARIABLES)})(?=[ )])")
 

@@ -245,5 +245,5 @@ inhibit_rules:
   - cluster
   - region
 time_intervals:
-- name: outrider/demo/built-1f2f7e47
+- name: outrider/demo/built-b232fd9a
   time_intervals: []

@@ -2,6 +2,7 @@
 
 import json
 import re
+from dataclasses import replace
 
 import pytest
 
@@ -12,8 +13,9 @@ from telemetry.jobs.sight import Blindness, Sight
 from telemetry.judging.alerts import BY_NAME, JOBS_UNWATCHED
 from telemetry.judging.ledger import Ledger
 from telemetry.judging.records import Record
+from telemetry.shared.commands import Place
 from tests.alert_rules.case import Case
-from tests.places import PLACE
+from tests.places import FOR_NOMAD, FOR_OUTRIDER, PLACE
 from tests.tools import find_or_explain
 
 PROMTOOLS, ABSENT = find_or_explain("promtool")
@@ -36,20 +38,20 @@ def recorded(alert, cause, argument="", subject=GROUP):
 TEXTS = {
     "the cause and the task": (
         *recorded("NomadJobDown", "Task shop failed: a / b.", "shop"),
-        "serving. Task shop failed: a / b. `outrider why -namespace default web` … -stderr -task shop -namespace default -job web`",
+        f"serving. Task shop failed: a / b. `outrider why {FOR_OUTRIDER} -namespace default web` … -stderr -task shop -namespace default -job web`",
     ),
     "a cause cannot make a command": (*recorded("NomadJobDown", "a\n`rm` {{ b }}"), "a??rm? {{ b }}. `outrider why"),
     "an odd name in a command, and no task": (
         *recorded("NomadJobDown", "Lost.", subject=GROUP.replace("web", "a;b$(c)/d-1")),
-        r"`outrider why -namespace default a\;b\$\(c\)/d-1` … `nomad alloc logs -stderr -namespace default -job a\;b\$\(c\)/d-1`",
+        rf"`outrider why {FOR_OUTRIDER} -namespace default a\;b\$\(c\)/d-1` … `nomad alloc logs {FOR_NOMAD} -stderr -namespace default -job a\;b\$\(c\)/d-1`",
     ),
     "a run that waits": (
         *recorded("NomadBatchJobNotStarting", "No client.", "web/a;b"),
-        r"No client. `outrider why … `nomad job status -namespace default web/a\;b`",
+        rf"No client. `outrider why … `nomad job status {FOR_NOMAD} -namespace default web/a\;b`",
     ),
     "what holds a drain": (
         *recorded("NomadDrainStuck", "Left: db.", "n1", 'client="c1"'),
-        "Left: db. `nomad node status n1`",
+        f"Left: db. `nomad node status {FOR_NOMAD} n1`",
     ),
     "the silent servers": (*recorded("NomadQuorumLost", "Silent: s2."), "--lost NAME`. Silent: s2. Running tasks"),
     "the fall-back": (
@@ -76,9 +78,9 @@ TEXTS = {
 }
 
 
-def description(promtool, folder, alert, series):
+def description(promtool, folder, alert, series, places=()):
     """Return the description of *alert* after 20 minutes of *series*, or its `for`; promtool prints it because none is expected."""
-    rule = RULES.alert(alert).document(SHIPPED.links)
+    rule = RULES.alert(alert).document(replace(SHIPPED.links, places=places))
     steps = [each.document() for each in RULES.recording if each.record.name.startswith("outrider:open_")]
     rules = {"groups": [{"name": "g", "rules": [*steps, rule]}]}
     placed = Case(alert=alert, name="text", series=series, silent=(0.0,)).placed()
@@ -106,6 +108,17 @@ def test_a_description_says_what_is_known(name, tmp_path):
     text = description(PROMTOOLS[list(TEXTS).index(name) % len(PROMTOOLS)], tmp_path, alert, series)
 
     assert re.search(".*".join(map(re.escape, facts.split(" … "))), text), text
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(not PROMTOOLS, reason=ABSENT)
+def test_a_rule_directs_its_commands_at_the_region_of_the_alert(tmp_path):
+    names = [('a"{{ b }}', "global"), ("demo", "eu"), ("demo", "global")]
+    places = [Place(cluster=c, region=r, address=f"http://127.0.0.1:{port}") for port, (c, r) in enumerate(names, 1)]
+
+    text = description(PROMTOOLS[0], tmp_path, *TEXTS["the fall-back"][:2], places)
+
+    assert "`outrider recovery-plan -address http://127.0.0.1:3 -region global -cluster demo --lost NAME`" in text
 
 
 @pytest.mark.parametrize("reason", Blindness)
