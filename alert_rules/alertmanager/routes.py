@@ -54,6 +54,12 @@ def label(settings: RuleSettings, name: str) -> str:
     return settings.label_names.get(name, name)
 
 
+def place_labels(names: Mapping[str, str], cluster: str, region: str) -> dict[str, str]:
+    """Return the labels that name *cluster* and *region* in an alert. *names* are the operator's label names."""
+    labels = {names.get("cluster", "cluster"): cluster, names.get("region", "region"): region}
+    return {name: value for name, value in labels.items() if name and value}
+
+
 def route_of(settings: RuleSettings, prefix: str = "") -> dict[str, Any]:
     """Return the parent route for all our alerts. Every name in it starts with *prefix*."""
     times = settings.times

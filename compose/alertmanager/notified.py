@@ -6,11 +6,14 @@ without secrets.
 
 import re
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
+from alert_rules.choices.settings import PREFIX
 from compose.settings.yaml_loader import load_values
 
+ALERT = "NomadQuorumLost"
+"""The alert used to probe routes: anyone who gets any of our alerts should get this one."""
 _MATCHER = re.compile(r"""\s*"?(?P<name>[^"=!~\s]+)"?\s*(?P<operator>=~|!~|!=|=)\s*(?P<value>.*?)\s*\Z""", re.DOTALL)
 
 
@@ -27,6 +30,12 @@ class Routing:
     def notified(self, labels: Mapping[str, str]) -> tuple[str, ...]:
         """Return the distinct receivers that get an alert with *labels*. Mute times are ignored."""
         return tuple(name for name in dict.fromkeys(_receivers(self.route, labels, "")) if name in self.notifying)
+
+    def without_ours(self) -> "Routing":
+        """Return the operator's own routing, as it was before any merge."""
+        routes = [each for each in self.route.get("routes") or () if not str(each.get("receiver")).startswith(PREFIX)]
+        notifying = tuple(name for name in self.notifying if not name.startswith(PREFIX))
+        return replace(self, route={**self.route, "routes": routes}, notifying=notifying)
 
     def enters(self, receiver: str, labels: Mapping[str, str]) -> bool:
         """Return whether an alert with *labels* matches a top-level route that has *receiver*."""

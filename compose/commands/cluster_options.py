@@ -1,9 +1,7 @@
 """The connection options of `outrider configure`. The generated outrider.yaml records them for the next run."""
 
-import contextlib
 import functools
 import os
-import shlex
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -13,9 +11,11 @@ from urllib.parse import urlsplit
 import click
 
 from compose.commands.shared import DEFAULT_FILE, file_option
-from compose.install.configure.renewal import command_in
+from compose.install.configure.remembered import command_with, remembered
 from compose.settings.backend import Login
+from compose.settings.file import parse_settings
 from compose.settings.topology import read_text
+from compose.settings.yaml_reader import SettingsError
 from telemetry.apis.nomad_api import ApiSettings, from_options, with_overrides
 from telemetry.apis.tokens import can_be_sent
 from telemetry.cli.credentials import taken_credentials, with_credentials
@@ -37,6 +37,17 @@ _OF_LOGIN = {
 """Fields of `Login`. Each has an option that begins with `--prometheus-`."""
 
 _OPTIONS = (
+    click.option(
+        "--cluster",
+        metavar="NAME",
+        help="The cluster's name in alerts. A new name adds the cluster to the file, with its own token and TLS files.",
+    ),
+    click.option(
+        "--replace",
+        "replaces",
+        is_flag=True,
+        help="Overwrite the cluster's servers in the file, even if the running cluster has none of them.",
+    ),
     click.option("--nomad", metavar="URL", help="HTTP address of any agent of the cluster. [env: NOMAD_ADDR]"),
     click.option(
         "--prometheus",
@@ -79,28 +90,28 @@ class Asked:
     receiver: str = ""
     create_token: str = ""
     login: Login = field(default_factory=Login)
+    cluster: str = ""
+    replaces: bool = False
 
     @property
     def command(self) -> str:
         """The command line that repeats this run, without secrets."""
-        words = ["outrider", "configure", "--nomad", _public(self.api.address)]
-        for name in _OF_NOMAD:
-            words += [f"--{name.replace('_', '-')}", text] if (text := getattr(self.api, name)) else []
-        for name in _WATCHERS:
-            words += [f"--{name}", _public(text)] if (text := getattr(self, name)) else []
-        for name in _CHOICES:
-            words += [f"--{name.replace('_', '-')}", text] if (text := getattr(self, name)) else []
-        for name in _OF_LOGIN:
-            words += [f"--prometheus-{name.replace('_', '-')}", text] if (text := getattr(self.login, name)) else []
-        return shlex.join(words)
+        options = {"cluster": self.cluster, "nomad": _public(self.api.address)}
+        options |= {name: getattr(self.api, name) for name in _OF_NOMAD}
+        options |= {name: _public(getattr(self, name)) for name in _WATCHERS}
+        options |= {name: getattr(self, name) for name in _CHOICES}
+        options |= {f"prometheus_{name}": getattr(self.login, name) for name in _OF_LOGIN}
+        return command_with(options)
 
 
 def asks_around(command: Callable[[Asked, Path], None]) -> Callable[..., None]:
     """Add the options to *command*, which receives them as an `Asked` and the output file."""
 
     @functools.wraps(command)
-    def wrapped(*, file: Path, **options: Any) -> None:
-        known = _remembered(file)
+    def wrapped(*, file: Path, cluster: str | None, replaces: bool, **options: Any) -> None:
+        if cluster is not None and not _is_name(cluster):
+            raise click.UsageError(f"--cluster is {cluster!r}; write a name such as production, without a slash")
+        known = _remembered(file, cluster or "")
         if options["prometheus"] and _public(options["prometheus"]) != known.get("prometheus"):
             # Do not send the previous address's login to a new address.
             known = {name: text for name, text in known.items() if not name.startswith("prometheus_")}
@@ -112,7 +123,7 @@ def asks_around(command: Callable[[Asked, Path], None]) -> Callable[..., None]:
         if watchers["create_token"]:
             watchers["create_token"] = str(Path(watchers["create_token"]).absolute())
         login = _login({name: given.pop(f"prometheus_{name}") or "" for name in _OF_LOGIN}, watchers["prometheus"])
-        command(Asked(api=api, login=login, **watchers), file)
+        command(Asked(api=api, login=login, cluster=cluster or "", replaces=replaces, **watchers), file)
 
     return with_credentials(wrapped, *_OPTIONS)
 
@@ -151,14 +162,20 @@ def _login(given: Mapping[str, str], prometheus: str) -> Login:
     return login
 
 
-def _remembered(file: Path) -> Mapping[str, str]:
-    """Return the options in the command that wrote *file*."""
-    words: list[str] = []
-    with contextlib.suppress(ValueError):
-        words = shlex.split(command_in(read_text(file)))[2:]
-    return {
-        option.removeprefix("--").replace("-", "_"): text for option, text in zip(words[::2], words[1::2], strict=False)
-    }
+def _is_name(text: str) -> bool:
+    """Return whether *text* can name a cluster. A slash would put its merged entries below another cluster's prefix."""
+    return bool(text) and text == text.strip() and text.isprintable() and "/" not in text
+
+
+def _remembered(file: Path, cluster: str) -> Mapping[str, str]:
+    """Return the options that *file* has recorded for *cluster*. The command itself reports an unusable file."""
+    text = ""
+    try:
+        text = read_text(file)
+        settings = parse_settings(text)
+    except SettingsError:
+        settings = None
+    return remembered(text, settings, cluster)
 
 
 def _public(url: str) -> str:

@@ -38,6 +38,8 @@ class Settings:
     login: Login = field(default_factory=Login)
     outrider_texts: bool = False
     """Whether a merge gives our texts to the operator's own receivers."""
+    follow_routes: bool = True
+    """Whether a merge follows the operator's routes for a cluster or region."""
     named_watchers: frozenset[str] = field(default=frozenset(), compare=False)
     """Which of `prometheus` and `alertmanager` the file sets. An unset key gets its default address."""
     source: str = field(default="", compare=False, repr=False)
@@ -115,6 +117,7 @@ def parse_settings(text: str, file: str = "outrider.yaml") -> Settings:
         backend=with_form(backend, times, regions),
     )
     manifest, outrider_texts = manifest_of(top), top.boolean("outrider_texts", default=False)
+    follow_routes = top.boolean("follow_routes", default=True)
     read_job_defaults(top)  # Only validate the job defaults here. The exporter loads them separately.
     top.finish()
     _check_rules(top, rules)
@@ -126,6 +129,7 @@ def parse_settings(text: str, file: str = "outrider.yaml") -> Settings:
         deploy=deploy,
         login=deploy.login if login == Login() else login,
         outrider_texts=outrider_texts,
+        follow_routes=follow_routes,
         source=text,
         named_watchers=frozenset(name for name in _WATCHERS if top.has(name)),
     )

@@ -4,9 +4,11 @@ The token and the login are sent only to the given address. Discovered servers a
 need neither.
 """
 
-from collections.abc import Mapping
+import socket
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from http import HTTPStatus
+from uuid import UUID
 
 from compose.inspection.check.facts import AgentFacts
 from compose.install.configure.found import ConfigureError, FoundCluster, FoundRegion, Server
@@ -18,6 +20,7 @@ from telemetry.nomad.guessing import http_addresses
 from telemetry.nomad.reader import Reader
 from telemetry.nomad.refusals import READING_TOKEN, explained, is_refusal
 from telemetry.scrape.access import REGION, ROLE, Access
+from telemetry.shared.address import join_host_port, split_address
 
 PROBE_SECONDS = 3.0
 """Timeout for one server's metrics. It is short because several servers may be down."""
@@ -36,6 +39,28 @@ def ask_nomad(api: ApiSettings, needed: str = READING_TOKEN) -> FoundCluster:
         return _cluster(api)
     except ApiFailure as error:
         raise ConfigureError(explained(api.address, error, api, needed)) from None
+
+
+def with_aliases(cluster: FoundCluster, addresses: Iterable[str]) -> FoundCluster:
+    """Return *cluster* with each of *addresses* added to the server that it resolves to."""
+    resolved = {address: _resolved(address) for address in addresses}
+    regions = []
+    for region in cluster.regions:
+        servers = []
+        for server in region.servers:
+            aliases = tuple(address for address, found in resolved.items() if server.address in found)
+            servers.append(replace(server, aliases=aliases))
+        regions.append(replace(region, servers=tuple(servers)))
+    return replace(cluster, regions=tuple(regions))
+
+
+def _resolved(address: str) -> set[str]:
+    host, port = split_address(address)
+    try:
+        answers = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
+    except (OSError, UnicodeError):
+        return {address}  # The name may resolve only on the machine of Prometheus.
+    return {join_host_port(str(socket_address[0]), port) for *_, socket_address in answers}
 
 
 def _cluster(api: ApiSettings) -> FoundCluster:
@@ -58,6 +83,7 @@ def _cluster(api: ApiSettings) -> FoundCluster:
         access=access,
         denied=tuple(denied),
         is_outrider=agent.is_outrider,
+        region=agent.region,
         asked_as=reader.api.tls_server_name,
     )
 
@@ -130,7 +156,16 @@ def _server(member: Member, addresses: list[str], client: str, api: ApiSettings)
         datacenter=member.tag("dc"),
         is_client=bool(client) and address == client,
         problem=problems[address],
+        raft_id=_server_id(member),
     )
+
+
+def _server_id(member: Member) -> str:
+    """Return the ID from the server's data directory; empty if gossip has none that outrider.yaml takes."""
+    try:
+        return str(UUID(member.tag("id")))
+    except ValueError:
+        return ""
 
 
 def _problem(api: ApiSettings) -> str:

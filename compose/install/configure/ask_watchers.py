@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from dataclasses import asdict, replace
+from dataclasses import asdict
 from typing import Any
 from urllib.parse import urlsplit
 
@@ -11,11 +11,11 @@ import requests
 from alert_rules.choices.backend import DELAY_SECONDS, Kind
 from alert_rules.choices.settings import NOTIFYING, PREFIX
 from compose.alertmanager.api import AlertmanagerError, Alertmanagers
-from compose.alertmanager.notified import Routing, read_routing
+from compose.alertmanager.notified import ALERT, Routing, read_routing
 from compose.inspection.check.arriving import alertmanagers_of, kind_of, listed_targets, targets_of
 from compose.inspection.check.facts import ScrapeTarget
 from compose.install.configure.found import ConfigureError, FoundAlertmanager, FoundCluster, FoundPrometheus
-from compose.install.configure.scraping import scraping_of, selector
+from compose.install.configure.scraping import Fleet, scraping_of, selector
 from compose.settings.backend import Login
 from compose.settings.yaml_loader import YamlError, load_values
 from telemetry.apis.answer_time import cause_of, new_session
@@ -28,12 +28,15 @@ from telemetry.shared.clock import SystemClock
 _WATCHERS = ("prometheus", "alertmanager")
 _MIMIR_PREFIX = "/prometheus"
 _TIMEOUT_SECONDS = 10.0
-ALERT = "NomadQuorumLost"
-"""The alert used to probe routes: anyone who gets any of our alerts should get this one."""
 
 
 def ask_prometheus(
-    url: str, cluster: FoundCluster, login: Login | None = None, *, has_our_discovery: bool = False
+    url: str,
+    cluster: FoundCluster,
+    login: Login | None = None,
+    *,
+    has_our_discovery: bool = False,
+    fleet: Fleet | None = None,
 ) -> FoundPrometheus:
     """Query the back end at *url*, and find out how it scrapes *cluster*. Raises ConfigureError.
 
@@ -59,7 +62,7 @@ def ask_prometheus(
     return FoundPrometheus(
         url=client.shown,
         backend=backend | given,
-        scraping=scraping_of(cluster, [target for target in targets if not target.pool.startswith(ours)]),
+        scraping=scraping_of(cluster, [target for target in targets if not target.pool.startswith(ours)], fleet),
         selectors={name: selector("job", found) for name, found in jobs.items() if found and found != [name]},
         alertmanagers=tuple(urlsplit(each).netloc.rpartition("@")[2] for each in alertmanagers),
         unscraped=tuple(
@@ -118,10 +121,13 @@ def _jobs(client: Prometheus, series: str) -> list[str]:
     return sorted(str(each["metric"].get("job", "")) for each in found)
 
 
-def ask_alertmanager(url: str, cluster: str, regions: Sequence[str], receiver: str = "") -> FoundAlertmanager:
+def ask_alertmanager(
+    url: str, cluster: str, regions: Sequence[str], receiver: str = "", places: Sequence[Mapping[str, str]] = ()
+) -> FoundAlertmanager:
     """Return the receivers of the Alertmanager at *url*, and which should get the alerts of *cluster*.
 
-    That is *receiver*, or else the receivers that the operator's routes choose. Raises ConfigureError.
+    That is *receiver*, or else the receivers that the operator's routes choose for any region. *places* has the labels
+    of each region's alerts, if they are more than *cluster* and *regions*. Raises ConfigureError.
     """
     _check_url("--alertmanager", url, "http://127.0.0.1:9093")
     try:
@@ -138,23 +144,23 @@ def ask_alertmanager(url: str, cluster: str, regions: Sequence[str], receiver: s
             f"the receiver {receiver!r} does not exist or notifies nobody. The Alertmanager at {url} has these"
             f" choices for --receiver: {', '.join(theirs) or 'none'}"
         )
-    routes = [each for each in routing.route.get("routes") or () if not str(each.get("receiver")).startswith(PREFIX)]
-    unmerged = replace(routing, route={**routing.route, "routes": routes})
-    chosen = {receiver: tuple(each.value for each in NOTIFYING)} if receiver else {}
-    notified = chosen or _notified(unmerged, theirs, cluster, regions)
-    return FoundAlertmanager(url=url, version=routing.version, receivers=theirs, notified=notified)
+    if receiver:
+        notified = {receiver: tuple(each.value for each in NOTIFYING)}
+    else:
+        places = places or [{"cluster": cluster, "region": region} for region in regions]
+        notified = _notified(routing.without_ours(), places)
+    return FoundAlertmanager(
+        url=url, version=routing.version, receivers=theirs, notified=notified, follows_routes=not receiver
+    )
 
 
-def _notified(
-    routing: Routing, receivers: Sequence[str], cluster: str, regions: Sequence[str]
-) -> dict[str, tuple[str, ...]]:
-    """Return the severities that the existing routes send to each of *receivers*."""
+def _notified(routing: Routing, places: Sequence[Mapping[str, str]]) -> dict[str, tuple[str, ...]]:
+    """Return the severities that each receiver gets from any of *places*. A merge narrows them for each region."""
     found: dict[str, tuple[str, ...]] = {}
     for severity in NOTIFYING:
-        labels = {"alertname": ALERT, "severity": severity.value, "cluster": cluster, "region": regions[0]}
-        for name in routing.notified(labels):
-            if name in receivers:
-                found[name] = (*found.get(name, ()), severity.value)
+        alerts = [{"alertname": ALERT, "severity": severity.value, **place} for place in places]
+        for name in dict.fromkeys(name for alert in alerts for name in routing.notified(alert)):
+            found[name] = (*found.get(name, ()), severity.value)
     return found
 
 

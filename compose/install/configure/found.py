@@ -1,9 +1,10 @@
 """Plain values that describe a running cluster and its monitoring. outrider.yaml is generated from them."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from telemetry.scrape.access import Access
+from telemetry.scrape.description import Region
 
 
 class ConfigureError(Exception):
@@ -21,6 +22,9 @@ class Server:
     """Whether the same agent is a client, too."""
     problem: str = ""
     """Why it cannot be scraped from here; empty when it can."""
+    raft_id: str = ""
+    aliases: tuple[str, ...] = ()
+    """The addresses in outrider.yaml that lead to this server, but are spelled differently."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -47,6 +51,8 @@ class FoundCluster:
     """Whether *version* is that of our own agent."""
     asked_as: str = ""
     """The TLS server name of the queried agent, if it differs from the agent's address."""
+    region: str = ""
+    """The region of the queried agent."""
 
     @property
     def servers(self) -> tuple[Server, ...]:
@@ -98,6 +104,8 @@ class FoundAlertmanager:
     receivers: tuple[str, ...] = ()
     notified: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     """The receivers that the existing routes send our alerts to, each with its severities."""
+    follows_routes: bool = True
+    """False if --receiver chose the receiver."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -111,3 +119,7 @@ class Found:
     password_file: str = ""
     token_file: str = ""
     """The file of --create-token; empty without that option."""
+    name: str = ""
+    """The cluster's name from --cluster or from the file; empty if it has none yet."""
+    others: Mapping[str, Sequence[Region]] = field(default_factory=dict)
+    """The regions of the file's other clusters."""

@@ -6,15 +6,14 @@ blocks are kept, and deleted blocks stay deleted.
 
 import hashlib
 import re
-from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field
 
 import yaml
 
 from compose.settings.yaml_loader import YamlError, load_nodes
 
 _HEAD = (
-    "# Written by `{command}`.\n"
     "# You may edit this file. To detect the settings again, run `outrider configure`.\n"
     "# That command keeps your edits, and prints what it changed."
 )
@@ -35,10 +34,91 @@ class Renewal:
     kept: Mapping[str, str]
 
 
+@dataclass(slots=True)
+class Parts:
+    """A file's header, the text of each block, and the fingerprint that each block had when it was generated."""
+
+    head: str = ""
+    blocks: dict[str, str] = field(default_factory=dict)
+    prints: dict[str, str] = field(default_factory=dict)
+
+    def is_unedited(self, key: str) -> bool:
+        """Return whether the block *key* is there, and as it was generated."""
+        return key in self.blocks and self.prints.get(key) == _fingerprint(self.blocks[key])
+
+    def put(self, key: str, text: str) -> None:
+        """Set a generated block."""
+        self.blocks[key] = text
+        self.prints[key] = _fingerprint(text)
+
+    def rewrite(self, key: str, text: str) -> None:
+        """Change a block. It counts as edited only if it did before."""
+        if self.is_unedited(key):
+            self.prints[key] = _fingerprint(text)
+        self.blocks[key] = text
+
+    def forget(self, keys: Collection[str]) -> None:
+        """Remove blocks as if they had never been generated."""
+        for key in keys:
+            self.blocks.pop(key, None)
+            self.prints.pop(key, None)
+
+    def renew(self, found: Mapping[str, str]) -> dict[str, str]:
+        """Replace the unedited blocks by those in *found*. Return the changed blocks that an edit has kept out."""
+        kept: dict[str, str] = {}
+        after: dict[str, str] = {}
+        for key, text in self.blocks.items():
+            if not self.is_unedited(key):
+                after[key] = text
+            elif key in found:
+                after[key] = found[key]
+        for key, text in found.items():
+            is_news = self.prints.get(key) != _fingerprint(text)
+            if key not in self.blocks and key not in self.prints:
+                after = _inserted(after, key, text, list(found))
+            elif after.get(key) != text and is_news:
+                kept[key] = text
+        self.blocks = after
+        self.prints = {key: _fingerprint(text) for key, text in found.items()}
+        return kept
+
+    @property
+    def last_line(self) -> str:
+        """The comment with the fingerprints."""
+        return _LAST + " ".join(f"{key}={value}" for key, value in self.prints.items())
+
+    def __str__(self) -> str:
+        paragraphs = list(self.blocks.values())
+        if self.head.strip():
+            paragraphs.insert(0, self.head.strip("\n"))
+        if self.prints:
+            paragraphs.append(self.last_line)
+        return "\n\n".join(paragraphs) + "\n"
+
+
+def parts_of(text: str) -> Parts:
+    """Split the file's *text*. Raises NotOurs."""
+    line = _LINE.search(text)
+    pairs = line["pairs"].split() if line else []
+    head, blocks = _parts(_LINE.sub("", text))
+    return Parts(head, blocks, dict(pair.split("=", 1) for pair in pairs if "=" in pair))
+
+
+def is_generated(text: str) -> bool:
+    """Return whether `outrider configure` wrote *text*."""
+    return _LINE.search(text) is not None
+
+
 def first(found: Mapping[str, str], command: str) -> str:
     """Return the text of a new file with the blocks *found*, and with *command* in its header."""
-    head = _HEAD.format(command=command)
-    return _written(head, found.values(), {key: _fingerprint(text) for key, text in found.items()})
+    parts = Parts(head=f"{command_line(command)}\n{_HEAD}")
+    parts.renew(found)
+    return str(parts)
+
+
+def command_line(command: str) -> str:
+    """Return the comment that records *command*."""
+    return f"# Written by `{command}`."
 
 
 def command_in(text: str) -> str:
@@ -47,34 +127,20 @@ def command_in(text: str) -> str:
     return found[0] if found else ""
 
 
-def renewed(old: str, found: Mapping[str, str], command: str) -> Renewal:
-    """Return *old* with its unedited blocks replaced by those in *found*. Raises NotOurs."""
-    line = _LINE.search(old)
-    if line is None:
+def renewed(old: str, found: Mapping[str, str], command: str, overwritten: Collection[str] = ()) -> Renewal:
+    """Return *old* with its unedited and its *overwritten* blocks replaced by those in *found*. Raises NotOurs."""
+    if not is_generated(old):
         raise NotOurs("was not written by `outrider configure`")
-    before = dict(pair.split("=", 1) for pair in line["pairs"].split() if "=" in pair)
-    head, current = _parts(_LINE.sub("", old))
-    kept: dict[str, str] = {}
-    after: dict[str, str] = {}
-    for key, text in current.items():
-        is_ours = before.get(key) == _fingerprint(text)
-        if not is_ours:
-            after[key] = text
-        elif key in found:
-            after[key] = found[key]
-    for key, text in found.items():
-        is_news = before.get(key) != _fingerprint(text)
-        if key not in current and key not in before:
-            after = _inserted(after, key, text, list(found))
-        elif after.get(key) != text and is_news:
-            kept[key] = text
-    prints = {key: _fingerprint(text) for key, text in found.items()}
-    return Renewal(_written(_COMMAND.sub(lambda _: command, head), after.values(), prints), kept)
+    parts = parts_of(old)
+    parts.forget(overwritten)
+    kept = parts.renew(found)
+    parts.head = _COMMAND.sub(lambda _: command, parts.head)
+    return Renewal(str(parts), kept)
 
 
 def without_fingerprints(text: str) -> str:
-    """Return *text* without the fingerprint line, for a diff."""
-    return _LINE.sub("", text)
+    """Return *text* without the fingerprints of the file and of its clusters, for a diff."""
+    return "".join(line for line in text.splitlines(keepends=True) if not _LINE.match(line.lstrip()))
 
 
 def _inserted(blocks: Mapping[str, str], key: str, text: str, order: list[str]) -> dict[str, str]:
@@ -109,11 +175,6 @@ def _first_line(lines: list[str], key: int) -> int:
     while key > 0 and (not lines[key - 1].strip() or lines[key - 1].startswith("#")):
         key -= 1
     return key
-
-
-def _written(head: str, blocks: Iterable[str], prints: Mapping[str, str]) -> str:
-    pairs = " ".join(f"{key}={value}" for key, value in prints.items())
-    return "\n\n".join([*([head.strip("\n")] if head.strip() else []), *blocks, f"{_LAST}{pairs}"]) + "\n"
 
 
 def _fingerprint(text: str) -> str:

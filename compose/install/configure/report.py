@@ -8,7 +8,9 @@ from pathlib import Path
 from alert_rules.choices.backend import RESEND_ADVICE, Kind
 from compose.install.configure.found import Found
 from compose.install.configure.renewal import Renewal, without_fingerprints
-from compose.install.configure.text import LONGEST_INTERVAL_SECONDS
+from compose.install.configure.text import LONGEST_INTERVAL_SECONDS, TOKEN_FILE
+from compose.settings.file import Settings
+from telemetry.scrape.description import Discovery
 from telemetry.scrape.duration import format_duration
 
 OLDEST_NOMAD = (1, 3)
@@ -42,12 +44,14 @@ def notes(found: Found, *, has_receivers: bool = False) -> Iterator[str]:
     for region in found.cluster.denied:
         yield (
             f"note: the region {region} is not monitored, because it refused your ACL token. To add the region, run"
-            " `outrider configure` again with a global token (`nomad acl token create -global`)"
+            " `outrider configure` again with a global token"
         )
     for server in found.cluster.servers:
         if server.problem:
             yield f"note: server {server.name}: {server.problem}"
     yield from _about_prometheus(found)
+    if found.others and found.alertmanager and not found.alertmanager.follows_routes:
+        yield f"note: {', '.join(found.alertmanager.notified)} is notified for every cluster, as chosen with --receiver"
     if has_receivers or (found.alertmanager and found.alertmanager.notified):
         return
     if found.alertmanager and found.alertmanager.receivers:
@@ -60,6 +64,23 @@ def notes(found: Found, *, has_receivers: bool = False) -> Iterator[str]:
             "note: nobody is notified yet; add a receiver to the settings file, or give the URL of your Alertmanager "
             "with --alertmanager"
         )
+
+
+def addition_notes(found: Found, before: Settings, after: Settings) -> Iterator[str]:
+    """Yield what the operator must know when the file gets another cluster."""
+    if len(after.description.clusters) == len(before.description.clusters):
+        return
+    for name, regions in found.others.items():
+        token_file = before.token_file_of(regions[0])
+        if before.description.has_separate_credentials or (token_file and token_file != TOKEN_FILE):
+            continue
+        yield (
+            "note: with several clusters, `outrider serve` ignores NOMAD_TOKEN and --token-file. If cluster"
+            f" {name} has ACLs, its token must be in {token_file or 'the `token_file` of its entry'}"
+        )
+    is_scraped = found.prometheus is not None and found.prometheus.scraping is not None
+    if after.description.discovery is Discovery.STATIC and not is_scraped:
+        yield f"note: `discovery` is static, so list the clients of cluster {found.name}, or set `discovery: http`"
 
 
 def token_notes(files: Mapping[str, str]) -> Iterator[str]:

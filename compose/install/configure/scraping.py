@@ -4,12 +4,14 @@ Targets are matched to agents by address, or by name if Prometheus uses DNS name
 """
 
 import json
-from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from ipaddress import ip_address
 from urllib.parse import urlsplit
 
 from compose.inspection.check.facts import ScrapeTarget
 from compose.install.configure.found import ConfigureError, FoundCluster, FoundRegion, Scraping, Server
+from telemetry.scrape.description import Region
 from telemetry.scrape.lookup import escape_regex
 
 _CLUSTER_LABELS = ("cluster", "nomad_cluster", "cluster_name", "env", "environment", "stage")
@@ -30,27 +32,44 @@ class _Agent:
         return self.target.labels.get(name, "")
 
 
-def scraping_of(cluster: FoundCluster, targets: Sequence[ScrapeTarget]) -> Scraping | None:
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Fleet:
+    """What is known about a cluster that may be one of several, whose agents can have the same names."""
+
+    name: str
+    own: Sequence[Region] = ()
+    """Its regions in outrider.yaml."""
+    others: Mapping[str, Sequence[Region]] = field(default_factory=dict)
+    """The regions of the other clusters in outrider.yaml."""
+
+
+def scraping_of(cluster: FoundCluster, targets: Sequence[ScrapeTarget], fleet: Fleet | None = None) -> Scraping | None:
     """Return how *targets* label the agents of *cluster*; None if no target is one of its agents.
 
-    Raises ConfigureError if no label distinguishes the regions, or this cluster from another.
+    Raises ConfigureError if no label distinguishes the regions, or this cluster from another. All clusters of a *fleet*
+    share their labels and selectors, so the result fits them all.
     """
     nomads = [target for target in targets if target.is_agent or urlsplit(target.url).path.endswith(_METRICS)]
     nomads = [each for each in nomads if not any(each.labels.get(name) in cluster.denied for name in _REGION_LABELS)]
     agents = [agent for target in nomads if (agent := _agent(target, cluster)) is not None]
+    if fleet is not None:
+        agents = _without_namesakes(agents, cluster, fleet)
+        _require_all_or_none(fleet, nomads, is_scraped=bool(agents))
     if not agents:
         return None
     ours = [agent.target for agent in agents]
     others = [target for target in nomads if target not in ours and target.health == "up"]
     cluster_label = _cluster_label(agents, others)
-    region_label = _region_label(agents)
+    neighbours = _neighbours(fleet, nomads, cluster_label) if fleet else []
+    region_label = _region_label([*agents, *(agent for agent in neighbours if agent.server)])
+    everyone = sorted([*agents, *neighbours], key=lambda agent: agent.label(cluster_label))
     labels = {"cluster": cluster_label, "region": region_label}
     return Scraping(
-        jobs=_jobs(agents),
+        jobs=_jobs(everyone),
         cluster=agents[0].label(cluster_label),
         labels={name: label for name, label in labels.items() if label != name},
-        selectors=_selectors(agents),
-        interval_seconds=max(agent.target.interval_seconds for agent in agents),
+        selectors=_selectors(everyone),
+        interval_seconds=max(agent.target.interval_seconds for agent in everyone),
         names={agent.server.address: _named(agent.server, agent.target) for agent in agents if agent.server},
     )
 
@@ -63,14 +82,94 @@ def selector(name: str, values: Iterable[str]) -> str:
     return f"{name}=~{json.dumps('|'.join(escape_regex(value) for value in found), ensure_ascii=False)}"
 
 
+def _without_namesakes(agents: Sequence[_Agent], cluster: FoundCluster, fleet: Fleet) -> list[_Agent]:
+    """Return *agents* without the targets of other clusters, which only share a name or a host with an agent."""
+    addresses = {server.address for server in cluster.servers} | _addresses(fleet.own)
+    for label in _CLUSTER_LABELS:
+        # The labels of a server that is known by its address outweigh the name that the operator gave.
+        values = {agent.label(label) for agent in agents if agent.target.address in addresses} or {fleet.name}
+        labelled = [agent for agent in agents if agent.label(label) in values]
+        if "" not in values and 0 < len(labelled) < len(agents):
+            return labelled
+    hosts = {host for region in cluster.regions for host in region.clients.values()}
+    own = []
+    for agent in agents:
+        if any(_belongs_to(agent.target, name, regions) for name, regions in fleet.others.items()):
+            continue
+        host = urlsplit(f"//{agent.target.address}").hostname or ""
+        is_elsewhere = _is_ip(host) and host not in hosts and agent.target.address not in addresses
+        if not is_elsewhere or _belongs_to(agent.target, fleet.name, fleet.own):
+            own.append(agent)
+    return own
+
+
+def _is_ip(host: str) -> bool:
+    try:
+        ip_address(host)
+    except ValueError:
+        return False
+    return True
+
+
+def _addresses(regions: Sequence[Region]) -> set[str]:
+    return {server.address for region in regions for server in region.servers}
+
+
+def _belongs_to(target: ScrapeTarget, cluster: str, regions: Sequence[Region]) -> bool:
+    """Return whether *target* is a listed server of *cluster*, or its most specific label names that cluster."""
+    named = next((target.labels[label] for label in _CLUSTER_LABELS if label in target.labels), "")
+    return named == cluster or target.address in _addresses(regions)
+
+
+def _require_all_or_none(fleet: Fleet, targets: Sequence[ScrapeTarget], *, is_scraped: bool) -> None:
+    """Raise ConfigureError if the operator scrapes only some clusters, because a file has one way to find targets."""
+    for name, regions in fleet.others.items():
+        if is_scraped == any(_belongs_to(target, name, regions) for target in targets):
+            continue
+        scraped, missing = (fleet.name, name) if is_scraped else (name, fleet.name)
+        raise ConfigureError(
+            f"your own Prometheus jobs scrape cluster {scraped}, but not cluster {missing}. The clusters of one file"
+            f" must be scraped in the same way. Add the agents of {missing} to your scrape jobs, with a label that names"
+            f" the cluster. Or give {fleet.name} its own file with -f"
+        )
+
+
+def _neighbours(fleet: Fleet, targets: Sequence[ScrapeTarget], label: str) -> list[_Agent]:
+    """Return the agents of the other clusters. Raises ConfigureError unless *label* has the name of each cluster."""
+    agents = []
+    for name, regions in fleet.others.items():
+        labelled = [target for target in targets if target.labels.get(label) == name]
+        if not labelled:
+            raise ConfigureError(
+                f"no label of your Prometheus targets names both cluster {name} and cluster {fleet.name}; give the"
+                f" targets of each cluster the label `{label or 'cluster'}`, with that name as its value"
+            )
+        agents += [_listed_agent(target, regions) for target in labelled]
+    return agents
+
+
+def _listed_agent(target: ScrapeTarget, regions: Sequence[Region]) -> _Agent:
+    """Return *target* as one of the servers of *regions*, or else as a client of an unknown region."""
+    labelled = {target.labels.get(label) for label in _REGION_LABELS}
+    for region in [region for region in regions if region.name in labelled] or regions:
+        for server in region.servers:
+            if target.address == server.address or target.labels.get("instance") in {server.name, server.address}:
+                return _Agent(target, region.name, Server(name=server.name, address=server.address, datacenter=""))
+    return _Agent(target, "", None)
+
+
 def _agent(target: ScrapeTarget, cluster: FoundCluster) -> _Agent | None:
     where, instance = urlsplit(f"//{target.address}"), target.labels.get("instance", "")
     host = where.hostname or instance
     names = {instance, host, host.partition(".")[0]}
-    for region in cluster.regions:
-        for server in region.servers:
-            if where.netloc == server.address or server.name in names:
-                return _Agent(target, region.name, server)
+    servers = [(region.name, server) for region in cluster.regions for server in region.servers]
+    # Addresses come first, because the servers of two regions can have the same name.
+    for region_name, server in servers:
+        if where.netloc == server.address:
+            return _Agent(target, region_name, server)
+    for region_name, server in servers:
+        if server.name in names:
+            return _Agent(target, region_name, server)
     return next(
         (_Agent(target, region.name, None) for region in cluster.regions if _is_client(region, host, names)),
         None,

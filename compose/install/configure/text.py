@@ -4,7 +4,7 @@ import textwrap
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any
-from urllib.parse import urlsplit
+from urllib.parse import quote, urlsplit
 
 import yaml
 
@@ -24,6 +24,7 @@ LONGEST_INTERVAL_SECONDS = SLOWEST_SECONDS
 """The longest scrape interval that outrider.yaml takes."""
 DEFAULT_CLUSTER = "nomad"
 TOKEN_FILE = "/etc/outrider/nomad-token"  # noqa: S105, a path
+ACLS_ARE_ON = "ACLs are on"
 _WIDTH = 110
 _PORTS = {"http": 80, "https": 443}
 _LINES_KEPT = 10_000
@@ -58,14 +59,35 @@ OWN_ALERTS = Block(
 
 
 def blocks(found: Found) -> Iterator[Block]:
-    """Yield the blocks in the order of the file."""
+    """Yield the blocks of a file with one cluster, in their order."""
     scraping = found.prometheus.scraping if found.prometheus else None
     yield Block("cluster", cluster_name(found), _about_cluster(scraping))
     yield from _topology(found.cluster, scraping)
-    yield _serve(found)
-    yield _discovery(scraping)
     if found.cluster.access.is_https:
         yield _access(found.cluster.access)
+    token_file = found.token_file or TOKEN_FILE
+    yield from shared_blocks(found, token_file if found.cluster.has_acl else "")
+
+
+def entry_blocks(found: Found) -> Iterator[Block]:
+    """Yield the blocks of the cluster's entry in `clusters`."""
+    yield Block("name", found.name, "")
+    if found.cluster.has_acl:
+        yield Block("token_file", found.token_file or f"{TOKEN_FILE}-{quote(found.name, safe='')}", "")
+    yield from _topology(found.cluster, found.prometheus.scraping if found.prometheus else None)
+    if found.cluster.access.is_https:
+        yield _access(found.cluster.access)
+    else:
+        yield Block(
+            "scrape", {"scheme": "http"}, "With this section, the cluster gets no credentials of other clusters."
+        )
+
+
+def shared_blocks(found: Found, token_file: str) -> Iterator[Block]:
+    """Yield the blocks that apply to all clusters. *token_file* is for `serve`, and may be empty."""
+    scraping = found.prometheus.scraping if found.prometheus else None
+    yield _serve(found, token_file)
+    yield _discovery(scraping)
     if scraping is not None:
         yield from _words_of(scraping)
     selectors = {**(scraping.selectors if scraping else {}), **(found.prometheus.selectors if found.prometheus else {})}
@@ -77,17 +99,20 @@ def blocks(found: Found) -> Iterator[Block]:
         )
     yield from _watchers(found)
     yield _receivers(found.alertmanager)
+    if found.alertmanager and not found.alertmanager.follows_routes:
+        about = "You chose the receiver with --receiver, so your routes for a cluster or region do not change it."
+        yield Block("follow_routes", value=False, comment=about)
     if found.grafana:
         link = {"dashboard": f"{found.grafana}/d/outrider-cluster"}
         yield Block("links", link, "The dashboard link in notifications.")
 
 
 def cluster_name(found: Found) -> str:
-    """Return the cluster name from the targets' labels, or else a default that the operator may change."""
+    """Return the cluster name from the targets' labels, or else the operator's name for it, or else a default."""
     scraping = found.prometheus.scraping if found.prometheus else None
     regions = (*(region.name for region in found.cluster.regions), *found.cluster.denied)
     names = [name for name in regions if name != DEFAULT_REGION]
-    return (scraping.cluster if scraping else "") or (names[0] if len(names) == 1 else DEFAULT_CLUSTER)
+    return (scraping.cluster if scraping else "") or found.name or (names[0] if len(names) == 1 else DEFAULT_CLUSTER)
 
 
 def _about_cluster(scraping: Scraping | None) -> str:
@@ -102,7 +127,7 @@ def _about_cluster(scraping: Scraping | None) -> str:
 
 def _topology(cluster: FoundCluster, scraping: Scraping | None) -> Iterator[Block]:
     token = (
-        " ACLs are on, so `outrider check` and `outrider serve` need a token. The token must have the policy from"
+        f" {ACLS_ARE_ON}, so `outrider check` and `outrider serve` need a token. The token must have the policy from"
         " generated/policy.hcl. Prometheus needs no token."
         if cluster.has_acl
         else ""
@@ -132,16 +157,22 @@ def _topology(cluster: FoundCluster, scraping: Scraping | None) -> Iterator[Bloc
 def _agents(region: FoundRegion, scraping: Scraping | None) -> dict[str, Any]:
     """Return the servers of *region*, and those of them that are clients, too."""
     listed = []
+    both = []
     for server in region.servers:
         name, address = (scraping.names if scraping else {}).get(server.address, (server.name, server.address))
-        zone = {"datacenter": server.datacenter} if server.datacenter else {}
-        listed.append({"name": name, "address": address, **zone})
-    both = [entry for entry, server in zip(listed, region.servers, strict=True) if server.is_client]
+        entry = {"name": name, "address": address}
+        if server.datacenter:
+            entry["datacenter"] = server.datacenter
+        if server.is_client:
+            both.append(dict(entry))
+        if server.raft_id:
+            entry["id"] = server.raft_id
+        listed.append(entry)
     voters = {"expected_servers": region.voters} if 0 < region.voters < len(listed) else {}
-    return {"servers": listed, **voters, **({"clients": [dict(entry) for entry in both]} if both else {})}
+    return {"servers": listed, **voters, **({"clients": both} if both else {})}
 
 
-def _serve(found: Found) -> Block:
+def _serve(found: Found, token_file: str) -> Block:
     """Return the `serve` block, assuming that `serve` runs on the host of Prometheus.
 
     A Prometheus URL with https or a path points to a proxy, so the block then uses the default address.
@@ -149,7 +180,7 @@ def _serve(found: Found) -> Block:
     parts = urlsplit(found.prometheus.url if found.prometheus else "")
     is_direct = parts.scheme == "http" and parts.port and parts.path in {"", "/"}
     address = join_host_port(parts.hostname or "", DEFAULT_PORT) if is_direct else DEFAULT_ADDRESS
-    token = {"token_file": found.token_file or TOKEN_FILE} if found.cluster.has_acl else {}
+    token = {"token_file": token_file} if token_file else {}
     return Block(
         "serve",
         {"address": address, **token, **({"password_file": found.password_file} if found.password_file else {})},
@@ -262,7 +293,7 @@ def _receivers(alertmanager: FoundAlertmanager | None) -> Block:
         return Block("receivers", [], about, others)
     about = (
         "The receivers to notify in your Alertmanager. Alerts about a team's jobs also follow the team's existing"
-        " Alertmanager routes, if any."
+        " Alertmanager routes, if any. `outrider build` prints who is notified for each region."
     ) + (" Alertmanager's other receivers are listed below. Uncomment a receiver to notify it too." if others else "")
     return Block("receivers", chosen, about, others)
 

@@ -1,6 +1,7 @@
 """Creates Outrider's ACL policy, its token and its password. The only part of `configure` that changes the cluster."""
 
 import secrets
+from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -12,6 +13,7 @@ from compose.settings.serve import HistorySettings, ServeSettings
 from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, NomadApi
 from telemetry.apis.tokens import TokenError, read_token
 from telemetry.nomad.refusals import explained, is_refusal
+from telemetry.shared.commands import Place, command
 from telemetry.shared.whole_files import File, NotWritten, Way, write_files
 
 PASSWORD_FILE = "serve-password"  # noqa: S105, a name
@@ -19,15 +21,18 @@ _DESCRIPTION = "Read-only rights for Outrider; written by `outrider configure`."
 _POLICY_PATH = f"/v1/acl/policy/{POLICY_NAME}"
 
 
-def create_token(api: ApiSettings, file: Path, serve: ServeSettings | None = None) -> str:
-    """Ensure that *file* holds a token with the current policy; return a summary. Raises ConfigureError, NotWritten."""
+def create_token(api: ApiSettings, place: Place, file: Path, serve: ServeSettings | None, *, is_own: bool) -> str:
+    """Ensure that *file* holds a token with the current policy; return a summary. Raises ConfigureError, NotWritten.
+
+    *is_own* says that the settings already name *file* for this cluster. Otherwise its content is never sent.
+    """
     try:
         with NomadApi(api) as session:
             if file.exists():
-                _check_token(api, file)
-                _apply_policy(session, policy_text(serve))
+                _check_token(session, file, is_own=is_own)
+                _apply_policy(session, policy_text(serve), place)
                 return f"kept the token in {file}"
-            _apply_policy(session, policy_text(serve))
+            _apply_policy(session, policy_text(serve), place)
             # A global token works in every region, including regions that join later.
             body = {"Name": POLICY_NAME, "Type": "client", "Policies": [POLICY_NAME], "Global": True}
             _save(session, session.put("/v1/acl/token", body).value, file)
@@ -50,32 +55,51 @@ def create_password(file: Path) -> str:
     return f"created the password that Prometheus sends to `outrider serve`; keep {file} out of version control"
 
 
-def _check_token(api: ApiSettings, file: Path) -> None:
+def _check_token(session: NomadApi, file: Path, *, is_own: bool) -> None:
     """Raise ConfigureError unless *file* holds a token with our policy. Other files are never overwritten."""
-    remedy = "remove the file, or pass a different path to --create-token"
+    remedy = "pass a different path to --create-token, or move the file aside if nothing uses it"
     try:
-        with NomadApi(replace(api, token=read_token(file))) as session:
-            policies = session.get("/v1/acl/token/self").value.get("Policies") or ()
+        secret = read_token(file)
     except (OSError, TokenError):
         raise ConfigureError(f"{file} exists, but Outrider cannot read a token from it; {remedy}") from None
+    if is_own or secret == session.settings.token:
+        is_valid = _has_policy(replace(session.settings, token=secret))
+    else:
+        is_valid = secret in _issued_secrets(session)
+    if not is_valid:
+        raise ConfigureError(
+            f"{file} does not contain a valid token with the policy `{POLICY_NAME}` in this cluster; {remedy}"
+        )
+
+
+def _has_policy(api: ApiSettings) -> bool:
+    try:
+        with NomadApi(api) as session:
+            return POLICY_NAME in (session.get("/v1/acl/token/self").value.get("Policies") or ())
     except ApiError as error:
         if not is_refusal(error):
             raise
-        policies = ()
-    if POLICY_NAME not in policies:
-        raise ConfigureError(f"{file} does not contain a valid token with the policy `{POLICY_NAME}`; {remedy}")
+        return False
 
 
-def _apply_policy(session: NomadApi, rules: str) -> None:
+def _issued_secrets(session: NomadApi) -> Iterator[str]:
+    """Yield the secret of each token that has our policy. This needs a management token."""
+    for token in session.get("/v1/acl/tokens").value:
+        if POLICY_NAME in (token.get("Policies") or ()):
+            yield session.get(f"/v1/acl/token/{token['AccessorID']}").value["SecretID"]
+
+
+def _apply_policy(session: NomadApi, rules: str, place: Place) -> None:
     """Write the policy unless it is current. Never replace a policy that an operator wrote."""
     policy = session.find(_POLICY_PATH) or {"Name": POLICY_NAME, "Description": _DESCRIPTION}
     with_logs = policy_text(ServeSettings(history=HistorySettings(logs=True)))
     if policy.get("Rules") == rules or (rules == policy_text() and policy.get("Rules") == with_logs):
         return
     if policy.get("Description") != _DESCRIPTION:
+        overwrite = command(place, "nomad acl policy apply", POLICY_NAME, "generated/policy.hcl")
         raise ConfigureError(
             f"the cluster already has a different ACL policy named `{POLICY_NAME}`. To overwrite that policy, run "
-            f"`outrider build`, then `nomad acl policy apply {POLICY_NAME} generated/policy.hcl`. To keep that "
+            f"`outrider build`, then `{overwrite}`. To keep that "
             "policy, leave out --create-token"
         )
     kept = {name: policy[name] for name in ("Name", "Description", "JobACL") if name in policy}
