@@ -12,17 +12,18 @@ import click
 
 from compose.commands.shared import DEFAULT_FILE, file_option
 from compose.install.configure.remembered import command_with, remembered
+from compose.locating.locate import credentials_at
+from compose.locating.request import NotLocated
 from compose.settings.backend import Login
 from compose.settings.file import parse_settings
 from compose.settings.topology import read_text
 from compose.settings.yaml_reader import SettingsError
-from telemetry.apis.nomad_api import ApiSettings, from_options, with_overrides
+from telemetry.apis.nomad_api import ApiSettings, with_overrides
 from telemetry.apis.tokens import can_be_sent
 from telemetry.cli.credentials import taken_credentials, with_credentials
+from telemetry.shared.terminal import say
 
 TIMEOUT_SECONDS = 10.0
-_NOT_OURS = frozenset({"NOMAD_REGION", "NOMAD_NAMESPACE"})
-"""Ignored, so that every shell gives the same result. The agent sets the region, and the settings the namespace."""
 _FILES = ("ca_cert", "client_cert", "client_key")
 _OF_NOMAD = (*_FILES, "tls_server_name")
 _WATCHERS = ("prometheus", "alertmanager", "grafana")
@@ -132,11 +133,11 @@ def chosen_api(options: dict[str, Any], *, needs_address: bool) -> ApiSettings:
     """Return the agent, the token and the TLS files that *options* and the environment name. Raises UsageError."""
     if needs_address and not options["nomad"] and not os.environ.get("NOMAD_ADDR"):
         raise click.UsageError("give the address of any agent in the cluster, such as --nomad http://10.0.0.11:4646")
-    environment = {name: text for name, text in os.environ.items() if name not in _NOT_OURS}
     try:
-        api = from_options({**taken_credentials(options), "address": options["nomad"]}, environment)
-    except ValueError as error:
+        api, notes = credentials_at(options["nomad"] or "", taken_credentials(options))
+    except NotLocated as error:
         raise click.UsageError(str(error)) from None
+    say(*(f"note: {note}" for note in notes), err=True)
     # The files are read later, from another folder.
     return with_overrides(api, {name: str(Path(path).absolute()) for name in _FILES if (path := getattr(api, name))})
 

@@ -15,6 +15,7 @@ from urllib.parse import urlsplit
 
 from compose.install.builder.document import Document
 from compose.settings.deploy import ALERTMANAGER, FILES, GRAFANA, PROMETHEUS, SERVE, DeploySettings
+from compose.settings.file import parse_settings
 from telemetry.shared.address import join_host_port, split_address, watcher
 
 SECRETS = "/alloc/secrets"
@@ -47,6 +48,8 @@ class Carried:
 
     text: str
     items: Mapping[str, str]
+    has_own_tokens: bool = False
+    """Whether each cluster's token is among the items. The job's token is valid in only one cluster, and is not used."""
 
     def item_of(self, path: str) -> str:
         """Return the variable item for the file at *path* in outrider.yaml."""
@@ -85,7 +88,7 @@ def for_monitoring(source: str, deploy: DeploySettings) -> Carried:
         kept |= {"addresses": list(deploy.addresses), "namespace": deploy.namespace}
         kept |= dict(zip(("client", "second_client"), deploy.clients, strict=False))
     document.put("deploy", value=kept)
-    return _carried(document, deploy)
+    return _carried(source, document, deploy)
 
 
 def for_serve(source: str, deploy: DeploySettings) -> Carried:
@@ -94,7 +97,7 @@ def for_serve(source: str, deploy: DeploySettings) -> Carried:
     document.drop("deploy")
     document.drop("receivers")
     document.drop("serve", "token_file")
-    return _carried(document, deploy)
+    return _carried(source, document, deploy)
 
 
 def place(document: Document, addresses: Mapping[str, str]) -> None:
@@ -150,9 +153,11 @@ def use_items(document: Document) -> None:
         node.value = f"{SECRETS}/{names[node.value]}"
 
 
-def _carried(document: Document, deploy: DeploySettings) -> Carried:
+def _carried(source: str, document: Document, deploy: DeploySettings) -> Carried:
     items = {name: path for path, name in _item_names([node.value for node in document.files(_WITH_FILES)]).items()}
     items |= {GOSSIP_ITEM: ""} if deploy.has_gossip_tls else {}
+    if document.has("clusters") and parse_settings(source).description.has_separate_credentials:
+        return Carried(document.bare(), items, has_own_tokens=True)
     return Carried(document.bare(), items | ({} if deploy.has_identity else {TOKEN_ITEM: ""}))
 
 

@@ -23,6 +23,7 @@ from compose.settings.deploy import ALERTMANAGER, GRAFANA, PROMETHEUS, SERVE, De
 from compose.settings.file import Settings
 from telemetry.apis.job_login import FILE_VARIABLE, USER
 from telemetry.shared.address import join_host_port
+from telemetry.shared.commands import UNKNOWN_ADDRESS, UNKNOWN_REGION, Place, command
 
 JOB, SERVE_JOB = "outrider", "outrider-serve"
 GROUP, PREPARE, FORGET = "monitoring", "prepare", "forget"
@@ -83,7 +84,7 @@ def monitoring_job(inside: Carried, deploy: DeploySettings) -> str:
     """Return the job with all programs."""
     password = f"{SECRETS}/{inside.item_of(deploy.password_file)}" if deploy.password_file else ""
     tasks = {
-        SERVE.name: _serve(deploy, interpolated("--listen=${NOMAD_ADDR_serve}"), password),
+        SERVE.name: _serve(inside, deploy, interpolated("--listen=${NOMAD_ADDR_serve}"), password),
         PROMETHEUS.name: _prometheus(deploy),
         ALERTMANAGER.name: _alertmanager(deploy),
         GRAFANA.name: _grafana(deploy, inside, password),
@@ -106,8 +107,9 @@ def serve_job(settings: Settings) -> str:
     deploy = replace(settings.deploy, programs=(replace(own, port=int(port)),), volume="", addresses=())
     client = _variable("client", deploy.client or None, f"Name of the client at {settings.serve.addresses[0]}.")
     listen = _variable("listen", host, "The address that `outrider serve` listens on.")
-    task = _serve(deploy, interpolated("--listen=${var.listen}:${var.serve_port}"))
-    return _file(SERVE_JOB, carried.for_serve(settings.source, deploy), deploy, (client, listen), (task,))
+    inside = carried.for_serve(settings.source, deploy)
+    task = _serve(inside, deploy, interpolated("--listen=${var.listen}:${var.serve_port}"))
+    return _file(SERVE_JOB, inside, deploy, (client, listen), (task,))
 
 
 def _file(
@@ -141,13 +143,18 @@ def _instructions(name: str, inside: Carried, deploy: DeploySettings) -> Iterato
     )
     yield ""
     namespace = deploy.namespace if deploy.namespace.replace("-", "").isalnum() else "NAMESPACE"
-    if deploy.has_identity:
-        yield f"  nomad acl policy apply -namespace {namespace} -job {name} -group {GROUP} -task {SERVE.name} \\"
-        yield f"    {name}-job ../policy.hcl    # only with ACLs"
+    # The job can run in any cluster and region, so the reader chooses the place.
+    anywhere = Place()
+    yield f"Replace {UNKNOWN_ADDRESS} and {UNKNOWN_REGION} with the place where the job should run."
+    if deploy.has_identity and not inside.has_own_tokens:
+        task = ("-namespace", namespace, "-job", name, "-group", GROUP, "-task", SERVE.name)
+        apply_policy = command(anywhere, "nomad acl policy apply", *task, f"{name}-job", "../policy.hcl")
+        yield f"  {apply_policy}    # only with ACLs"
     if inside.items:
-        items = " ".join(f"{item}=@FILE" for item in inside.items)
-        yield f"  nomad var put -namespace {namespace} {variable_paths(name)[1]} {items}"
-    yield f"  nomad job run {'' if deploy.addresses else '-var client=NAME '}{name}.nomad.hcl"
+        items = [f"{item}=@FILE" for item in inside.items]
+        yield "  " + command(anywhere, "nomad var put", "-namespace", namespace, variable_paths(name)[1], *items)
+    client = () if deploy.addresses else ("-var", "client=NAME")
+    yield "  " + command(anywhere, "nomad job run", *client, f"{name}.nomad.hcl")
     yield ""
     yield (
         "Do not add any service, check or template that needs the Nomad servers. With such a block, Nomad can stall or"
@@ -299,11 +306,16 @@ def _forget(deploy: DeploySettings) -> Block:
     )
 
 
-def _serve(deploy: DeploySettings, listen: Code, password: str = "") -> Block:
+def _serve(inside: Carried, deploy: DeploySettings, listen: Code, password: str = "") -> Block:
     token = "/secrets/nomad_token" if deploy.has_identity else f"{SECRETS}/{TOKEN_ITEM}"
     state = interpolated("--state-dir=${local.data}/serve")
-    words = ["serve", f"--file={CONFIG}/outrider.yaml", listen, f"--token-file={token}", state]
-    blocks = [Block("identity", {"file": True})] if deploy.has_identity else []
+    words: list[object] = ["serve", f"--file={CONFIG}/outrider.yaml", listen]
+    blocks = []
+    if not inside.has_own_tokens:
+        words.append(f"--token-file={token}")
+        if deploy.has_identity:
+            blocks.append(Block("identity", {"file": True}))
+    words.append(state)
     blocks += [Block("env", {FILE_VARIABLE: password})] if password else []
     return _task(SERVE.name, deploy, SERVE, words, *blocks)
 

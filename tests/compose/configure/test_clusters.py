@@ -7,9 +7,14 @@ from contextlib import ExitStack
 from urllib.parse import urlsplit
 
 import pytest
+from click.testing import CliRunner
 
 from compose.commands import configure as command
-from compose.settings.file import load_settings
+from compose.install.builder.carried import for_serve
+from compose.install.builder.job import job_files
+from compose.install.configure.ask_nomad import ask_nomad
+from compose.install.deploy.prepare import configuration
+from compose.settings.file import load_settings, parse_settings
 from tests.certificates import Authority, plain_context
 from tests.compose.check.fakes import Answer, serving
 from tests.compose.configure.test_configure_command import configure, own_agent
@@ -138,6 +143,31 @@ def test_a_renamed_entry_keeps_its_options(nomad, file):
     assert f"read cluster qa at {staging}" in configure(file.parent, "--cluster", "qa").output
     assert "read cluster qa" in configure(file.parent, "--nomad", staging).output
     assert "already listed as qa" in refusal(file, "--cluster", "production", "--nomad", staging)
+
+
+def test_the_token_of_a_shell_that_points_at_staging_stays_out_of_production(nomad, file, monkeypatch):
+    add(file, "production", production := nomad())
+    add(file, "staging", staging := nomad())
+    sent = []
+    monkeypatch.setattr(command, "ask_nomad", lambda api, _: sent.append((api.address, api.token)) or ask_nomad(api))
+
+    for name in ("production", "staging"):
+        words = ["-f", str(file), "--cluster", name]
+        CliRunner().invoke(command.configure_command, words, env={"NOMAD_ADDR": staging, "NOMAD_TOKEN": "secret"})
+
+    assert [(production, ""), (staging, "secret")] == sent
+
+
+def test_the_job_carries_the_token_of_each_cluster_and_no_shared_one(nomad, file, tokens):
+    add(file, "production", nomad(), "--create-token", "/production/token")
+    settings = add(file, "staging", nomad(), "--create-token", "/staging/token")
+
+    carried = for_serve(settings.source, settings.deploy)
+    inside = parse_settings(configuration(carried.text, {})["outrider.yaml"])
+
+    items = [inside.token_file_of(region).removeprefix("/alloc/secrets/") for region in inside.description.regions]
+    assert ["/production/token", "/staging/token"] == [carried.items[item] for item in items]
+    assert not any("nomad_token" in job for job in job_files(settings).values())
 
 
 def prometheus_of(**clusters):
