@@ -60,7 +60,7 @@ def fragment(settings: RuleSettings, alerts: Mapping[str, bool]) -> dict[str, An
     """
     prefix = prefix_of(settings)
     parts: dict[str, Any] = {
-        "routes": list(_parents(settings, alerts, prefix)) if settings.receivers else [],
+        "routes": list(_parents(settings, alerts)) if settings.receivers else [],
         "receivers": receiver_entries(settings, prefix) if settings.receivers else [],
         "inhibit_rules": [
             rule | {side: rule[side] + own_matchers(settings) for side in ("source_matchers", "target_matchers")}
@@ -88,21 +88,26 @@ def fragment_comment(parts: dict[str, Any]) -> str:
     return "".join(f"# {line}\n" for line in lines)
 
 
-def _parents(settings: RuleSettings, alerts: Mapping[str, bool], prefix: str) -> Iterator[dict[str, Any]]:
-    """Yield the routes for alerts that always have a `cluster` label, and those for the rest. Skip empty routes."""
-    cluster = label(settings, "cluster")
+def routed_clusters(settings: RuleSettings) -> list[str]:
+    """Return the clusters whose alerts our routes take: those of the settings, and those that a receiver names."""
     others = (name for receiver in settings.receivers for name in receiver.clusters)
-    of_ours = [one_of(cluster, dict.fromkeys((*settings.clusters, *others)))] if cluster else []
-    for is_named, scope in ((True, of_ours), (False, [])):
-        names = sorted(name for name, has_cluster in alerts.items() if has_cluster == is_named)
-        for taken, ours in _told_apart(settings, names):
-            if taken:
-                route = route_of(settings, prefix)
-                yield {
-                    "receiver": route.pop("receiver"),
-                    "matchers": [one_of("alertname", taken), *scope, *ours],
-                    **route,
-                }
+    return list(dict.fromkeys((*settings.clusters, *others)))
+
+
+def parent_routes(settings: RuleSettings, alerts: list[str], scope: list[str]) -> Iterator[dict[str, Any]]:
+    """Yield the top-level routes for those *alerts* that match *scope*. Skip empty routes."""
+    for taken, ours in _told_apart(settings, sorted(alerts)):
+        if taken:
+            route = route_of(settings, prefix_of(settings))
+            yield {"receiver": route.pop("receiver"), "matchers": [one_of("alertname", taken), *scope, *ours], **route}
+
+
+def _parents(settings: RuleSettings, alerts: Mapping[str, bool]) -> Iterator[dict[str, Any]]:
+    """Yield the routes for alerts that always have a `cluster` label, and those for the rest."""
+    cluster = label(settings, "cluster")
+    scope = [one_of(cluster, routed_clusters(settings))] if cluster else []
+    yield from parent_routes(settings, [name for name, has_cluster in alerts.items() if has_cluster], scope)
+    yield from parent_routes(settings, [name for name, has_cluster in alerts.items() if not has_cluster], [])
 
 
 def _told_apart(settings: RuleSettings, names: list[str]) -> list[tuple[list[str], list[str]]]:

@@ -35,5 +35,11 @@ def conditions_of(rule: yaml.Node, side: str = "") -> Iterator[Condition]:
         for key, value in found.value if isinstance(found, yaml.MappingNode) else ():
             yield Condition(str(key.value), sign, str(value.value))
     for item in items_at(rule, f"{side}matchers"):
-        for _, name, sign, quoted, bare in _MATCHER.findall(text_at(item).strip().removeprefix("{").removesuffix("}")):
-            yield Condition(name, sign, re.sub(r"\\(.)", r"\1", quoted) if quoted else bare.strip())
+        yield from conditions_in(text_at(item))
+
+
+def conditions_in(text: str) -> Iterator[Condition]:
+    """Yield the conditions in one entry of `matchers`."""
+    for _, name, sign, quoted, bare in _MATCHER.findall(text.strip().removeprefix("{").removesuffix("}")):
+        # Alertmanager keeps the backslash of any other escape, such as that of a regex.
+        yield Condition(name, sign, re.sub(r'\\(["\\])', r"\1", quoted) if quoted else bare.strip())

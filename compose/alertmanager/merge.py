@@ -27,7 +27,7 @@ def merge(
     Raises SettingsError if *existing* is not an Alertmanager configuration, its routes cannot be located, or a *wanted*
     receiver is missing.
     """
-    _check(read_nodes(existing, file), wanted, file)
+    check_configuration(read_nodes(existing, file), wanted, file)
     ours: dict[str, Callable[[yaml.Node], bool]] = {
         "receivers": lambda node: text_at(node, "name").startswith(prefix),
         "inhibit_rules": lambda node: mark in map(text_at, items_at(node, "source_matchers")),
@@ -87,7 +87,8 @@ def _taken_by_name(route: yaml.Node) -> set[tuple[str, bool]]:
     return {(name, has_label) for name in others[0].partition('"')[2].rstrip('"').split("|")}
 
 
-def _check(top: yaml.Node | None, wanted: Iterable[str], file: str) -> None:
+def check_configuration(top: yaml.Node | None, wanted: Iterable[str], file: str) -> None:
+    """Raise SettingsError unless *top* is an alertmanager.yml that can be merged, and has the *wanted* receivers."""
     if not isinstance(top, yaml.MappingNode):
         raise SettingsError(f"{file}:1: this is not an Alertmanager configuration; name another file")
     route = node_at(top, "route")

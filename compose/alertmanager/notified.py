@@ -4,17 +4,19 @@ Source: Alertmanager's routing rules, and `status` in its API v2, where `config.
 without secrets.
 """
 
-import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
 from alert_rules.choices.settings import PREFIX
-from compose.settings.yaml_loader import load_values
+from compose.alertmanager.conditions import Condition, conditions_in
+from compose.settings.yaml_loader import YamlError, load_values
+from compose.settings.yaml_reader import SettingsError
 
 ALERT = "NomadQuorumLost"
 """The alert used to probe routes: anyone who gets any of our alerts should get this one."""
-_MATCHER = re.compile(r"""\s*"?(?P<name>[^"=!~\s]+)"?\s*(?P<operator>=~|!~|!=|=)\s*(?P<value>.*?)\s*\Z""", re.DOTALL)
+TEST_ALERT = "OutriderTest"
+"""The alert that `outrider alert test` sends. No rule produces it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,26 +39,52 @@ class Routing:
         notifying = tuple(name for name in self.notifying if not name.startswith(PREFIX))
         return replace(self, route={**self.route, "routes": routes}, notifying=notifying)
 
+    def reads(self, labels: Collection[str]) -> bool:
+        """Return whether any route has a matcher on one of *labels*."""
+        waiting = [self.route]
+        while waiting:
+            route = waiting.pop()
+            if any(condition.name in labels for condition in _conditions(route)):
+                return True
+            waiting += route.get("routes") or ()
+        return False
+
     def enters(self, receiver: str, labels: Mapping[str, str]) -> bool:
         """Return whether an alert with *labels* matches a top-level route that has *receiver*."""
         routes = (each for each in self.route.get("routes") or () if each.get("receiver") == receiver)
-        return any(all(_matches(matcher, labels) for matcher in _matchers(each)) for each in routes)
+        return any(_matches(each, labels) for each in routes)
 
 
 def read_routing(status: Any) -> Routing:
     """Parse the routing in a /api/v2/status response. Raises ValueError if malformed, YamlError for invalid YAML."""
     try:
-        config = load_values(status["config"]["original"])
-        version = str(status["versionInfo"]["version"])
-        notifying = tuple(
-            str(receiver["name"])
-            for receiver in config["receivers"]
-            if any(name.endswith("_configs") and configs for name, configs in receiver.items())
-        )
-        names = tuple(str(each["name"]) for each in (*config["receivers"], *(config.get("time_intervals") or ())))
-        return Routing(version=version, route=dict(config["route"]), notifying=notifying, names=names)
+        return routing_of(load_values(status["config"]["original"]), str(status["versionInfo"]["version"]))
     except (KeyError, TypeError, AttributeError) as error:
         raise ValueError(f"the answer is not an Alertmanager status: {error!r}") from None
+
+
+def routing_of(config: Any, version: str = "") -> Routing:
+    """Return the routing of an alertmanager.yml. Raises KeyError, TypeError or AttributeError if it is malformed."""
+    receivers = config.get("receivers") or ()
+    notifying = tuple(
+        str(receiver["name"])
+        for receiver in receivers
+        if any(name.endswith("_configs") and configs for name, configs in receiver.items())
+    )
+    names = tuple(str(each["name"]) for each in (*receivers, *(config.get("time_intervals") or ())))
+    routing = Routing(version=version, route={**config["route"]}, notifying=notifying, names=names)
+    routing.reads(())  # Visits every route, so that a malformed one raises here.
+    return routing
+
+
+def routing_in(text: str, file: object) -> Routing:
+    """Return the routing in the *text* of the alertmanager.yml at *file*. Raises SettingsError."""
+    try:
+        return routing_of(load_values(text))
+    except (KeyError, TypeError, AttributeError, YamlError) as error:
+        raise SettingsError(
+            f"{file}: the routes and receivers cannot be read ({error}); check the file with `amtool check-config`"
+        ) from None
 
 
 def _receivers(route: Mapping[str, Any], labels: Mapping[str, str], outer: str) -> Iterator[str]:
@@ -64,7 +92,7 @@ def _receivers(route: Mapping[str, Any], labels: Mapping[str, str], outer: str) 
     receiver = str(route.get("receiver") or outer)
     is_taken = False
     for child in route.get("routes") or ():
-        if all(_matches(matcher, labels) for matcher in _matchers(child)):
+        if _matches(child, labels):
             is_taken = True
             yield from _receivers(child, labels, receiver)
             if not child.get("continue"):
@@ -73,25 +101,14 @@ def _receivers(route: Mapping[str, Any], labels: Mapping[str, str], outer: str) 
         yield receiver
 
 
-def _matchers(route: Mapping[str, Any]) -> Iterator[tuple[str, str, str]]:
-    """Yield the name, operator and value of each matcher, including `match` and `match_re`."""
-    for name, value in (route.get("match") or {}).items():
-        yield str(name), "=", str(value)
-    for name, value in (route.get("match_re") or {}).items():
-        yield str(name), "=~", str(value)
+def _conditions(route: Mapping[str, Any]) -> Iterator[Condition]:
+    """Yield each matcher, including `match` and `match_re`."""
+    for key, sign in (("match", "="), ("match_re", "=~")):
+        for name, value in (route.get(key) or {}).items():
+            yield Condition(str(name), sign, str(value))
     for text in route.get("matchers") or ():
-        found = _MATCHER.match(str(text))
-        if found is not None:
-            yield found["name"], found["operator"], _unquoted(found["value"])
+        yield from conditions_in(str(text))
 
 
-def _unquoted(text: str) -> str:
-    is_quoted = len(text) > 1 and text[0] == text[-1] == '"'
-    return re.sub(r"\\(.)", r"\1", text[1:-1], flags=re.DOTALL) if is_quoted else text
-
-
-def _matches(matcher: tuple[str, str, str], labels: Mapping[str, str]) -> bool:
-    name, operator, wanted = matcher
-    value = labels.get(name, "")
-    is_same = re.fullmatch(wanted, value, re.DOTALL) is not None if operator.endswith("~") else value == wanted
-    return is_same != operator.startswith("!")
+def _matches(route: Mapping[str, Any], labels: Mapping[str, str]) -> bool:
+    return all(condition.holds(labels.get(condition.name, "")) for condition in _conditions(route))

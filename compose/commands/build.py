@@ -3,16 +3,17 @@
 import shlex
 import stat
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from urllib.parse import urlsplit
 
 import click
 
+from alert_rules.alertmanager.fragment import prefix_of
 from alert_rules.choices.backend import Kind
 from alert_rules.choices.receivers import Channel, Webhook
-from alert_rules.choices.settings import Links
+from alert_rules.choices.settings import Links, Severity
 from alert_rules.queries.dialect import INSTANCE
 from alert_rules.rule_set import NOMAD_FILE, reliable_seconds, rule_set
 from compose.alertmanager.api import AlertmanagerError
@@ -20,7 +21,8 @@ from compose.commands.shared import DEFAULT_FILE, errors_as_sentences, out_optio
 from compose.install.builder import effect, forecast, generate, undo
 from compose.install.builder.apply import NotApplied
 from compose.install.builder.fitness import discovery_warnings, form_notes, form_warnings, refusal
-from compose.install.builder.merge_prometheus import merged_prometheus
+from compose.install.builder.installed import foreign_installation, lost_clusters, replacement_refusal
+from compose.install.builder.merge_prometheus import merged_prometheus, with_their_labels
 from compose.install.builder.merged import ALERTMANAGER, FOLDER, PROMETHEUS, Merged, faithful
 from compose.install.builder.their_texts import preview
 from compose.lab.local.links import LOOPBACK
@@ -84,6 +86,12 @@ _THEIRS = click.Path(path_type=Path, exists=True, dir_okay=False)
 @click.option(
     "--no-verify", is_flag=True, help="With --apply: do not verify that targets are scraped and rules loaded."
 )
+@click.option(
+    "--replace",
+    "replaces",
+    is_flag=True,
+    help="With --apply or --undo: replace or remove an installation even if it watches other servers than these settings.",
+)
 @click.option("-v", "--verbose", is_flag=True, help="List every file.")
 def build_command(
     file: Path,
@@ -97,6 +105,7 @@ def build_command(
     undoes: bool = False,
     dry_run: bool = False,
     no_verify: bool = False,
+    replaces: bool = False,
     verbose: bool = False,
 ) -> None:
     """Write the configuration of Prometheus, Alertmanager and Grafana, and the runbooks."""
@@ -105,21 +114,26 @@ def build_command(
         raise click.UsageError(f"--{'undo' if undoes else 'apply'} {problem}")
     if (dry_run or no_verify) and not (applies or undoes):
         raise click.UsageError("--dry-run and --no-verify need --apply or --undo")
+    if replaces and not (applies or undoes):
+        raise click.UsageError("--replace needs --apply or --undo")
     with errors_as_sentences(SettingsError):
         settings = load_settings(file)
         if undoes:
-            _undo(settings, prometheus, existing, dry_run=dry_run)
+            _undo(settings, prometheus, existing, dry_run=dry_run, replaces=replaces)
             return
         if reason := refusal(settings):
             raise SettingsError(f"{file}: {reason}")
-        # Update Alertmanager first, so that it has our routes before the first alert arrives.
-        merges = (
-            [faithful(existing, lambda: generate.alertmanager_merge(settings, existing, to_teams=not no_team_routes))]
-            if existing
-            else []
-        )
         files = generate.artefacts(settings)
-        merges += [faithful(prometheus, lambda: merged_prometheus(settings, prometheus, files))] if prometheus else []
+        routed = with_their_labels(settings, prometheus) if prometheus else settings
+        # Update Alertmanager first, so that it has our routes before the first alert arrives.
+        merges = []
+        if existing:
+            merges.append(
+                faithful(existing, lambda: generate.alertmanager_merge(routed, existing, to_teams=not no_team_routes))
+            )
+        if prometheus:
+            merges.append(faithful(prometheus, lambda: merged_prometheus(settings, prometheus, files)))
+        _protect_installed(settings, merges, refuses=applies and not replaces)
     if check:
         sys.exit(_check_current(settings, out))
     for merged in merges:
@@ -128,14 +142,8 @@ def build_command(
     say(*(f"wrote {path}" for path in paths if verbose))
     alerts = len(rule_set(settings.rules).alerts)
     say(f"wrote {len(paths)} files to {out}: {alerts} alerts with runbooks, and {len(DASHBOARDS)} dashboards")
-    checks = generate.check(settings, out)
-    if existing:
-        checks += [
-            generate.check_merged_alertmanager(settings, out, existing),
-            *generate.check_templates(merges[0], out),
-        ]
-    is_valid = _report([*checks, *([generate.check_merged_prometheus(out, prometheus)] if prometheus else [])])
-    say(*_advice(settings, out, merges, applies=applies))
+    is_valid = _report(_checks(settings, out, merges))
+    say(*_advice(settings, out, merges, applies=applies), *_notifications(routed, files, out))
     if not is_valid:
         sys.exit(1)
     if applies:
@@ -146,6 +154,55 @@ def build_command(
             return
         _apply(settings, merges, verifies=not no_verify)
     say(f"next: {_next_step(file, out, merges, settings.rules.backend.kind, applies=applies)}")
+
+
+def _protect_installed(settings: Settings, merges: Sequence[Merged], *, refuses: bool) -> None:
+    """Warn about the clusters that *merges* stop watching. With *refuses*, exit if they belong to other settings."""
+    for merged in merges:
+        reason = replacement_refusal(settings, merged)
+        if reason and refuses:
+            fail(
+                f"Error: nothing was applied, because {reason}. To watch all clusters, add this one to the installed"
+                " settings file with `outrider configure --cluster NAME`, or give it another name. To stop watching"
+                " the installed servers, add --replace"
+            )
+        if reason:
+            say(f"WARNING: the merge replaces another installation: {reason}")
+        elif lost := lost_clusters(settings, merged.theirs, prefix_of(settings.rules)):
+            say(f"WARNING: {merged.theirs} will no longer watch the present servers of cluster {', '.join(lost)}")
+
+
+def _checks(settings: Settings, out: Path, merges: Sequence[Merged]) -> list[generate.Check]:
+    checks = generate.check(settings, out)
+    for merged in merges:
+        if merged.program == ALERTMANAGER:
+            checks.append(generate.check_merged_alertmanager(settings, out, merged.theirs))
+            checks += generate.check_templates(merged, out)
+        else:
+            checks.append(generate.check_merged_prometheus(out, merged.theirs))
+    return checks
+
+
+def _notifications(settings: Settings, files: Mapping[str, str], out: Path) -> Iterator[str]:
+    """Yield who is notified for each region by the Alertmanager configuration among *files*."""
+    is_merged = generate.MERGED_FILE in files
+    name = generate.MERGED_FILE if is_merged else "alertmanager.yml"
+    regions = []
+    if name in files and (is_merged or settings.rules.receivers):
+        regions = generate.recipients_in(settings, files[name])
+        yield f"notifications with {out / name}:"
+        yield from (f"  {recipients}" for recipients in regions)
+    for recipients in regions:
+        if not recipients.by_severity[Severity.CRITICAL]:
+            yield (
+                f"WARNING: nobody is notified of an outage in {recipients.place}; add a receiver with"
+                f" `clusters: [{recipients.place.cluster}]` under `receivers`, or correct your Alertmanager's routes"
+            )
+    if is_merged:
+        return
+    for cluster in settings.rules.clusters:
+        for severity in generate.unrouted_severities(settings, cluster):
+            yield f"note: nobody is notified of {severity} alerts in cluster {cluster}; add a receiver under `receivers`"
 
 
 def _check_current(settings: Settings, out: Path) -> int:
@@ -187,11 +244,6 @@ def _advice(settings: Settings, out: Path, merges: Sequence[Merged], *, applies:
                 f" {merged.theirs}. Make sure that the user that runs {merged.program} can read the new file"
             )
         yield from (f"note: {note}" for note in merged.notes)
-    for severity in generate.unrouted_severities(settings):
-        yield (
-            f"note: nobody is notified of {severity} alerts in cluster {settings.cluster}; add a receiver under"
-            " `receivers`"
-        )
     if settings.rules.has_existing_receivers and not any(merged.program == ALERTMANAGER for merged in merges):
         yield (
             "note: alertmanager.yml was not written, because the settings refer to receivers in your existing"
@@ -220,9 +272,14 @@ def _foresee(settings: Settings, merges: Sequence[Merged]) -> None:
         say(f"WARNING: {sentence}")
 
 
-def _undo(settings: Settings, prometheus: Path | None, alertmanager: Path | None, *, dry_run: bool) -> None:
+def _undo(
+    settings: Settings, prometheus: Path | None, alertmanager: Path | None, *, dry_run: bool, replaces: bool
+) -> None:
     # Update Prometheus first, so that Alertmanager keeps our routes until the last alert has arrived.
     files = {PROMETHEUS: prometheus, ALERTMANAGER: alertmanager}
+    for theirs in files.values():
+        if theirs and not replaces and (reason := foreign_installation(settings, theirs)):
+            fail(f"Error: nothing was removed, because {reason}. Give the installed settings with -f, or add --replace")
     for planned in [undo.removal(settings, program, file) for program, file in files.items() if file]:
         if dry_run:
             lines = len(read_text(planned.rest.theirs).splitlines()) - len(planned.rest.text.splitlines())
@@ -235,7 +292,7 @@ def _undo(settings: Settings, prometheus: Path | None, alertmanager: Path | None
             for line in undo.remove(settings, planned, say):
                 say(line)
     if not dry_run:
-        say("next: stop `outrider serve`, and delete its token and the policy `outrider` with `nomad acl`")
+        say("next: stop `outrider serve`, and delete its token and the policy `outrider` in each cluster")
 
 
 def _apply(settings: Settings, merges: Sequence[Merged], *, verifies: bool) -> None:

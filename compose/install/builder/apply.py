@@ -17,8 +17,12 @@ import requests
 
 from alert_rules.alertmanager.routes import START_DELAY
 from compose.install.builder.merged import ALERTMANAGER, BACKUP, PROMETHEUS, Merged
+from compose.install.builder.their_jobs import TheirJob
+from compose.settings.yaml_lists import items_at
+from compose.settings.yaml_loader import load_nodes
 from telemetry.apis.answer_time import cause_of
 from telemetry.apis.prometheus_api import Credentials, Prometheus
+from telemetry.scrape.configuration import JOB_SERVERS
 from telemetry.shared.clock import SystemClock
 from telemetry.shared.whole_files import File, write_files
 
@@ -123,8 +127,13 @@ def wait_for_scrapes(
 
     def is_scraped() -> bool:
         targets = ours()
+        # Prometheus lists the targets of a new job some seconds after the reload.
+        if listing_jobs - {each["scrapePool"] for each in targets}:
+            return False
         return bool(targets) and all(each["health"] != "unknown" and each["lastScrape"] not in old for each in targets)
 
+    jobs = map(TheirJob, items_at(load_nodes(merged.text), "scrape_configs"))
+    listing_jobs = {job.name for job in jobs if job.name.startswith(prefix + JOB_SERVERS) and job.targets}
     old = {each["lastScrape"] for each in ours()}
     if f"job_name: {prefix}" in merged.text:
         _wait(is_scraped, seconds)

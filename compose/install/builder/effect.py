@@ -1,15 +1,19 @@
 """Loads a merge into the running programs, and verifies that it works there."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
+from typing import Any
 
 from alert_rules.alertmanager.fragment import prefix_of
+from alert_rules.queries.dialect import CLUSTER
 from alert_rules.queries.promql import canonical
 from compose.install.builder.apply import SCRAPED_SECONDS, NotApplied, apply, wait_for_scrapes
 from compose.install.builder.handover import Handover
+from compose.install.builder.installed import installed
 from compose.install.builder.leftovers import end_silences, silence_leftovers
 from compose.install.builder.merged import PROMETHEUS, Merged
 from compose.settings.file import Settings
+from compose.settings.topology import read_text
 from compose.settings.yaml_loader import load_values
 from telemetry.apis.prometheus_api import Prometheus
 from telemetry.scrape.configuration import JOB_SERVERS
@@ -38,17 +42,13 @@ def load(settings: Settings, merged: Merged, on_wait: Callable[[str], object], *
     original, rules = merged.original or b"", merged.theirs.parent / merged.sign
     has_rules = merged.sign.encode() in original and rules.exists() and rules.read_bytes() != _NO_RULES.encode()
     if verifies and not has_rules:
-        # Load the targets before the rules: if the servers cannot be scraped, the rules would page for a healthy
-        # cluster.
-        yield from apply(replace(merged, beside={**merged.beside, merged.sign: _NO_RULES}), urls, on_wait, login)
+        yield from _load_targets(settings, merged, _NO_RULES, settings.rules.clusters, on_wait)
         merged = replace(merged, original=merged.text.encode())
-        try:
-            yield from _scraped(settings, merged, urls)
-        except NotApplied:
-            list(apply(replace(merged, text=original.decode(), beside={}, sign=""), urls, on_wait, login))
-            raise
         list(apply(merged, urls, on_wait, login))
     else:
+        if verifies and (added := _added_clusters(settings, merged)):
+            yield from _load_targets(settings, merged, read_text(rules), added, on_wait)
+            merged = replace(merged, original=merged.text.encode())
         handover = Handover(merged.sign, on_wait)
         try:
             handover.begin(settings, merged.beside[merged.sign])
@@ -59,7 +59,42 @@ def load(settings: Settings, merged: Merged, on_wait: Callable[[str], object], *
     yield from (_rules_loaded(Prometheus(url, credentials=login), merged) for url in urls if verifies)
 
 
-def _scraped(settings: Settings, merged: Merged, urls: list[str]) -> Iterator[str]:
+def _added_clusters(settings: Settings, merged: Merged) -> list[str]:
+    """Return the clusters that join the installation; none if one also leaves, because the old rules would miss it."""
+    watched = {record.cluster for record in installed(merged.theirs, prefix_of(settings.rules))}
+    if not watched or not watched <= set(settings.rules.clusters):
+        return []
+    return [cluster for cluster in settings.rules.clusters if cluster not in watched]
+
+
+def _load_targets(
+    settings: Settings, merged: Merged, rules: str, added: Sequence[str], on_wait: Callable[[str], object]
+) -> Iterator[str]:
+    """Load *merged* with the present *rules*. Put the old file back unless the *added* clusters are scraped.
+
+    The targets come before the new rules, which would page for a healthy cluster whose servers are not scraped.
+    """
+    urls = urls_of(settings, PROMETHEUS)
+    login = settings.login.credentials()
+    yield from apply(replace(merged, beside={**merged.beside, merged.sign: rules}), urls, on_wait, login)
+    try:
+        yield from _scraped(settings, merged, urls, added)
+    except NotApplied:
+        old = replace(merged, text=(merged.original or b"").decode(), original=merged.text.encode(), beside={}, sign="")
+        list(apply(old, urls, on_wait, login))
+        raise
+
+
+def _unscraped_cluster(settings: Settings, servers: Sequence[Mapping[str, Any]], clusters: Sequence[str]) -> str:
+    """Return the first of *clusters* that has no working target among *servers*; empty if there is none."""
+    label = settings.rules.dialect.label(CLUSTER)
+    if not label or len(settings.rules.clusters) == 1:
+        return ""
+    scraped = {server["labels"].get(label) for server in servers if server["health"] == "up"}
+    return next((cluster for cluster in clusters if cluster not in scraped), "")
+
+
+def _scraped(settings: Settings, merged: Merged, urls: list[str], added: Sequence[str] = ()) -> Iterator[str]:
     prefix, seconds = prefix_of(settings.rules), SCRAPED_SECONDS + settings.description.scrape_interval_seconds
     for url in urls:
         targets = wait_for_scrapes(url, prefix, merged, settings.login.credentials(), seconds)
@@ -67,9 +102,11 @@ def _scraped(settings: Settings, merged: Merged, urls: list[str]) -> Iterator[st
         for each in down:
             yield f"WARNING: Prometheus cannot scrape {each['scrapeUrl']}: {each['lastError'] or 'not tried yet'}"
         servers = [each for each in targets if each["scrapePool"].startswith(prefix + JOB_SERVERS)]
-        if prefix + JOB_SERVERS in merged.text and all(each in down for each in servers):
+        missing = _unscraped_cluster(settings, servers, added)
+        if prefix + JOB_SERVERS in merged.text and (missing or all(each in down for each in servers)):
+            where = f" of cluster {missing}" if missing else ""
             raise NotApplied(
-                f"Prometheus at {url} scrapes no Nomad server, which the rules take for an outage. Check the"
+                f"Prometheus at {url} scrapes no Nomad server{where}, which the rules take for an outage. Check the"
                 " addresses, and that Prometheus can read the files under `scrape` in outrider.yaml. If the cluster is"
                 " really down, add --no-verify"
             )

@@ -8,6 +8,8 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
+import yaml
+
 from alert_rules.alertmanager import NOBODY, alertmanager_config, receivers_of
 from alert_rules.alertmanager.fragment import (
     FRAGMENT_FILE,
@@ -17,9 +19,10 @@ from alert_rules.alertmanager.fragment import (
     fragment_comment,
     mark_of,
     own_matchers,
+    parent_routes,
     prefix_of,
 )
-from alert_rules.alertmanager.routes import equal_labels
+from alert_rules.alertmanager.routes import equal_labels, label
 from alert_rules.alertmanager.templates import TEMPLATES_FILE, message_templates
 from alert_rules.choices.receivers import Existing
 from alert_rules.choices.settings import NOTIFYING
@@ -28,8 +31,11 @@ from alert_rules.output.kubernetes import prometheus_rule
 from alert_rules.output.yaml_files import rules_yaml, to_yaml
 from alert_rules.rule_set import rule_comments, rule_files, rule_set
 from alert_rules.runbooks import runbook_pages
+from compose.alertmanager import notified
 from compose.alertmanager.foreign_inhibitions import OurAlert, findings
-from compose.alertmanager.merge import merge, replaced
+from compose.alertmanager.merge import check_configuration, merge, replaced
+from compose.alertmanager.place_routes import overruled, scopes
+from compose.alertmanager.recipients import Recipients, recipients_of
 from compose.alertmanager.team_routes import team_routes
 from compose.alertmanager.their_routes import named_alerts, with_quiet_hours
 from compose.install.builder.fingerprint import fingerprint, marked
@@ -38,6 +44,7 @@ from compose.install.builder.merged import ALERTMANAGER, Merged
 from compose.install.builder.nomad_templates import nomad_templates
 from compose.install.builder.own_checks import faults_in
 from compose.install.builder.provisioning import provisioning_files
+from compose.install.builder.records import records_of
 from compose.install.builder.scrape_labels import relabelled, renamed, unmet
 from compose.install.builder.their_texts import GENERATED, merged_templates, own_templates, unread_templates
 from compose.runbooks import subject_of
@@ -58,8 +65,7 @@ from telemetry.scrape.configuration import (
 from telemetry.shared.address import watcher
 from telemetry.shared.whole_files import File, write_files
 
-TEST_ALERT = "OutriderTest"
-"""The alert that `outrider alert test` sends. No rule produces it."""
+TEST_ALERT = notified.TEST_ALERT
 MERGED_FILE = "merged/alertmanager.yml"
 MERGED_PROMETHEUS_FILE = "merged/prometheus.yml"
 TEMPLATE_CALL = re.compile(r'\{\{\s*template\s+"outrider\.[\w.]+"\s+\.\s*\}\}')
@@ -124,9 +130,14 @@ def _prometheus(settings: Settings) -> dict[str, Any]:
 
 def alertmanager_fragment(settings: Settings) -> dict[str, Any]:
     """Return the parts to add to an existing Alertmanager configuration."""
-    alerts = {rule.alert: "cluster" in rule.surely_labelled for rule in rule_set(settings.rules).alerts}
-    parts = fragment(settings.rules, {**alerts, TEST_ALERT: True})
+    parts = fragment(settings.rules, _routed_alerts(settings))
     return marked(parts, fingerprint(settings.rules, parts, message_templates(settings.rules)))
+
+
+def _routed_alerts(settings: Settings) -> dict[str, bool]:
+    """Return the alerts that our routes take, and whether each always has a `cluster` label."""
+    alerts = {rule.alert: "cluster" in rule.surely_labelled for rule in rule_set(settings.rules).alerts}
+    return {**alerts, TEST_ALERT: True}
 
 
 def mark_in(parts: Mapping[str, Any]) -> str:
@@ -144,15 +155,36 @@ def merged_alertmanager(settings: Settings, existing: Path, *, to_teams: bool = 
     rules = settings.rules
     wanted = [each.channel.receiver for each in rules.receivers if isinstance(each.channel, Existing)]
     parts = alertmanager_fragment(settings)
-    root = node_at(read_nodes(text, str(existing)), "route")
+    top = read_nodes(text, str(existing))
+    check_configuration(top, wanted, str(existing))
     parts["templates"] = [templates := templates_name(existing)]
-    for route in parts.get("routes", []):
-        route["routes"] = [with_quiet_hours(each, root, rules) for each in route["routes"]]
-    of_teams = team_routes(root, rules) if to_teams else []
-    for route in parts.get("routes", [])[:1]:  # The first route matches the alerts with a cluster label.
-        route["routes"] += of_teams
+    if rules.receivers:
+        theirs = notified.routing_in(text, existing).without_ours()
+        parts["routes"] = list(_merged_routes(settings, node_at(top, "route"), theirs, to_teams=to_teams))
     merged = merge(text, parts, prefix=prefix_of(rules), mark=mark_of(rules), file=str(existing), wanted=wanted)
     return {MERGED_FILE: merged, f"{Path(MERGED_FILE).parent}/{templates}": merged_templates(settings, existing)}
+
+
+def _merged_routes(
+    settings: Settings, root: yaml.Node | None, theirs: notified.Routing, *, to_teams: bool
+) -> Iterator[dict[str, Any]]:
+    """Yield our top-level routes with the operator's choice of receivers, quiet hours and team routes."""
+    alerts = _routed_alerts(settings)
+    with_cluster = [name for name, has_cluster in alerts.items() if has_cluster]
+    others = [name for name, has_cluster in alerts.items() if not has_cluster]
+    for scope in scopes(settings, theirs):
+        for route in parent_routes(scope.rules, with_cluster, scope.matchers):
+            children = [with_quiet_hours(each, root, scope.rules) for each in route["routes"]]
+            if to_teams:
+                children += team_routes(root, scope.rules)
+            yield route | {"routes": children}
+    for route in parent_routes(settings.rules, others, []):
+        yield route | {"routes": [with_quiet_hours(each, root, settings.rules) for each in route["routes"]]}
+
+
+def recipients_in(settings: Settings, text: str) -> list[Recipients]:
+    """Return who is notified for each region by the *text* of a generated or merged alertmanager.yml."""
+    return recipients_of(settings.rules, notified.routing_in(text, MERGED_FILE), settings.description.external_labels)
 
 
 def templates_name(existing: Path) -> str:
@@ -179,6 +211,7 @@ def alertmanager_merge(settings: Settings, existing: Path, *, to_teams: bool = T
     files = merged_alertmanager(settings, existing, to_teams=to_teams)
     text, ours = read_text(existing), [rule.alert for rule in rule_set(settings.rules).alerts]
     shared = same_names(settings, existing, named_alerts(node_at(read_nodes(text, str(existing)), "route"), ours))
+    theirs = notified.routing_in(text, existing).without_ours()
     is_first = prefix_of(settings.rules) not in text
     return Merged(
         program=ALERTMANAGER,
@@ -186,7 +219,9 @@ def alertmanager_merge(settings: Settings, existing: Path, *, to_teams: bool = T
         text=files[MERGED_FILE],
         beside={templates_name(existing): merged_templates(settings, existing)},
         sign=mark_in(alertmanager_fragment(settings)).rpartition("/")[2],
+        records=tuple(records_of(settings)),
         warnings=(
+            *overruled(settings, theirs, recipients_in(settings, files[MERGED_FILE])),
             *foreign_inhibitions(settings, existing),
             *replaced_receivers(settings, existing, files),
             *unread_templates(settings, existing, templates_name(existing)),
@@ -232,10 +267,18 @@ def foreign_inhibitions(settings: Settings, existing: Path) -> Iterator[str]:
         yield f"{existing}:{found.line}: this inhibition rule can inhibit {first}{more}: {why}; {remedy}"
 
 
-def unrouted_severities(settings: Settings) -> list[str]:
-    """Return the severities that should notify somebody and, for this cluster, reach no receiver."""
+def unrouted_severities(settings: Settings, cluster: str = "") -> list[str]:
+    """Return the severities that should notify somebody, and reach no receiver in *cluster*, or else in some cluster."""
     rules = settings.rules
-    return [each.value for each in NOTIFYING if receivers_of(rules, TEST_ALERT, each.value) == (NOBODY,)]
+    places = [{"cluster": name} for name in rules.clusters if cluster in {"", name}]
+    if not label(rules, "cluster"):
+        places = [{}]
+    severities = [each.value for each in NOTIFYING]
+    return [
+        each
+        for each in severities
+        if any(receivers_of(rules, TEST_ALERT, each, place) == (NOBODY,) for place in places)
+    ]
 
 
 def build(settings: Settings, out: Path) -> list[Path]:

@@ -7,6 +7,7 @@ again replaces them. A job is omitted if the operator's jobs already supply its 
 import glob
 import stat
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 from urllib.parse import quote
@@ -20,6 +21,7 @@ from alert_rules.model.groups import Group
 from alert_rules.queries.dialect import CLIENT_ROLE, CLUSTER, SERVER_ROLE
 from alert_rules.rule_set import GROUP, NOMAD_FILE
 from compose.install.builder.merged import PROMETHEUS, Merged
+from compose.install.builder.records import records_of
 from compose.install.builder.scrape_labels import relabelled, renamed, roles_of_jobs, unmet
 from compose.install.builder.their_jobs import TheirJob, selected
 from compose.settings.file import Settings
@@ -52,7 +54,7 @@ def merged_prometheus(settings: Settings, theirs: Path, built: Mapping[str, str]
     top = _configuration(text, theirs)
     listed = [TheirJob(node) for node in items_at(top, "scrape_configs")]
     prefixes = (prefix_of(settings.rules), *_former_prefixes(listed, settings))
-    folders = tuple(map(_folder, prefixes))
+    folders = tuple(map(folder_of, prefixes))
     included, unseen = _included(top, "scrape_config_files", theirs, folders)
     jobs = [job for job in listed if not job.name.startswith(prefixes)]
     jobs += [TheirJob(node) for document in included.values() for node in items_at(document, "scrape_configs")]
@@ -81,20 +83,31 @@ def merged_prometheus(settings: Settings, theirs: Path, built: Mapping[str, str]
         sign=rules,
         notes=(*_notes(jobs, agents, prefixes, settings, theirs), *_password_notes(added, theirs)),
         warnings=(*_warnings(unseen, settings, theirs), *_unmerged_labels(top, settings, theirs)),
-        dangers=tuple(_too_slow(agents, top, settings, theirs)),
+        dangers=(*_too_slow(agents, top, settings, theirs), *_unscraped(taken[SERVER_ROLE], settings, theirs)),
+        records=tuple(records_of(settings)),
+        former_prefixes=prefixes[1:],
     )
+
+
+def with_their_labels(settings: Settings, theirs: Path) -> Settings:
+    """Return *settings* with the external labels of *theirs*, on which routes can match. Raises SettingsError."""
+    labels = node_at(_configuration(read_text(theirs), theirs), "global", "external_labels")
+    if not isinstance(labels, yaml.MappingNode):
+        return settings
+    external = {**settings.description.external_labels, **as_written(labels)}
+    return replace(settings, description=replace(settings.description, external_labels=external))
 
 
 def unmerged_prometheus(settings: Settings, theirs: Path) -> tuple[str, list[Path]]:
     """Return the file *theirs* without our parts, and the files that those parts read. Raises SettingsError."""
     text, prefix = read_text(theirs), prefix_of(settings.rules)
     _configuration(text, theirs)
-    rules = _folder(prefix) + NOMAD_FILE
+    rules = folder_of(prefix) + NOMAD_FILE
     text = _put(text, ("rule_files",), [], lambda node: text_at(node) == rules)
     text = _put(text, ("scrape_configs",), [], lambda node: text_at(node, "job_name").startswith(prefix))
     if not any(text_at(node).startswith(PREFIX) for node in items_at(read_nodes(text, str(theirs)), "rule_files")):
         text = _put(text, ("alerting", "alertmanagers"), [], _is_our_alertmanager)
-    return text, [theirs.parent / rules, *(theirs.parent / _folder(prefix)).glob("targets/**/*.json")]
+    return text, [theirs.parent / rules, *(theirs.parent / folder_of(prefix)).glob("targets/**/*.json")]
 
 
 def _with_password(job: dict[str, Any]) -> dict[str, Any]:
@@ -138,7 +151,7 @@ def _configuration(text: str, file: Path) -> yaml.MappingNode:
     return top
 
 
-def _folder(prefix: str) -> str:
+def folder_of(prefix: str) -> str:
     """Return our folder, relative to prometheus.yml. The name is escaped, so it has no glob characters and no `..`."""
     return PREFIX + quote(prefix.removeprefix(PREFIX).removesuffix("/"), safe="").replace(".", "%2E") + "/"
 
@@ -188,7 +201,7 @@ def _job(config: dict[str, Any], prefix: str) -> dict[str, Any]:
     job = renamed(config, prefix + config["job_name"])
     if "file_sd_configs" in job:
         job["file_sd_configs"] = [
-            each | {"files": [_folder(prefix) + name for name in each["files"]]} for each in job["file_sd_configs"]
+            each | {"files": [folder_of(prefix) + name for name in each["files"]]} for each in job["file_sd_configs"]
         ]
     return job
 
@@ -240,7 +253,7 @@ def _notes(
         )
     if settings.description.discovery is Discovery.FILE and not agents:
         yield (
-            f"run `outrider discovery write -o {file.parent / _folder(prefixes[0])}` to discover the Nomad agents"
+            f"run `outrider discovery write -o {file.parent / folder_of(prefixes[0])}` to discover the Nomad agents"
             " that outrider.yaml does not list"
         )
 
@@ -266,6 +279,20 @@ def _unmerged_labels(top: yaml.Node, settings: Settings, file: Path) -> Iterator
             f"{file}: found no rule that drops the label {replica} from alerts, so each alert may arrive"
             f" twice. Add `{{action: labeldrop, regex: {replica}}}` to alerting.alert_relabel_configs"
         )
+
+
+def _unscraped(servers: Sequence[TheirJob], settings: Settings, file: Path) -> Iterator[str]:
+    """Yield a warning for each cluster that the jobs *servers* leave out. The merge adds no job beside them."""
+    label = settings.rules.dialect.label(CLUSTER)
+    scraped = {value for job in servers for value in job.values(label)}
+    if not servers or not label or None in scraped or settings.rules.backend.remote_write:
+        return
+    for cluster in settings.rules.clusters:
+        if cluster not in scraped:
+            yield (
+                f"{file}: the job {servers[0].name} scrapes some of these clusters, but no job scrapes cluster {cluster}."
+                f" Add its agents to your jobs, with the label `{label}: {cluster}`"
+            )
 
 
 def _too_slow(agents: Sequence[TheirJob], top: yaml.Node, settings: Settings, file: Path) -> Iterator[str]:

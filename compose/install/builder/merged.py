@@ -4,6 +4,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from compose.install.builder.records import Record, with_records
 from compose.settings.topology import read_text
 from compose.settings.yaml_lists import as_saved, with_comments
 
@@ -29,6 +30,10 @@ class Merged:
     """Problems that would cause false pages. If there are any, the file is written for review but not applied."""
     original: bytes | None = None
     """The content of *theirs* from which *text* was made."""
+    records: tuple[Record, ...] = ()
+    """The clusters that *text* watches."""
+    former_prefixes: tuple[str, ...] = ()
+    """The installations with other names that *text* replaces."""
 
     @property
     def name(self) -> str:
@@ -47,10 +52,12 @@ class Merged:
 
 
 def faithful(theirs: Path, merge: Callable[[], Merged]) -> Merged:
-    """Return the *merge* of *theirs* with all its comments and line ends. Raises SettingsError."""
+    """Return the *merge* of *theirs* with our records, and all its comments and line ends. Raises SettingsError."""
     before, original = read_text(theirs), theirs.read_bytes()
     merged = merge()
     text = with_comments(before, merged.text)
     moved = f"{theirs}: some comments moved to the end of the file, because the merge had to rewrite their lines"
     notes = (*merged.notes, *[moved] * (text != merged.text))
+    replaced = [*merged.former_prefixes, *(record.prefix for record in merged.records)]
+    text = with_records(text, replaced, merged.records)
     return replace(merged, text=as_saved(original, text), original=original, notes=notes)

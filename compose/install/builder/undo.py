@@ -16,6 +16,7 @@ from compose.install.builder.generate import templates_name
 from compose.install.builder.leftovers import silence_leftovers
 from compose.install.builder.merge_prometheus import HEAD, unmerged_prometheus
 from compose.install.builder.merged import PROMETHEUS, Merged
+from compose.install.builder.records import with_records
 from compose.install.builder.their_texts import merged_templates
 from compose.settings.file import Settings
 from compose.settings.topology import read_text
@@ -45,7 +46,7 @@ def removal(settings: Settings, program: str, theirs: Path) -> Removal:
     """Plan the removal of our parts from *theirs*, the configuration of *program*. Raises SettingsError."""
     before, original = read_text(theirs), theirs.read_bytes()
     text, files = (unmerged_prometheus if program == PROMETHEUS else _unmerged_alertmanager)(settings, theirs)
-    text = with_comments(before, text)
+    text = with_records(with_comments(before, text), [prefix_of(settings.rules)])
     if not _has_ours(text):
         text = without_head(text, HEAD if program == PROMETHEUS else MERGED)
     rest = Merged(program=program, theirs=theirs, text=as_saved(original, text), beside={}, sign="", original=original)
