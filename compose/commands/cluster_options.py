@@ -117,6 +117,8 @@ def asks_around(command: Callable[[Asked, Path], None]) -> Callable[..., None]:
             # Do not send the previous address's login to a new address.
             known = {name: text for name, text in known.items() if not name.startswith("prometheus_")}
         given = {name: text or known.get(name) for name, text in options.items()}
+        if file.exists() and not (cluster or given["nomad"] or os.environ.get("NOMAD_ADDR")):
+            raise click.UsageError(f"name a cluster of {file} with --cluster NAME, or give an agent with --nomad URL")
         api = replace(chosen_api(given, needs_address=True), timeout_seconds=TIMEOUT_SECONDS)
         watchers = {name: given.pop(name) or "" for name in (*_WATCHERS, *_CHOICES)}
         if watchers["receiver"] and not watchers["alertmanager"]:

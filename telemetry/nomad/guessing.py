@@ -23,6 +23,9 @@ def http_addresses(member: Member | Mapping[str, Any], asked: Mapping[str, Any],
     distance = http - int(ports.get("RPC") or _RPC_PORT) if is_server else _HTTP_PORT - _RPC_PORT
     member = typed(member, Member)
     host, theirs = member.Addr, int(member.tag("port") or _RPC_PORT)
-    own = str((asked.get("AdvertiseAddrs") or {}).get("HTTP") or "") if asked.get("NodeName") == member.agent else ""
+    # Servers of different regions can have the same name.
+    is_elsewhere = bool(asked.get("Region")) and asked["Region"] != member.tag("region")
+    is_asked = asked.get("NodeName") == member.agent and not is_elsewhere
+    own = str((asked.get("AdvertiseAddrs") or {}).get("HTTP") or "") if is_asked else ""
     candidates = (node, own, join_host_port(host, theirs + distance), join_host_port(host, http))
     yield from dict.fromkeys(each for each in candidates if each)

@@ -162,8 +162,10 @@ def _agent(target: ScrapeTarget, cluster: FoundCluster) -> _Agent | None:
     where, instance = urlsplit(f"//{target.address}"), target.labels.get("instance", "")
     host = where.hostname or instance
     names = {instance, host, host.partition(".")[0]}
-    servers = [(region.name, server) for region in cluster.regions for server in region.servers]
-    # Addresses come first, because the servers of two regions can have the same name.
+    labelled = {target.labels.get(label) for label in _REGION_LABELS}
+    regions = sorted(cluster.regions, key=lambda region: region.name not in labelled)
+    servers = [(region.name, server) for region in regions for server in region.servers]
+    # Addresses and the labelled region come first, because the agents of two regions can have the same name.
     for region_name, server in servers:
         if where.netloc == server.address:
             return _Agent(target, region_name, server)
@@ -171,7 +173,7 @@ def _agent(target: ScrapeTarget, cluster: FoundCluster) -> _Agent | None:
         if server.name in names:
             return _Agent(target, region_name, server)
     return next(
-        (_Agent(target, region.name, None) for region in cluster.regions if _is_client(region, host, names)),
+        (_Agent(target, region.name, None) for region in regions if _is_client(region, host, names)),
         None,
     )
 

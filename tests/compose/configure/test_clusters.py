@@ -15,6 +15,7 @@ from compose.install.builder.job import job_files
 from compose.install.configure.ask_nomad import ask_nomad
 from compose.install.deploy.prepare import configuration
 from compose.settings.file import load_settings, parse_settings
+from telemetry.nomad.guessing import http_addresses
 from tests.certificates import Authority, plain_context
 from tests.compose.check.fakes import Answer, serving
 from tests.compose.configure.test_configure_command import configure, own_agent
@@ -168,6 +169,13 @@ def test_the_job_carries_the_token_of_each_cluster_and_no_shared_one(nomad, file
     items = [inside.token_file_of(region).removeprefix("/alloc/secrets/") for region in inside.description.regions]
     assert ["/production/token", "/staging/token"] == [carried.items[item] for item in items]
     assert not any("nomad_token" in job for job in job_files(settings).values())
+
+
+def test_a_namesake_in_another_region_does_not_get_the_address_of_the_asked_server():
+    asked = {"NodeName": "s1", "Region": "eu", "AdvertiseAddrs": {"HTTP": "127.0.0.1:4646"}}
+    member = {"Name": "s1.us", "Addr": "127.0.0.2", "Tags": {"region": "us"}}
+
+    assert ["127.0.0.2:4646"] == list(http_addresses(member, asked, ""))
 
 
 def prometheus_of(**clusters):
