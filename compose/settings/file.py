@@ -97,10 +97,7 @@ def parse_settings(text: str, file: str = "outrider.yaml") -> Settings:
     )
     rules = RuleSettings(
         cluster=cluster,
-        regions=tuple(
-            ExpectedRegion(name=region.name, expected_servers=region.expected_servers, cluster=region.cluster)
-            for region in regions
-        ),
+        regions=tuple(map(_expected, regions)),
         times=times,
         windows=windows_of(top, times),
         links=replace(_links(top.fields("links"), serve, deploy), places=tuple(map(description.place_of, regions))),
@@ -136,6 +133,10 @@ def parse_settings(text: str, file: str = "outrider.yaml") -> Settings:
 
 
 _WATCHERS = {"prometheus": "127.0.0.1:9090", "alertmanager": "127.0.0.1:9093"}
+
+
+def _expected(region: Region) -> ExpectedRegion:
+    return ExpectedRegion(name=region.name, expected_servers=region.expected_servers, cluster=region.cluster)
 
 
 def _check_rules(top: Section, rules: RuleSettings) -> None:

@@ -11,7 +11,10 @@ from compose.alertmanager.notified import routing_in
 from compose.commands import build
 from compose.inspection.check.facts import AlertmanagerFacts, Facts
 from compose.inspection.check.recipients import notified
-from compose.install.builder import generate
+from compose.install.builder import effect, generate
+from compose.install.builder.apply import NotApplied
+from compose.install.builder.merge_prometheus import merged_prometheus
+from compose.install.builder.merged import faithful
 from compose.install.builder.records import with_records
 from compose.settings.file import parse_settings
 
@@ -169,6 +172,36 @@ def test_a_file_with_one_of_two_installed_clusters_does_not_drop_the_other_unnot
 
     assert (1, True) == (refused.exit_code, "also watch cluster production" in refused.output)
     assert "no longer watch the present servers of cluster staging" in run(f"clusters:{PRODUCTION}").output
+
+
+def prometheus_merge(settings):
+    return faithful(PROMETHEUS, lambda: merged_prometheus(settings, PROMETHEUS, {"rules/nomad.yml": "new rules"}))
+
+
+def test_the_rules_of_a_new_cluster_are_not_loaded_until_it_is_scraped(monkeypatch):
+    run(f"clusters:{PRODUCTION}", "--apply")
+    settings = parse_settings(BOTH)
+    loaded = []
+    target = {"health": "up", "scrapePool": "outrider/production/nomad-server", "labels": {"cluster": "production"}}
+    monkeypatch.setattr(effect, "apply", lambda merge, *_: loaded.append(merge) or ())
+    monkeypatch.setattr(effect, "wait_for_scrapes", lambda *_: [target])
+    monkeypatch.setattr(effect, "Handover", None)
+
+    with pytest.raises(NotApplied, match="no Nomad server of cluster staging"):
+        list(effect.load(settings, prometheus_merge(settings), print, verifies=True))
+
+    assert "new rules" not in loaded[0].beside.values()
+    assert PROMETHEUS.read_text() == loaded[-1].text
+
+
+def test_a_cluster_that_the_owners_job_leaves_out_stops_the_merge():
+    group = {"targets": ["127.0.1.1:4646"], "labels": {"cluster": "production", "role": "server"}}
+    job = {"job_name": "mine", "metrics_path": "/v1/metrics", "scrape_interval": "5s", "static_configs": [group]}
+    PROMETHEUS.write_text(yaml.safe_dump({"scrape_configs": [job]}))
+
+    [danger] = prometheus_merge(parse_settings(BOTH)).dangers
+
+    assert "no job scrapes cluster staging" in danger
 
 
 def test_a_disabled_alert_does_not_change_who_is_notified():

@@ -75,6 +75,20 @@ def test_the_created_token_is_private_global_and_made_once(api, local_token, tmp
     assert file.read_text().strip() not in created.output + (tmp_path / "outrider.yaml").read_text()
 
 
+def test_a_token_file_that_the_settings_do_not_name_is_checked_without_sending_it(api, tmp_path, monkeypatch):
+    """It may hold the token of another cluster."""
+    file = tmp_path / "token"
+    created = api.put("/v1/acl/token", {"Type": "client", "Policies": ["outrider"]}).value
+    file.write_text(created["SecretID"])
+    sent = set()
+    monkeypatch.setattr("compose.install.configure.token.NomadApi", lambda each: sent.add(each.token) or NomadApi(each))
+
+    done = configure(api, tmp_path, api.settings.token, "--create-token", str(file))
+
+    assert "kept the token" in done.output
+    assert {api.settings.token} == sent
+
+
 def test_only_a_new_installation_gets_a_password_and_it_keeps_it(api, tmp_path):
     """A password that appeared by itself would lock a running Prometheus out."""
     file, password = tmp_path / "outrider.yaml", tmp_path / "serve-password"

@@ -70,6 +70,10 @@ def addition_notes(found: Found, before: Settings, after: Settings) -> Iterator[
     """Yield what the operator must know when the file gets another cluster."""
     if len(after.description.clusters) == len(before.description.clusters):
         return
+    yield (
+        "note: if systemd runs `outrider serve`, run `outrider build`, install the new unit, and restart it. The unit"
+        " names the token and TLS files of each cluster"
+    )
     for name, regions in found.others.items():
         token_file = before.token_file_of(regions[0])
         if before.description.has_separate_credentials or (token_file and token_file != TOKEN_FILE):
