@@ -48,6 +48,7 @@ from compose.inspection.check.gather import (
 from compose.inspection.check.installation import NO_SWITCH, lacks_switch, open_serve, without_stopped_copy
 from compose.inspection.check.needed import needed_series, pages_of, rule_names, series_queries, shortest_window_seconds
 from compose.inspection.check.options import TIMEOUT_SECONDS, url_of, with_agent_options
+from compose.inspection.check.recipients import notified
 from compose.inspection.check.silent import Silent, silent_alerts, silent_as_json
 from compose.inspection.check.targets import unscraped_watchers
 from compose.install.builder.generate import alertmanager_fragment, mark_in, unrouted_severities
@@ -128,10 +129,11 @@ def check_group(
     alerts = list(verdicts(facts, facts.settings or _shipped(facts.agents))) if with_alerts else []
     if as_json:
         further = {"alerts": [asdict(each) for each in alerts]} if with_alerts else {}
+        further["notified"] = notified(facts).body
         cannot_fire = silent_as_json(silent)
         click.echo(report.as_json(findings, things, answering, unasked=unasked, cannot_fire=cannot_fire, **further))
     else:
-        say(*(each.text for each in alerts), *report.lines(findings, things, answering))
+        say(*(each.text for each in alerts), *notified(facts).lines, *report.lines(findings, things, answering))
         for note in _notes(facts, silent, file or DEFAULT_FILE):
             say(f"note: {note}", err=True)
     if not answering:

@@ -95,7 +95,7 @@ class ListedRegion:
             if ids[url] and agent.peers:
                 raise NotLocated(
                     f"{url} is not in {self}: none of its servers has an `id` that {self._file} lists. Check your VPN"
-                    " or tunnel. If you have replaced all servers, remove their `id` from the file"
+                    " or tunnel. If you have replaced all servers, run `outrider configure --replace`, or remove each `id`"
                 )
         return []
 
