@@ -117,7 +117,9 @@ def _with_place(text: str, subject: Subject) -> str:
         address=shell_word(server) if server else f'"${{{_server_variable(subject)}:?}}"',
         tls_server_name=subject.tls_server_name and shell_word(subject.tls_server_name),
     )
-    return with_place(text, quoted, quote=str)
+    # With an empty -address, `nomad` would ask the shell's agent.
+    agent = shell_word(subject.address) if subject.address else '"${ADDRESS:?}"'
+    return with_place(text, quoted, quote=str).replace('-address "$ADDRESS"', f"-address {agent}", 1)
 
 
 def _set_up(alert: str, names: list[str], subject: Subject) -> Iterator[str]:
@@ -143,10 +145,19 @@ def _set_up(alert: str, names: list[str], subject: Subject) -> Iterator[str]:
     if labels := [name for name in unknown if name in LABELS]:
         yield (
             f"To set a name with special characters, run `read -r {labels[-1]}` and paste the name.\n"
-            f"While the alert fires, `outrider runbook {alert}` fills in the labels for you."
+            f"While the alert fires, `{_own_command(alert, subject)}` fills in the labels for you."
         )
     if SERVER in names:
         yield "If Nomad uses ACLs or TLS, export `NOMAD_TOKEN` and your certificate variables for this cluster."
+
+
+def _own_command(alert: str, subject: Subject) -> str:
+    """Return the command that prints this page. It does not ask Nomad, and it finds an unknown place by itself."""
+    words = ["outrider", "runbook", alert]
+    for name in ("cluster", "region"):
+        if subject.labels.get(name):
+            words += [f"-{name}", shell_word(subject.labels[name])]
+    return " ".join(words)
 
 
 def _url_word(url: str, subject: Subject) -> str:

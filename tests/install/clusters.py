@@ -89,6 +89,8 @@ class Company:
         path = f"{Path(sys.executable).parent}:{nomad.parent}:{os.environ['PATH']}"
         self.env = {"PATH": path, "HOME": str(folder), "LANG": "C.UTF-8", "CHECKPOINT_DISABLE": "1"}
         self.kinds = set()
+        self.browser = stack.enter_context(requests.Session())
+        self.browser.trust_env = False
 
     def run(self, command, variables=(), folder="", seconds=300):
         """Type *command*, and return its exit code and output."""
@@ -112,9 +114,7 @@ class Company:
 
     def page(self, url):
         """Return the text of a web page, with its code between backticks."""
-        with requests.Session() as session:
-            session.trust_env = False
-            answer = session.get(url, headers={"X-Nomad-Token": self.us.shell["NOMAD_TOKEN"]}, timeout=60)
+        answer = self.browser.get(url, timeout=60)
         answer.raise_for_status()
         marked = re.sub(r"</?(code|pre)\b[^>]*>", "`", answer.text)
         return html.unescape(re.sub(r"<[^>]*>", "", marked))
@@ -134,7 +134,9 @@ class Company:
             signs += [value[:8] for value in ids.values()]
         assert not any(sign in output for sign in signs), f"`{command}` answered about {shell}:\n{output}"
         assert not re.search("flag provided but not defined|No such option|Traceback", output), output
-        self.kinds.add(command.partition(" -")[0])
+        if shell is self.staging and command.startswith("nomad "):
+            assert code != 0, f"production cannot have accepted staging's credentials: `{command}`"
+        self.kinds.add(re.split(" [-A-Z]", command)[0])
         return code, output
 
 
@@ -160,15 +162,15 @@ def install(company):
         said = json.loads(company.run("outrider check --json 2>/dev/null")[1])
         found = {each["check"] for each in said["findings"]} - OF_THE_MACHINE
         print("check finds:", found, said["unasked"], flush=True)
-        return said["agents"] == 3 and not said["unasked"] and found <= OF_ONE_SERVER
+        return said["agents"] == 3 and not said["unasked"] and found == {"size"}  # Each region has one server.
 
     until(is_clean, "`check` finds nothing", 60)
 
 
-OF_ONE_SERVER = {"server-count"}
-
-
 def prove_a_bad_version(company):
+    for region in (company.us, company.staging):
+        form = {"cluster": region.cluster, "token": region.shell["NOMAD_TOKEN"]}
+        company.browser.post(f"{SERVE}/", form, headers={"Origin": SERVE}, timeout=60).raise_for_status()
     company.us.submit("exit 1")
     alert = company.alert("NomadJobDown", company.us)
     assert "pager" == alert["receiver"], alert

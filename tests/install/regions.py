@@ -83,7 +83,7 @@ class Region:
         allocations = self.get("allocations")
         found = {
             "jobs": [(job["ID"], job["JobModifyIndex"]) for job in self.get("jobs")],
-            "allocations": [(a["ID"], a["DesiredStatus"], a["TaskStates"]["app"]["Restarts"]) for a in allocations],
+            "allocations": [(each["ID"], each["DesiredStatus"], each["TaskStates"]) for each in allocations],
             "evaluations": [evaluation["ID"] for evaluation in self.get("evaluations")],
             "clients": [(node["ID"], node["Drain"], node["SchedulingEligibility"]) for node in self.get("nodes")],
             "scheduler": self.get("operator/scheduler/configuration")["SchedulerConfig"],

@@ -16,6 +16,7 @@ from typing import Any
 import requests
 
 from alert_rules.alertmanager.routes import START_DELAY
+from compose.inspection.check.arriving import alertmanagers_of
 from compose.install.builder.merged import ALERTMANAGER, BACKUP, PROMETHEUS, Merged
 from compose.install.builder.their_jobs import TheirJob
 from compose.settings.yaml_lists import items_at
@@ -33,6 +34,8 @@ SLOW_SECONDS = 3.0
 """Notify the user if a reload takes longer than this."""
 SCRAPED_SECONDS = 30.0
 """Prometheus takes up new targets within 5 s, and scrapes them within an interval of 15 s at most."""
+_DISCOVERY_SECONDS = 6.0
+"""Prometheus applies the results of its service discovery every five seconds."""
 _POLL_SECONDS = 0.25
 _SAID_MAX = 400
 _RELOADED = re.compile(r"^prometheus_config_last_reload_(successful|success_timestamp_seconds) (\S+)", re.MULTILINE)
@@ -253,6 +256,11 @@ def _by_hand(merged: Merged) -> str:
         f"{merged.theirs} has been updated. Reload {merged.program} yourself, for example with `systemctl reload"
         f" {merged.program.lower()}`"
     )
+
+
+def wait_for_alertmanagers(prometheus: Prometheus) -> None:
+    """Wait until Prometheus lists an Alertmanager. After a reload it may list none, which `check` reports as an error."""
+    _wait(lambda: alertmanagers_of(prometheus) != [], _DISCOVERY_SECONDS)
 
 
 def _wait(is_done: Callable[[], bool], seconds: float) -> None:

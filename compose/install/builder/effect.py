@@ -7,7 +7,7 @@ from typing import Any
 from alert_rules.alertmanager.fragment import prefix_of
 from alert_rules.queries.dialect import CLUSTER
 from alert_rules.queries.promql import canonical
-from compose.install.builder.apply import SCRAPED_SECONDS, NotApplied, apply, wait_for_scrapes
+from compose.install.builder.apply import SCRAPED_SECONDS, NotApplied, apply, wait_for_alertmanagers, wait_for_scrapes
 from compose.install.builder.handover import Handover
 from compose.install.builder.installed import installed
 from compose.install.builder.leftovers import end_silences, silence_leftovers
@@ -123,4 +123,5 @@ def _rules_loaded(prometheus: Prometheus, merged: Merged) -> str:
             f"Prometheus at {prometheus.shown} has not loaded {missing} of the {len(written)} rules. Mount or copy"
             f" {folder} beside the file in its --config.file flag, and let its user read that folder"
         )
+    wait_for_alertmanagers(prometheus)
     return f"verified: Prometheus at {prometheus.shown} has all {len(written)} rules"
