@@ -242,7 +242,7 @@ _PROCESSES = Row(
         Panel(
             title="Server memory usage",
             description=(
-                "Resident memory of each server. If it grows for days, run `nomad system gc` or add memory before "
+                "Resident memory of each server. If it grows for days, run Nomad's garbage collection or add memory before "
                 "the kernel kills the server."
             ),
             series=(Series(f"process_resident_memory_bytes{{{SERVERS}}}", "{{instance}}"),),

@@ -137,8 +137,7 @@ _SUMS = Row(
         stat(
             title="Last run",
             description=(
-                "When a batch job last started. If it is overdue, start it with `nomad job periodic force`; only "
-                "`serve` knows this."
+                "When a batch job last started. If it is overdue, force a launch in Nomad; only `serve` knows this."
             ),
             series=(Series(f"max(outrider_job_run_start_seconds{{{_OF}}})", "last run"),),
             when_empty="no batch job",

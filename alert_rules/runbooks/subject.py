@@ -173,9 +173,14 @@ def _choice_of_server(subject: Subject) -> str:
     variable = _server_variable(subject)
     urls = " ".join(map(shell_word, subject.servers))
     probe = _with_place("nomad operator metrics", subject)
-    return (
-        f'for {variable} in {urls}; do\n  timeout 5 {probe} >/dev/null 2>&1 && echo "Using ${variable}" && break\ndone'
+    lines = (
+        # The reader exports this cluster's token. Outrider would tie that token to an old NOMAD_ADDR.
+        "unset NOMAD_ADDR NOMAD_REGION",
+        f"for {variable} in {urls}; do",
+        f'  timeout 5 {probe} >/dev/null 2>&1 && echo "Using ${variable}" && break',
+        "done",
     )
+    return "\n".join(lines)
 
 
 def _query(query: str, values: Mapping[str, str]) -> str:

@@ -88,9 +88,7 @@ alert_group.add_command(runbook_command)
 @click.option(
     "--cluster", default="", metavar="NAME", help="Test the receivers of this cluster. [default: the first one]"
 )
-def test_command(
-    file: Path, alertmanager: str | None, severity: str, labels: tuple[str, ...], cluster: str = ""
-) -> None:
+def test_command(file: Path, alertmanager: str | None, severity: str, labels: tuple[str, ...], cluster: str) -> None:
     """Send a test notification through Alertmanager to your receivers."""
     with errors_as_sentences(SettingsError):
         settings = load_settings(file)

@@ -48,10 +48,9 @@ The command changes nothing. Each finding names the problem, its effect and the 
 JSON. An *error* means that something is broken now. A *warning* means that something may break. The exit code is 0
 without findings, 1 with findings, and 2 if nothing could be checked.
 
-With ACLs, the token needs `agent:read`, `node:read` and `operator:read`. The command reads its token from
-`serve.token_file`. If the token file is unreadable, the command uses the token from the `scrape` section of
-outrider.yaml. The command takes the TLS files from the `scrape` section. `--token`, `--ca-cert`, `--client-cert`,
-`--client-key` and Nomad's environment variables override the token and TLS settings in outrider.yaml.
+With ACLs, the token needs `agent:read`, `node:read` and `operator:read`. The command takes each cluster's token and TLS
+files from outrider.yaml. Options override them, and so do Nomad's environment variables
+[for the cluster that they belong to](../operate/clusters.md#where-a-token-goes).
 
 The command works with Prometheus, remote write, VictoriaMetrics and Mimir. The command finds scrape targets by querying
 the metric `up`. If your metrics back end has a targets API, the command also shows each target's URL and error. Without
