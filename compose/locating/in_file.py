@@ -63,12 +63,21 @@ class FileSearch:
 
     def with_token(self, cluster: str) -> ApiSettings:
         """Return the person's settings for *cluster*, with the file's token if they have none."""
-        api = self._personal(cluster)
+        api = self.personal(cluster)
         region = next(iter(self._listing.regions_of(cluster).values()))
         token = api.token or self._file_token(region)
         if not token:
             self._note_unused_shell(cluster)
         return replace(api, token=token, region="")
+
+    @property
+    def listing(self) -> Listing:
+        """The regions of the file."""
+        return self._listing
+
+    def uses_shell(self, cluster: str) -> bool:
+        """Return whether the shell's variables may be used for *cluster*."""
+        return self._shell_match(cluster) is Match.SAME
 
     def destination(self) -> Destination:
         """Return the region that the request means, and how to ask it. Raises NotLocated and SettingsError."""
@@ -93,7 +102,7 @@ class FileSearch:
             cluster=cluster,
             region=name,
             settings=self._settings,
-            uses_shell=self._shell_match(cluster) is Match.SAME,
+            uses_shell=self.uses_shell(cluster),
             trusts_file=trusts_file,
             notes=tuple(dict.fromkeys(self.notes)),
         )
@@ -129,7 +138,7 @@ class FileSearch:
         request, regions = self._request, self._listing.regions_of(cluster)
         if request.region:
             return request.region
-        of_shell = "" if request.writes else self._personal(cluster).region
+        of_shell = "" if request.writes else self.personal(cluster).region
         if of_shell and (of_shell in regions or request.file is None):
             return of_shell
         if of_shell:
@@ -169,8 +178,9 @@ class FileSearch:
             return Match.UNKNOWN if self._settings.description.has_separate_credentials else Match.SAME
         return self._match(self._shell_agent, self._shell_home, cluster)
 
-    def _personal(self, cluster: str) -> ApiSettings:
-        return self._shell.api if self._shell_match(cluster) is Match.SAME else self._shell.without_variables
+    def personal(self, cluster: str) -> ApiSettings:
+        """Return the person's options, with the shell's variables if they belong to *cluster*."""
+        return self._shell.api if self.uses_shell(cluster) else self._shell.without_variables
 
     def _note_unused_shell(self, cluster: str) -> None:
         if (match := self._shell_match(cluster)) is not Match.SAME:
@@ -195,7 +205,7 @@ class FileSearch:
 
         A file that only happens to be in the directory must not decide where a person's token goes.
         """
-        api = self._personal(listed.cluster)
+        api = self.personal(listed.cluster)
         if not api.token:
             return replace(api, token=self._file_token(listed)), True
         if self._request.file is not None:
