@@ -7,16 +7,17 @@ from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
 import click
-import msgspec
 
-from compose.commands.why import COULD_NOT_LOOK, history_source, url_option
-from compose.inspection.report import Report, period_seconds
+from compose.commands.why import COULD_NOT_LOOK, history_source, history_url, url_option
+from compose.inspection.report import Reports, UnreadRegion, decode_reports, period_seconds
 from compose.inspection.report_formats import FORMATS
 from compose.inspection.why.history import HistorySource
+from compose.locating.coverage import Covered, covered_by_file, covered_by_shell
+from compose.locating.request import NotLocated, Request
 from compose.settings.serve import is_loopback
 from compose.settings.yaml_reader import SettingsError
 from telemetry.apis.job_login import USER
-from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, ApiUnreachable, NomadApi, from_options
+from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, ApiUnreachable, NomadApi
 from telemetry.apis.tokens import TOKEN_BYTES_MAX
 from telemetry.cli.dashes import DashedCommand
 from telemetry.shared.saved_text import NoText, read_saved
@@ -26,7 +27,6 @@ if TYPE_CHECKING:
     from compose.settings.file import Settings
 
 TIMEOUT_SECONDS = 60.0
-_DEFAULT_FILE = Path("outrider.yaml")
 
 
 class _NoReport(Exception):
@@ -75,58 +75,112 @@ def _name(_context: click.Context, option: click.Parameter, text: str | None) ->
     help="Allow sending your token to `outrider serve` over plain HTTP, even if Nomad uses TLS. [env:"
     " OUTRIDER_HISTORY_OVER_HTTP]",
 )
-@click.option("--cluster", metavar="NAME", callback=_name, help="Needed only if you monitor several clusters.")
-@click.option("--region", metavar="NAME", help="Needed only if the cluster has several regions. [env: NOMAD_REGION]")
+@click.option("--cluster", metavar="NAME", callback=_name, help="Report only this cluster.")
+@click.option("--region", metavar="NAME", help="Report only this region. [env: NOMAD_REGION]")
 @click.option(
     "-f",
     "--file",
     "file",
     type=click.Path(path_type=Path),
-    help="The settings file with the address of `outrider serve`. [default: outrider.yaml, if it exists]",
+    help="The settings file with the clusters and the address of `outrider serve`. [default: outrider.yaml, if it exists]",
 )
 @click.option("--token", metavar="SECRET", help="ACL token. [env: NOMAD_TOKEN]")
 def report_command(*, form: str, file: Path | None, **options: Any) -> None:
     """Report incidents, availability, failed runs and alerts.
 
-    The report has the jobs that your token may read, for up to 30 days. Time in which Outrider could not see a job
-    is unknown, and counts neither as up nor as down.
+    The report has the jobs that you may read, in every cluster and region, for up to 30 days. It names the regions
+    that were not read. Time in which Outrider could not see a job is unknown, and counts neither as up nor as down.
 
     The exit code is 0 if the report was written, and 2 if it was not.
     """
+    request = Request(
+        file=file, cluster=options["cluster"], region=options["region"] or "", credentials={"token": options["token"]}
+    )
     try:
-        nomad = from_options({name: options[name] for name in ("token", "region")})
-    except ValueError as error:
-        raise click.UsageError(str(error)) from None
-    query = {name: options[name] for name in ("since", "team", "cluster")} | {"region": nomad.region}
-    query["namespace"] = "" if options["namespace"] == "*" else options["namespace"]
-    try:
-        source, login = _source(options["history"], file, nomad)
-        report = _read(replace(source, allows_http=options["history_over_http"]), nomad, login, query)
-    except (_NoReport, SettingsError) as error:
+        reports = _reports(request, options)
+    except (_NoReport, NotLocated, SettingsError) as error:
         fail(f"Error: {error}", COULD_NOT_LOOK)
-    click.echo(FORMATS[form](report), nl=False)
+    click.echo(FORMATS[form](reports), nl=False)
     if form == "csv":
-        say(*(f"Note: {each}" for each in report.notes), err=True)
+        _note(*map(str, reports.unread))
+        for report in reports.regions:
+            _note(*(f"{report.cluster}/{report.region}: {note}" for note in report.notes))
 
 
-def _source(url: str, file: Path | None, nomad: ApiSettings) -> tuple[HistorySource, str]:
-    """Return where `outrider serve` is, and the login that `outrider deploy` has given it."""
-    settings = None
-    if file or (not url and os.path.lexists(_DEFAULT_FILE)):
-        from compose.settings.file import load_settings  # noqa: PLC0415, the import takes longer than a small report
+def _note(*notes: str) -> None:
+    for note in notes:
+        say(f"Note: {note}", err=True)
 
-        settings = load_settings(file or _DEFAULT_FILE)
-    source = history_source(url, settings, is_named=file is not None)
+
+def _reports(request: Request, options: dict[str, Any]) -> Reports:
+    """Ask about each cluster with its own token. Raises _NoReport if no region can be read."""
+    settings = _settings(request, options["history"])
+    if settings is None:
+        clusters = [covered_by_shell(request)]
+    else:
+        clusters, notes = covered_by_file(request, settings, has_named_url=bool(options["history"]))
+        _note(*notes)
+    found = Reports()
+    failures = []
+    for covered in clusters:
+        reason = "`outrider serve` does not watch this region"
+        try:
+            answer = _of_cluster(covered, request, settings, options)
+        except _NoReport as error:
+            failures.append(str(error))
+            reason = str(error).replace("\n", " ")
+            answer = Reports()
+        answered = {report.region for report in answer.regions} | {unread.region for unread in answer.unread}
+        missing = [name for name in covered.listed_regions if name not in answered]
+        found.regions.extend(answer.regions)
+        found.unread.extend(answer.unread)
+        found.unread.extend(UnreadRegion(covered.cluster, name, reason) for name in missing)
+    if not found.regions:
+        raise _NoReport("\n".join(dict.fromkeys(failures)))
+    return found
+
+
+def _settings(request: Request, url: str) -> "Settings | None":
+    """Return the settings that apply. With a *url*, a file that is not named applies only if it lists --cluster."""
+    is_optional = request.file is None and bool(url)
+    if request.file is None and not os.path.lexists(request.path):
+        return None
+    if is_optional and not request.cluster:
+        return None
+    # These imports take longer than a small report.
+    from compose.api_access import optional_settings  # noqa: PLC0415
+    from compose.settings.file import load_settings  # noqa: PLC0415
+
+    if not is_optional:
+        return load_settings(request.path)
+    settings = optional_settings(request.path, _note)
+    return settings if settings and request.cluster in settings.description.clusters else None
+
+
+def _of_cluster(covered: Covered, request: Request, settings: "Settings | None", options: dict[str, Any]) -> Reports:
+    url = history_url(options["history"], uses_shell=covered.uses_shell)
+    source = history_source(url, settings, is_named=request.file is not None)
     if source is None and settings and settings.serve:
-        raise _NoReport(f"the job history is disabled; set serve.history.enabled in {file or _DEFAULT_FILE}")
+        raise _NoReport(f"the job history is disabled; set serve.history.enabled in {request.path}")
     if source is None:
         raise _NoReport(
             "the address of `outrider serve` is unknown; add --history URL, or -f with a file that has `serve`"
         )
     # An outrider.yaml that happens to be in the directory must not decide where the token goes.
-    if nomad.token and not source.is_named:
-        raise _NoReport(f"add `-f {_DEFAULT_FILE}`. With `-f`, Outrider sends your token to {source.url}")
-    return source, _login(settings) if settings and file and not url and not nomad.token else ""
+    if covered.has_personal_token and not source.is_named:
+        raise _NoReport(f"add `-f {request.path}`. With `-f`, Outrider sends your token to {source.url}")
+    login = ""
+    if settings and request.file and not url and not covered.has_personal_token:
+        login = _login(settings)
+    query = {
+        "since": options["since"],
+        "team": options["team"],
+        "namespace": "" if options["namespace"] == "*" else options["namespace"],
+        "cluster": covered.cluster,
+        "region": covered.region,
+        **covered.fingerprint.as_query(),
+    }
+    return _read(replace(source, allows_http=options["history_over_http"]), covered.api, login, query)
 
 
 def _login(settings: "Settings") -> str:
@@ -138,7 +192,7 @@ def _login(settings: "Settings") -> str:
         raise _NoReport(f"deploy.password_file is {path}, which cannot be read: {error}") from None
 
 
-def _read(source: HistorySource, nomad: ApiSettings, login: str, query: dict[str, str]) -> Report:
+def _read(source: HistorySource, nomad: ApiSettings, login: str, query: dict[str, str]) -> Reports:
     """Return the report of the first process that answers."""
     failures = []
     for each in source.in_turn():
@@ -149,28 +203,29 @@ def _read(source: HistorySource, nomad: ApiSettings, login: str, query: dict[str
     raise _NoReport("\n".join(failures))
 
 
-def _read_one(source: HistorySource, nomad: ApiSettings, login: str, query: dict[str, str]) -> Report:
+def _read_one(source: HistorySource, nomad: ApiSettings, login: str, query: dict[str, str]) -> Reports:
     if objection := source.objection(nomad):
         raise _NoReport(objection)
     # Send only the token: Nomad's login and certificates are for Nomad.
     serve = ApiSettings(
         address=source.url, token=nomad.token, ca_cert=source.ca_file, http_auth=login, timeout_seconds=TIMEOUT_SECONDS
     )
-    report: Report | None = None
+    reports: Reports | None = None
     try:
         with NomadApi(serve) as api:
             params = {name: value for name, value in query.items() if value}
-            report = api.get("/report", params, decode=msgspec.json.Decoder(Report).decode).value
+            reports = api.get("/report", params, decode=decode_reports).value
     except ApiError as error:
         is_older = error.status == 404 and error.body.startswith("Outrider: see")
-        reason = "it is too old for reports; upgrade it" if is_older else printable(error.body.strip()[:500])
+        reason = "it is too old for reports; upgrade it" if is_older else printable(error.body.strip()[:2_000])
         raise _NoReport(f"{source.url} sent no report: {reason} ({error.status})") from None
     except ApiUnreachable:
         raise
     except ApiFailure as error:
         raise _NoReport(f"{printable(str(error))}\nCheck that `outrider serve` listens at {source.url}.") from None
-    if report is None:
+    if reports is None:
         raise _NoReport(f"{source.url} sent an empty answer; check that `outrider serve` listens there")
     if nomad.token and source.url.startswith("http:") and not is_loopback(urlsplit(source.url).hostname or ""):
-        report.notes.append(f"Your token was sent unencrypted to {source.url}.")
-    return report
+        for report in reports.regions:
+            report.notes.append(f"Your token was sent unencrypted to {source.url}.")
+    return reports

@@ -60,6 +60,34 @@ class Report(msgspec.Struct, frozen=True, kw_only=True):
     alerts: list[AlertCount]
 
 
+class UnreadRegion(msgspec.Struct, frozen=True):
+    """A region that was asked about, and has no report."""
+
+    cluster: str
+    region: str
+    reason: str
+
+    def __str__(self) -> str:
+        return f"{self.cluster}/{self.region} was not read: {self.reason.removesuffix('.')}."
+
+
+class Reports(msgspec.Struct, frozen=True, kw_only=True):
+    """The reports of all regions that were asked about. They are not added up: staging must not count for production."""
+
+    regions: list[Report] = []
+    unread: list[UnreadRegion] = []
+
+    def as_sent(self) -> "Report | Reports":
+        """Return the value for JSON. Its shape depends on the question, and not on which regions could be read."""
+        return self.regions[0] if len(self.regions) == 1 and not self.unread else self
+
+
+def decode_reports(body: bytes) -> Reports:
+    """Return the reports in an answer about one region or several. Raises msgspec.DecodeError."""
+    several = msgspec.json.decode(body, type=Reports)
+    return several if several.regions else Reports(regions=[msgspec.json.decode(body, type=Report)])
+
+
 def period_seconds(text: str) -> float:
     """Return the length of the period that *text* asks for. Raises ValueError."""
     try:

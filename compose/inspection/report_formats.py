@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from compose.inspection.report import Report
+from compose.inspection.report import Report, Reports
 from compose.inspection.why.answer import span
 from telemetry.history.availability import SERVING_TYPES
 from telemetry.judging.records import listed
@@ -27,6 +27,7 @@ _PLAIN_NAME = re.compile(
 """A spreadsheet reads any other name as a formula, a number, a date or a truth value."""
 _CSV_COLUMNS = (
     "namespace,job,team,availability,down_seconds,unknown_seconds,up_seconds,off_seconds,outages,failed_runs,type,state"
+    ",cluster,region"
 )
 
 
@@ -112,8 +113,13 @@ def _tables(report: Report) -> Iterator[_Table]:
     )
 
 
-def as_text(report: Report) -> str:
-    """Return tables for a terminal."""
+def as_text(reports: Reports) -> str:
+    """Return tables for a terminal. The regions that were not read come first."""
+    unread = [f"{printable(str(region))}\n" for region in reports.unread]
+    return "\n".join([*unread, *map(_region_as_text, reports.regions)])
+
+
+def _region_as_text(report: Report) -> str:
     lines = [*map(printable, _heading(report)), *(printable(f"Note: {each}") for each in report.notes)]
     for title, header, rows in _tables(report):
         cells = [header, *(tuple(map(printable, row)) for row in rows)]
@@ -123,8 +129,13 @@ def as_text(report: Report) -> str:
     return "\n".join(lines) + "\n"
 
 
-def as_markdown(report: Report) -> str:
-    """Return tables in GitHub's Markdown."""
+def as_markdown(reports: Reports) -> str:
+    """Return tables in GitHub's Markdown. The regions that were not read come first."""
+    unread = [f"> {_escaped(str(region))}\n" for region in reports.unread]
+    return "\n".join([*unread, *map(_region_as_markdown, reports.regions)])
+
+
+def _region_as_markdown(report: Report) -> str:
     title, period = _heading(report)
     lines = [f"# {_escaped(title)}", "", period]
     lines += (line for each in report.notes for line in ("", f"> {_escaped(each)}"))
@@ -139,25 +150,31 @@ def _escaped(text: str) -> str:
     return _MARKUP.sub(lambda found: f"\\{found[0]}", printable(text))
 
 
-def as_json(report: Report) -> str:
+def as_json(reports: Reports) -> str:
     """Return everything, in ASCII, so that no name can control a terminal."""
-    text = msgspec.json.format(msgspec.json.encode(report)).decode()
+    text = msgspec.json.format(msgspec.json.encode(reports.as_sent())).decode()
     return re.sub(r"[^\n -~]+", lambda found: json.dumps(found[0])[1:-1].replace("\x7f", r"\u007f"), text) + "\n"
 
 
-def as_csv(report: Report) -> str:
-    """Return one row for each job."""
-    failed = {(each.namespace, each.job): each.count for each in report.failed_runs}
+def as_csv(reports: Reports) -> str:
+    """Return one row for each job in each region."""
     file = io.StringIO()
     writer = csv.writer(file, lineterminator="\n")
     writer.writerow(_CSV_COLUMNS.split(","))
+    for report in reports.regions:
+        writer.writerows(_csv_rows(report))
+    return file.getvalue()
+
+
+def _csv_rows(report: Report) -> Iterator[tuple[object, ...]]:
+    failed = {(each.namespace, each.job): each.count for each in report.failed_runs}
+    place = _as_text_cell(report.cluster), _as_text_cell(report.region)
     for each in report.jobs:
         seconds = (each.down_seconds, each.unknown_seconds, each.up_seconds, each.off_seconds)
         share = "" if each.availability is None else f"{math.floor(round(each.availability * 1e6, 6)) / 1e6:.6f}"
         names = map(_as_text_cell, (each.namespace, each.job, each.team))
         counts = each.outages, failed.get((each.namespace, each.job), 0)
-        writer.writerow((*names, share, *(f"{one:.1f}" for one in seconds), *counts, each.type, each.state.value))
-    return file.getvalue()
+        yield (*names, share, *(f"{one:.1f}" for one in seconds), *counts, each.type, each.state.value, *place)
 
 
 def _as_text_cell(name: str) -> str:
@@ -166,7 +183,7 @@ def _as_text_cell(name: str) -> str:
     return name if not name or _PLAIN_NAME.match(name) else f"'{name}"
 
 
-FORMATS: Mapping[str, Callable[[Report], str]] = {
+FORMATS: Mapping[str, Callable[[Reports], str]] = {
     "text": as_text,
     "markdown": as_markdown,
     "json": as_json,

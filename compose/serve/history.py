@@ -10,7 +10,8 @@ from urllib.parse import quote
 import msgspec
 
 from compose.inspection.why.history import HistorySource, noted
-from compose.serve.plan import Key, chosen_by
+from compose.serve.callers import Refused, asked_regions, cluster_of_caller, unclear_region
+from compose.serve.plan import Key
 from compose.serve.service import Service
 from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, NomadApi
 from telemetry.apis.tokens import can_be_sent
@@ -29,14 +30,6 @@ _NO_ACLS = frozenset({"anonymous", "acls-disabled"})
 """The accessors that Nomad reports for a request without a token, and for any request while ACLs are off."""
 
 
-class _Refused(Exception):
-    """A request gets no history; the message says why."""
-
-    def __init__(self, status: HTTPStatus, text: str) -> None:
-        super().__init__(text)
-        self.status = status
-
-
 class HistoryEndpoint:
     """Answers requests from any thread."""
 
@@ -49,7 +42,7 @@ class HistoryEndpoint:
             return HTTPStatus.SERVICE_UNAVAILABLE, b"too many requests for the history; try again\n", PLAIN
         try:
             return HTTPStatus.OK, msgspec.json.encode(_history(service, query, token)), "application/json"
-        except _Refused as error:
+        except Refused as error:
             return error.status, f"{error}\n".encode(), PLAIN
         except StoreError:
             text = b"the history file cannot be read; the log of `outrider serve` has the reason\n"
@@ -76,19 +69,19 @@ class KeptHistory(HistorySource):
             return _history(self.service, query, nomad.token)
         except StoreError:
             return noted("The job history was not read. The log of `outrider serve` has the reason.")
-        except (_Refused, ApiFailure) as error:
+        except (Refused, ApiFailure) as error:
             return noted(f"The job history was not read: {error}")
 
 
 def _history(service: Service, query: Mapping[str, str], token: str) -> History:
     namespace, job, chosen = query.get("namespace", ""), query.get("job", ""), service.plan.history
     if not chosen.enabled:
-        raise _Refused(HTTPStatus.NOT_FOUND, "the job history is disabled; see serve.history.enabled in outrider.yaml")
+        raise Refused(HTTPStatus.NOT_FOUND, "the job history is disabled; see serve.history.enabled in outrider.yaml")
     if not namespace or not job or not can_be_sent(token):
-        raise _Refused(
+        raise Refused(
             HTTPStatus.BAD_REQUEST, "request /history?namespace=NAME&job=ID, with a token in the X-Nomad-Token header"
         )
-    key = _region(service, query)
+    key = _region(service, query, token)
     watched, own = service.regions[key], service.plan.regions[key].exporter
     # Always use the caller's token, even if it is empty, and never the token of `serve`.
     theirs = replace(own, api=replace(own.api, token=token)).reader()
@@ -97,7 +90,7 @@ def _history(service: Service, query: Mapping[str, str], token: str) -> History:
     path = f"/v1/job/{quote(job, safe='')}/allocations"
     theirs.ask(lambda api: api.get(path, {"namespace": namespace}, stale=True, decode=len))
     if (own.api.client_cert or own.api.http_auth) and not chosen.anonymous and not theirs.ask(token_type):
-        raise _Refused(
+        raise Refused(
             HTTPStatus.FORBIDDEN,
             "This cluster requires a client certificate or a proxy login, but `outrider serve` can verify only ACL"
             " tokens. Use an ACL token, or set serve.history.anonymous in outrider.yaml",
@@ -118,16 +111,13 @@ def _history(service: Service, query: Mapping[str, str], token: str) -> History:
     return msgspec.structs.replace(history, culprit=culprit)
 
 
-def _region(service: Service, query: Mapping[str, str]) -> Key:
-    """Return the one region that *query* names. Guessing would send the token to another cluster."""
-    plan, regions = service.plan, service.regions
-    found = [key for key in chosen_by(query, plan.regions) if key in regions]
-    if len(found) != 1:
-        names = ", ".join("/".join(key) for key in plan.regions)
-        raise _Refused(
-            HTTPStatus.BAD_REQUEST,
-            f"`outrider serve` watches these regions: {names}; choose one region with --cluster and --region",
-        )
+def _region(service: Service, query: Mapping[str, str], token: str) -> Key:
+    """Return the one region that *query* means. Guessing would send the token to another cluster."""
+    cluster = cluster_of_caller(service, query)
+    found = asked_regions(service, {**query, "cluster": cluster})
+    needs_cluster = bool(token or query.get("peers"))
+    if len(found) > 1 or (needs_cluster and not cluster):
+        raise unclear_region(service)
     return found[0]
 
 

@@ -8,11 +8,21 @@ from http import HTTPStatus
 
 import msgspec
 
-from compose.inspection.report import AlertCount, Report, ReportedIncident, period_seconds, teams_of, worst_first
+from compose.inspection.report import (
+    AlertCount,
+    Report,
+    ReportedIncident,
+    Reports,
+    UnreadRegion,
+    period_seconds,
+    teams_of,
+    worst_first,
+)
 from compose.inspection.report_formats import date_of
 from compose.serve import chronicle
+from compose.serve.callers import Refused, asked_regions, cluster_of_caller, in_parallel, is_dark
 from compose.serve.chronicle import Incident
-from compose.serve.plan import chosen_by
+from compose.serve.plan import Key
 from compose.serve.service import Service, Watched
 from compose.serve.web.visitors import Rights
 from telemetry.apis.tokens import can_be_sent
@@ -29,14 +39,8 @@ REPORTS_MAX = 2
 SLICES_MAX = 5_000
 SLICES_IN_ALL_MAX = 600_000
 """30 slices for each of 20,000 jobs, about 60 MB."""
-
-
-class _Refused(Exception):
-    """A request gets no report; the message says why."""
-
-    def __init__(self, status: HTTPStatus, text: str) -> None:
-        super().__init__(text)
-        self.status = status
+_UNREADABLE = "the history file cannot be read; the log of `outrider serve` has the reason"
+_WITHHELD = "your token is not known to belong to this cluster; give --cluster and --token, or the settings with -f"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -46,6 +50,9 @@ class _Choice:
     rights: Rights
     team: str
     namespace: str
+    seconds: float
+    slices: int
+    slices_in_all_max: int
 
     def has_job(self, namespace: str, team: str) -> bool:
         return self.namespace in {"", namespace} and self.team in {"", team} and self.rights.reads_jobs(namespace)
@@ -71,50 +78,81 @@ class ReportEndpoint:
         try:
             report = _report(service, query, token, needs_token=needs_token)
             return HTTPStatus.OK, msgspec.json.encode(report), "application/json"
-        except _Refused as error:
+        except Refused as error:
             return error.status, f"{error}\n".encode(errors="replace"), PLAIN
-        except StoreError:
-            text = b"the history file cannot be read; the log of `outrider serve` has the reason\n"
-            return HTTPStatus.SERVICE_UNAVAILABLE, text, PLAIN
         finally:
             self._slots.release()
 
 
-def _report(service: Service, query: Mapping[str, str], token: str, *, needs_token: bool) -> Report:
-    plan, regions = service.plan, service.regions
+def _report(service: Service, query: Mapping[str, str], token: str, *, needs_token: bool) -> Report | Reports:
+    """Return a `Report` if *query* asks about one region. Raises Refused if no region can be read."""
+    plan = service.plan
     if not plan.history.enabled:
-        raise _Refused(HTTPStatus.NOT_FOUND, "the job history is disabled; see serve.history.enabled in outrider.yaml")
+        raise Refused(HTTPStatus.NOT_FOUND, "the job history is disabled; see serve.history.enabled in outrider.yaml")
     if not can_be_sent(token):
-        raise _Refused(HTTPStatus.BAD_REQUEST, "the header X-Nomad-Token has no token; send the Secret ID of one")
+        raise Refused(HTTPStatus.BAD_REQUEST, "the header X-Nomad-Token has no token; send the Secret ID of one")
     try:
         seconds = period_seconds(query.get("since", "7d"))
     except ValueError as error:
-        raise _Refused(HTTPStatus.BAD_REQUEST, f"since: {error}") from None
+        raise Refused(HTTPStatus.BAD_REQUEST, f"since: {error}") from None
     slices = query.get("slices", "0")
     if not (slices.isascii() and slices.isdecimal() and float(slices) <= SLICES_MAX):
-        raise _Refused(HTTPStatus.BAD_REQUEST, f"slices is {slices[:40]!r}; write a number up to {SLICES_MAX}")
-    # Guessing the region would send the token to another cluster.
-    if len(found := [key for key in chosen_by(query, plan.regions) if key in regions]) != 1:
-        names = ", ".join("/".join(key) for key in plan.regions)
-        text = f"`outrider serve` watches these regions: {names}; choose one region with --cluster and --region"
-        raise _Refused(HTTPStatus.BAD_REQUEST, text)
-    watched = regions[found[0]]
-    own = watched.exporter.leader_first(plan.regions[found[0]].exporter)
-    rights = Rights(own, token, allows_anonymous=plan.history.anonymous)
+        raise Refused(HTTPStatus.BAD_REQUEST, f"slices is {slices[:40]!r}; write a number up to {SLICES_MAX}")
+    keys = asked_regions(service, query)
+    own_cluster = cluster_of_caller(service, query)
+
+    def read(key: Key) -> Report | Refused:
+        is_withheld = bool(token) and key[0] != own_cluster
+        try:
+            choice = _Choice(
+                rights=_rights(service, key, "" if is_withheld else token, needs_token=needs_token),
+                team=query.get("team", ""),
+                namespace=query.get("namespace", ""),
+                seconds=seconds,
+                slices=int(float(slices)),
+                slices_in_all_max=SLICES_IN_ALL_MAX // len(keys),
+            )
+            report = _assembled(key, service.regions[key], choice)
+        except StoreError:
+            return Refused(HTTPStatus.SERVICE_UNAVAILABLE, _UNREADABLE)
+        except Refused as error:
+            is_denied = error.status in {HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN}
+            return Refused(error.status, _WITHHELD) if is_denied and is_withheld else error
+        if is_withheld:
+            report.notes.append("This region was read without your token, which may belong to another cluster.")
+        return report
+
+    return _combined(dict(zip(keys, in_parallel(read, keys), strict=True)))
+
+
+def _combined(results: Mapping[Key, Report | Refused]) -> Report | Reports:
+    reports = [result for result in results.values() if isinstance(result, Report)]
+    errors = {key: result for key, result in results.items() if isinstance(result, Refused)}
+    unread = [UnreadRegion(cluster, region, str(error)) for (cluster, region), error in errors.items()]
+    if not reports:
+        status = max(error.status for error in errors.values())
+        raise Refused(status, " ".join(map(str, unread)))
+    return Reports(regions=reports, unread=unread).as_sent()
+
+
+def _rights(service: Service, key: Key, token: str, *, needs_token: bool) -> Rights:
+    watched = service.regions[key]
+    own = watched.exporter.leader_first(service.plan.regions[key].exporter)
+    rights = Rights(own, token, allows_anonymous=service.plan.history.anonymous, is_dark=is_dark(watched))
     if needs_token and not rights.has_token():
         text = "this `outrider serve` has a login; use an ACL token, or add `-f outrider.yaml` to send the login"
-        raise _Refused(HTTPStatus.UNAUTHORIZED, rights.problem or text)
-    choice = _Choice(rights=rights, team=query.get("team", ""), namespace=query.get("namespace", ""))
-    return _assembled(found[0], watched, choice, seconds, int(float(slices)))
+        raise Refused(HTTPStatus.UNAUTHORIZED, rights.problem or text)
+    return rights
 
 
-def _assembled(place: tuple[str, str], watched: Watched, choice: _Choice, seconds: float, slices: int) -> Report:
+def _assembled(place: Key, watched: Watched, choice: _Choice) -> Report:
+    slices = choice.slices
     keeper, ledger = watched.history, watched.exporter.board.ledger
     kept = keeper.kept()
-    since, until, now = kept.end - seconds, kept.end, keeper.now()
+    since, until, now = kept.end - choice.seconds, kept.end, keeper.now()
     everything = keeper.availability(since, until)
-    if slices and slices * len(everything) > SLICES_IN_ALL_MAX:
-        raise _Refused(HTTPStatus.BAD_REQUEST, f"slices is {slices}, which is too many for this region; ask for fewer")
+    if slices and slices * len(everything) > choice.slices_in_all_max:
+        raise Refused(HTTPStatus.BAD_REQUEST, f"slices is {slices}, which is too many for this region; ask for fewer")
     everything = keeper.availability(since, until, slices=slices) if slices else everything
     jobs = sorted((each for each in everything if choice.has_job(each.namespace, each.team)), key=worst_first)
     failed = [each for each in keeper.failed_runs(since, until) if choice.has_job(each.namespace, each.team)]
@@ -155,11 +193,11 @@ def _expect_rights(choice: _Choice, everything: list[JobAvailability], *, has_an
         bool(choice.namespace) or not any(rights.reads_jobs(each.namespace) for each in everything)
     )
     if rights.problem:
-        raise _Refused(HTTPStatus.BAD_GATEWAY, rights.problem)
+        raise Refused(HTTPStatus.BAD_GATEWAY, rights.problem)
     if is_denied:
         where = f"namespace {choice.namespace[:200]!r}" if choice.namespace else "any namespace"
         text = f"Nomad does not let your token read jobs in {where}; set NOMAD_TOKEN to a token with read-job"
-        raise _Refused(HTTPStatus.FORBIDDEN, text)
+        raise Refused(HTTPStatus.FORBIDDEN, text)
 
 
 def _notes(

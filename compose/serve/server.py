@@ -102,7 +102,8 @@ class Server(HttpServer):
             place = f"{serve.home}{path}?{urlencode(request.query)}"
             return Response(HTTPStatus.SEE_OTHER, headers={"Location": place})
         cookies, needs_token = headers.get("Cookie", ""), not self._admits(path, request)
-        visit = Visit(path, request.query, cookies, self.clock.wall(), is_secure, form, needs_token)
+        token = headers.get("X-Nomad-Token", "")
+        visit = Visit(path, request.query, cookies, self.clock.wall(), is_secure, form, needs_token, token)
         return self.site.answer(self.service, visit)
 
     def _of_region(self, request: Request) -> Response:

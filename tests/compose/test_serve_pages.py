@@ -367,7 +367,13 @@ def test_the_page_of_a_job_links_each_outage_to_its_incident(serve, nomad):
 
     links = re.findall(r'href="([^"]*)">Incident', page)
     assert ["second", "first"] == [re.search(r'id="cause">(\w+)', pages.get(each))[1] for each in links]
-    for words in ("Down for 5s", "No incident", "Version 1, current", "sleep 300", f"{nomad.url}/ui/jobs/bad@default"):
+    for words in (
+        "Down for 5s",
+        "No incident",
+        "Version 1, current",
+        "sleep 300",
+        f"{nomad.url}/ui/jobs/bad@default?region=global",
+    ):
         assert words in page
     assert "Version" not in pages.get("job?namespace=default&job=bad", "other")
     assert 404 == pages.answer("job?namespace=default").status

@@ -5,6 +5,8 @@ from urllib.parse import urlsplit
 
 import msgspec
 
+from compose.locating.fingerprint import fingerprint_of
+from compose.locating.identity import Agents
 from compose.settings.serve import is_loopback
 from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, ApiUnreachable, NomadApi
 from telemetry.history.records import History
@@ -53,6 +55,8 @@ class HistorySource:
         if objection := self.objection(nomad):
             return noted(objection)
         place = {"cluster": self.cluster, "region": region, "namespace": namespace, "job": job}
+        # `serve` may watch other clusters with the same names.
+        place |= fingerprint_of([Agents([nomad])]).as_query()
         try:
             # Send only the token: the login and the certificates are for Nomad.
             with NomadApi(

@@ -1,6 +1,7 @@
 """What one visitor sees of one incident: what was known when it fired, and apart from that, the present state."""
 
 import json
+import re
 from collections.abc import Mapping, Sequence
 from urllib.parse import quote, urlencode
 
@@ -19,10 +20,11 @@ from telemetry.judging.alerts import BY_NAME, JOB_DOWN
 from telemetry.judging.causes import namespaces_in
 from telemetry.judging.records import AND_MORE, Ending, Record, Subject
 from telemetry.shared.address import watcher
-from telemetry.shared.commands import command
+from telemetry.shared.commands import SUBCOMMAND, Place, command
 
 CHANGES_MAX = 8
 _MATCHED = ("namespace", "exported_job", "instance", "datacenter", "server", "client", "plugin")
+_MORE_CHANGES = re.compile(r"\A(  and \d+ more); `nomad job history -p` lists them all\Z")
 
 
 class IncidentView:
@@ -78,11 +80,14 @@ class IncidentView:
         view = self._view
         stored = view.watched.chronicle.evidence(self._records) if view.plan.history.enabled else []
         found = min(stored, key=lambda each: (bool(each.problem), each.job != self.job), default=None)
-        if found and not (
+        if found is None:
+            return None
+        found = _directed(found, view.place)
+        if not (
             view.rights.reads_culprit(self._records[0]) and all(map(view.rights.reads_jobs, namespaces_in(found.cause)))
         ):
             found = replace(found, cause=HIDDEN_CULPRIT)
-        if found is None or not found.stderr:
+        if not found.stderr:
             return found
         if not view.plan.history.logs:
             return replace(found, stderr=())
@@ -157,6 +162,20 @@ class IncidentView:
             "Dashboard": dashboard_address(SPECS[alert].dashboard, links.dashboard_url, labels),
             "Silence": f"{alertmanager}/#/silences/new?filter={quote('{' + ','.join(matchers) + '}', safe='')}",
         }
+
+
+def _directed(snapshot: Snapshot, place: Place) -> Snapshot:
+    """Return *snapshot* with its commands directed at *place*. Release 0.4.0 stored them without a place."""
+    commands = []
+    for line in snapshot.next:
+        # Only the beginning is a command. The name of a job can look like a command, or like an option.
+        start = SUBCOMMAND.match(line)
+        if start is None or line.startswith(" -address ", start.end()):
+            commands.append(line)
+        else:
+            commands.append(command(place, start[0]) + line[start.end() :])
+    changed = tuple(_MORE_CHANGES.sub(r"\1", line) for line in snapshot.changed)
+    return replace(snapshot, next=tuple(commands), changed=changed)
 
 
 def _end_of(record: Record) -> str:

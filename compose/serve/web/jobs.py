@@ -7,6 +7,7 @@ from urllib.parse import quote, urlencode
 
 from msgspec.structs import replace
 
+from compose.serve.callers import in_parallel
 from compose.serve.chronicle import Incident
 from compose.serve.month import RANKS, Month, rank_of
 from compose.serve.web.lazy import lazy
@@ -70,6 +71,8 @@ class Past:
     def __init__(self, view: RegionView) -> None:
         self.view = view
         self.problems = dict.fromkeys(each.text for each in view.watched.history.troubles())
+        self.gap = ""
+        self.hides_namespaces = False
 
     def read(self, question: Callable[[Keeper], T]) -> T | None:
         """Return the answer to *question*, or None if the history is off or unreadable."""
@@ -88,7 +91,10 @@ class Past:
         if month is None:
             return 0, []
         jobs = [each for each in month.jobs if (each.namespace, each.job) == only] if only else month.jobs
-        readable, ledger = view.rights.readable({each.namespace for each in jobs}), view.board.ledger
+        namespaces = {each.namespace for each in jobs}
+        readable = view.rights.readable(namespaces)
+        self.hides_namespaces = readable != namespaces
+        ledger = view.board.ledger
         warnings = (each for each in BY_NAME.values() if each.phrase and each is not JOB_DOWN)
         alerts = {subject[:2]: each.phrase for each in warnings for subject in ledger.notified(each)}
         pages, workload = ledger.open(JOB_DOWN).values(), view.board.workload
@@ -119,7 +125,13 @@ class JobList:
         self.pasts = [Past(view) for view in views]
         words, page = set(query.get("q", "").casefold().split()), query.get("page", "")
         asked = max(1, int(page[:9])) if page.isdecimal() else 1
-        found = [past.entries(asked * PAGE_JOBS, words) for past in self.pasts]
+
+        def read(past: Past) -> tuple[int, list[Entry]]:
+            entries = past.entries(asked * PAGE_JOBS, words)
+            past.gap = past.view.gap
+            return entries
+
+        found = in_parallel(read, self.pasts)
         self.count = sum(count for count, _ in found)
         self.pages = max(1, math.ceil(self.count / PAGE_JOBS))
         self.number = min(asked, self.pages)
@@ -177,7 +189,9 @@ class JobView:
     def in_nomad(self) -> str:
         """The address of the job in Nomad's UI, on a server that answers."""
         name = f"{quote(self.job[1], safe='')}@{quote(self.job[0], safe='')}"
-        return f"{self._view.rights.nomad.api.address}/ui/jobs/{name}"
+        # Without a region, Nomad's UI opens the region that the browser has used last.
+        region = urlencode({"region": self._view.place.region})
+        return f"{self._view.rights.nomad.api.address}/ui/jobs/{name}?{region}"
 
 
 def _matches(job: JobAvailability, alert: str, words: Collection[str]) -> bool:

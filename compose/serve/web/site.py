@@ -1,6 +1,7 @@
 """Handles requests for the web pages. All links are relative, so that they work behind a proxy."""
 
 import re
+import secrets
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from functools import partial
@@ -12,10 +13,12 @@ from jinja2 import Environment, PackageLoader, StrictUndefined
 
 from alert_rules.alerts import BY_NAME
 from compose.inspection.why.answer import clock_time, moment, span
+from compose.serve.callers import Refused, cluster_of_caller, in_parallel
 from compose.serve.plan import chosen_by
 from compose.serve.service import Service
 from compose.serve.web.incident import IncidentView
 from compose.serve.web.jobs import JobList, JobView
+from compose.serve.web.overview import Overview
 from compose.serve.web.strip import days, percent, words
 from compose.serve.web.views import RegionView
 from compose.serve.web.visitors import SESSION_SECONDS, Sessions
@@ -32,7 +35,6 @@ ROWS_MAX = 100
 FIRST_ROWS = 5
 """How many jobs fit on a phone's first screen, below an incident's cause."""
 
-_COOKIE = "outrider_session"
 _HEADERS = {"Content-Security-Policy": POLICY, "Cache-Control": "no-store", "Referrer-Policy": "same-origin"}
 _TEMPLATES = Environment(
     loader=PackageLoader(__package__, ""), autoescape=True, undefined=StrictUndefined, trim_blocks=True
@@ -52,6 +54,7 @@ class Visit:
     form: Mapping[str, str] | None = None
     needs_token: bool = False
     """Whether the password of `outrider deploy` is missing. A Nomad token then takes its place."""
+    header_token: str = ""
 
 
 class Site:
@@ -59,49 +62,94 @@ class Site:
 
     def __init__(self) -> None:
         self._sessions = Sessions()
+        # Browsers share cookies among the ports of a host, and another `serve` there must not overwrite this one.
+        self._cookie = f"outrider_session_{secrets.token_hex(4)}"
 
     def is_signed_in(self, cookies: str, now: float) -> bool:
         """Return whether *cookies* name a session."""
-        return bool(self._sessions.tokens(_session(cookies), now))
+        return bool(self._sessions.tokens(self._session(cookies), now))
 
     def answer(self, service: Service, request: Visit) -> Response:
         """Handle a request; thread-safe."""
-        tokens = self._sessions.tokens(session := _session(request.cookies), request.now)
-        if request.form is None:
-            return _page(service, request, tokens)
-        cluster, token = request.form.get("cluster", ""), request.form.get("token", "").strip()
-        keys = [key for key in service.regions if key[0] == cluster and can_be_sent(token)]
-        regions = [RegionView(service, key, token, request.now) for key in keys]
-        if token and not any(each.rights.has_token() for each in regions):
-            if any(each.rights.is_unverified for each in regions):
-                error = "This token cannot be verified, because no Nomad server answers. Try again later."
-                return replace(_page(service, request, tokens, error), status=HTTPStatus.SERVICE_UNAVAILABLE)
-            error = "Nomad did not accept this token. Enter the Secret ID of an ACL token, not its Accessor ID."
-            return replace(_page(service, request, tokens, error), status=HTTPStatus.FORBIDDEN)
-        name = self._sessions.replace(session, tokens | {cluster: token} if token else {}, request.now)
-        cookie = f"{_COOKIE}={name}; Max-Age={SESSION_SECONDS * bool(name)}; HttpOnly; SameSite=Lax{'; Secure' * request.is_secure}"
+        tokens = self._sessions.tokens(self._session(request.cookies), request.now)
+        try:
+            if request.form is None:
+                return _page(service, request, tokens | _from_header(service, request))
+            return self._new_session(request, _after_form(service, request.form, tokens, request.now))
+        except Refused as error:
+            return replace(_page(service, request, tokens, str(error)), status=error.status)
+
+    def _new_session(self, request: Visit, tokens: dict[str, str]) -> Response:
+        name = self._sessions.replace(self._session(request.cookies), tokens, request.now)
+        seconds = SESSION_SECONDS if name else 0
+        cookie = f"{self._cookie}={name}; Max-Age={seconds}; HttpOnly; SameSite=Lax"
+        if request.is_secure:
+            cookie += "; Secure"
         back = f".{request.path}?{urlencode(request.query)}".removesuffix("?")
         return Response(HTTPStatus.SEE_OTHER, headers={**_HEADERS, "Set-Cookie": cookie, "Location": back})
 
+    def _session(self, cookies: str) -> str:
+        """Return the session ID. It is parsed by hand: other programs set cookies that `http.cookies` rejects."""
+        found = re.search(rf"(?:^|; *){self._cookie}=([\w-]+)", cookies)
+        return found[1] if found else ""
 
-def _session(cookies: str) -> str:
-    """Return the session ID. It is parsed by hand, because other programs set cookies that `http.cookies` rejects."""
-    found = re.search(rf"(?:^|; *){_COOKIE}=([\w-]+)", cookies)
-    return found[1] if found else ""
+
+def _after_form(service: Service, form: Mapping[str, str], tokens: dict[str, str], now: float) -> dict[str, str]:
+    """Return the visitor's new tokens. A form without a token signs out of its cluster, or else of all. Raises Refused."""
+    cluster = form.get("cluster", "")
+    token = form.get("token", "").strip()
+    if token:
+        _verify(service, cluster, token, now)
+        return tokens | {cluster: token}
+    if cluster:
+        return {name: kept for name, kept in tokens.items() if name != cluster}
+    return {}
+
+
+def _from_header(service: Service, request: Visit) -> dict[str, str]:
+    """Return the token in the header by its cluster; nothing if that cluster is unknown. Raises Refused."""
+    token = request.header_token
+    if not token or not can_be_sent(token) or not chosen_by(request.query, service.regions):
+        return {}
+    cluster = cluster_of_caller(service, request.query)
+    if not cluster:
+        return {}
+    if request.needs_token:
+        _verify(service, cluster, token, request.now)
+    return {cluster: token}
+
+
+def _verify(service: Service, cluster: str, token: str, now: float) -> None:
+    """Raise Refused unless a region of *cluster* knows *token*."""
+    keys = [key for key in service.regions if key[0] == cluster and can_be_sent(token)]
+    views = [RegionView(service, key, token, now) for key in keys]
+    if any(in_parallel(lambda view: view.rights.has_token(), views)):
+        return
+    if silent := [view.name for view in views if view.rights.is_unverified]:
+        error = (
+            f"This token cannot be verified, because no Nomad server answers in {', '.join(silent)}. Try again later."
+        )
+        raise Refused(HTTPStatus.SERVICE_UNAVAILABLE, error)
+    error = "Nomad did not accept this token. Enter the Secret ID of an ACL token, not its Accessor ID."
+    raise Refused(HTTPStatus.FORBIDDEN, error)
 
 
 def _page(service: Service, request: Visit, tokens: Mapping[str, str], error: str = "") -> Response:
     now, query = request.now, request.query
-    views = [RegionView(service, key, tokens.get(key[0], ""), now) for key in chosen_by(query, service.regions)]
-    locked = {each.cluster: each for each in views if request.needs_token and not each.is_signed_in}
-    views = [each for each in views if each.cluster not in locked]
+    chosen = [RegionView(service, key, tokens.get(key[0], ""), now) for key in chosen_by(query, service.regions)]
+    locked = [view for view in chosen if request.needs_token and not view.is_signed_in]
+    views = [view for view in chosen if view not in locked]
+    scope = "/".join(query[name] for name in ("cluster", "region") if query.get(name))
     values = {
         "views": views,
         "locked": locked,
         "query": query,
         "request": request,
         "error": error,
-        "is_signed_in": bool(tokens),
+        "signed_in": list(tokens),
+        "scope": chosen[0].name if len(chosen) == 1 else scope,
+        "is_about_several": len(chosen) > 1,
+        "all_clusters": list(dict.fromkeys(cluster for cluster, _ in service.regions)),
         "moment": partial(moment, now=now),
         "clock": partial(clock_time, now=now),
         "span": span,
@@ -117,19 +165,24 @@ def _page(service: Service, request: Visit, tokens: Mapping[str, str], error: st
     match request.path:
         case _ if locked and not views:
             # The status 401 makes the browser ask for the password.
-            takes_tokens = all(each.verifies_tokens for each in locked.values())
+            takes_tokens = all(in_parallel(lambda view: view.verifies_tokens, locked))
             return rendered("layout.html", HTTPStatus.FORBIDDEN if takes_tokens else HTTPStatus.UNAUTHORIZED)
+        case "/" if len(chosen) > 1:
+            return rendered("regions.html", page=Overview(views, locked))
         case "/" if views:
             return rendered("overview.html")
         case "/jobs" if views:
-            return rendered("jobs.html", page=JobList(views, query))
+            return rendered("jobs.html", page=JobList(views, query), keys=list(service.regions))
         case "/job" if len(views) == 1 and all(job):
             [view] = views
             return rendered("job.html", view=view, page=view.rights.reads_jobs(job[0]) and JobView(view, job))
+        case "/job" if views and all(job):
+            return rendered("which_job.html", job=job)
         case "/job":
             error = "This link must name a namespace, a job, and one region that Outrider knows."
         case "/incident" if views and query.get("alert") in BY_NAME:
-            view = next((each for each in views if each.find(query)), views[0])
+            incidents = in_parallel(lambda view: view.find(query), views)
+            view = next((view for view, incident in zip(views, incidents, strict=True) if incident), views[0])
             return rendered("incident.html", view=view, page=IncidentView(view, query))
         case _:
             error = "This link names an alert or a region that Outrider does not know."

@@ -9,6 +9,7 @@ from alert_rules.queries.series import judges_of, subject_of
 from compose.inspection.why.answer import Answer
 from compose.inspection.why.gather import CannotExplain, Gatherer
 from compose.inspection.why.job import explain
+from compose.serve.callers import is_dark
 from compose.serve.chronicle import Incident
 from compose.serve.history import KeptHistory
 from compose.serve.plan import Key
@@ -31,6 +32,7 @@ class RegionView:
 
     def __init__(self, service: Service, key: Key, token: str, now: float) -> None:
         self.cluster, self.region = key
+        self.name = "/".join(key)
         self.is_signed_in = bool(token)
         self.plan, self.watched, self.now = service.plan, service.regions[key], now
         self.board = self.watched.exporter.board
@@ -38,7 +40,8 @@ class RegionView:
         self.status = self.watched.exporter.status()
         self.problems = self.watched.problems()
         own = self.watched.exporter.leader_first(service.plan.regions[key].exporter)
-        self.rights = Rights(own, token, allows_anonymous=service.plan.history.anonymous)
+        self.is_dark = is_dark(self.watched)
+        self.rights = Rights(own, token, allows_anonymous=service.plan.history.anonymous, is_dark=self.is_dark)
         history = KeptHistory(url="", cluster=self.cluster, service=service, region=self.region)
         self._gatherer = Gatherer(self.rights.nomad, history, lambda: now)
 
@@ -59,7 +62,32 @@ class RegionView:
     @property
     def is_readable(self) -> bool:
         """Whether an empty list means that there is nothing. Otherwise the visitor must first sign in."""
-        return (self.is_signed_in or self.rights.reads_agents) and not self.rights.problem
+        return (self.rights.reads_agents or self._has_valid_token) and not self.rights.problem
+
+    @property
+    def _has_valid_token(self) -> bool:
+        return self.is_signed_in and self.rights.has_token()
+
+    @property
+    def offers_sign_in(self) -> bool:
+        """Whether the visitor has no token, and lacks rights."""
+        return not self.is_signed_in and not (self.rights.reads_agents and self.rights.reads_jobs("default"))
+
+    @lazy
+    def gap(self) -> str:
+        """Why this visitor's page may lack the region's data; empty if Nomad accepts the visitor."""
+        needs_token = self.offers_sign_in
+        is_readable = self.is_readable
+        if self.rights.problem:
+            return self.rights.problem
+        if needs_token:
+            return "Hidden in whole or in part until you sign in."
+        return "" if is_readable else "Nomad does not accept your token in this region."
+
+    @property
+    def home_link(self) -> str:
+        """The relative URL of the region's incidents and servers."""
+        return f"./?{urlencode({'cluster': self.cluster, 'region': self.region})}"
 
     @lazy
     def _all(self) -> list[Incident]:

@@ -60,12 +60,13 @@ class Sessions:
 class Rights:
     """The rights of one token in one region, for one request. Whatever cannot be verified is hidden."""
 
-    def __init__(self, own: ExporterSettings, token: str, *, allows_anonymous: bool) -> None:
+    def __init__(self, own: ExporterSettings, token: str, *, allows_anonymous: bool, is_dark: bool = False) -> None:
         # Always use the visitor's token, even if it is empty, and never the token of `serve`.
         self.nomad = replace(own, api=replace(own.api, token=token)).reader()
-        self.problem = ""
+        self.problem = _UNVERIFIED if is_dark else ""
         """The reason why permissions cannot be verified, if any."""
         self._answers: dict[tuple[str, str], bool] = {}
+        self._has_token: bool | None = None
         if (own.api.client_cert or own.api.http_auth) and not allows_anonymous and not self.has_token():
             self.problem = self.problem or (
                 "Nomad requires a client certificate or a proxy login, but Outrider can verify only ACL tokens."
@@ -74,11 +75,12 @@ class Rights:
 
     def has_token(self) -> bool:
         """Return whether Nomad knows the token."""
-        try:
-            return bool(self.nomad.ask(token_type))
-        except ApiFailure:
-            self.problem = _UNVERIFIED
-            return False
+        if self._has_token is None and not self.is_unverified:
+            try:
+                self._has_token = bool(self.nomad.ask(token_type))
+            except ApiFailure:
+                self.problem = _UNVERIFIED
+        return bool(self._has_token)
 
     def has_acls(self) -> bool:
         """Return whether Nomad answers, and refuses this token something."""

@@ -101,7 +101,9 @@ def test_why_and_report_ask_the_second_copy():
         text = f"{PLAIN}serve: {{address: ['127.0.0.1:{free_port()}', '{url[7:]}']}}"
         Path("outrider.yaml").write_text(text)
 
-        history = history_source("", parse_settings(text), is_named=True).read(ApiSettings(), "global", "default", "a")
+        history = history_source("", parse_settings(text), is_named=True).read(
+            ApiSettings(address=url), "global", "default", "a"
+        )
         report = CliRunner().invoke(report_command, "-f outrider.yaml")
 
     assert ["second"] == history.notes

@@ -183,13 +183,13 @@ def test_the_token_goes_only_to_a_history_that_the_caller_named(nomad, other, wh
     assert {"/history"} == other.asked_with("mine")
 
 
-def test_the_token_is_not_sent_unencrypted_without_a_word(other, monkeypatch):
+def test_the_token_is_not_sent_unencrypted_without_a_word(nomad, other, monkeypatch):
     """With TLS to Nomad it is not sent unless the caller allows that; without, the answer says so."""
     monkeypatch.setattr("compose.inspection.why.history.is_loopback", lambda _: False)
     other.answers["/history"] = EMPTY_HISTORY
 
     def notes(scheme, **more):
-        api = ApiSettings(address=f"{scheme}://{other.target.address}", token="mine", http_auth="me:secret")
+        api = ApiSettings(address=f"{scheme}://{nomad.target.address}", token="mine", http_auth="me:secret")
         return "".join(HistorySource(url=other.url, **more).read(api, "global", "default", "web").notes)
 
     assert ("--history-over-http" in notes("https"), other.seen) == (True, [])
