@@ -123,11 +123,13 @@ def _reports(request: Request, options: dict[str, Any]) -> Reports:
     found = Reports()
     failures = []
     for covered in clusters:
+        if covered.region and not request.region:
+            _note(f"The report covers only region {covered.region}, because NOMAD_REGION is set.")
         reason = "`outrider serve` does not watch this region"
         try:
             answer = _of_cluster(covered, request, settings, options)
         except _NoReport as error:
-            failures.append(str(error))
+            failures.append(f"cluster {covered.cluster}: {error}" if len(clusters) > 1 else str(error))
             reason = str(error).replace("\n", " ")
             answer = Reports()
         answered = {report.region for report in answer.regions} | {unread.region for unread in answer.unread}
@@ -136,7 +138,7 @@ def _reports(request: Request, options: dict[str, Any]) -> Reports:
         found.unread.extend(answer.unread)
         found.unread.extend(UnreadRegion(covered.cluster, name, reason) for name in missing)
     if not found.regions:
-        raise _NoReport("\n".join(dict.fromkeys(failures)))
+        raise _NoReport("\n".join(failures))
     return found
 
 

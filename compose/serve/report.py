@@ -103,9 +103,12 @@ def _report(service: Service, query: Mapping[str, str], token: str, *, needs_tok
 
     def read(key: Key) -> Report | Refused:
         is_withheld = bool(token) and key[0] != own_cluster
+        rights = _rights(service, key, "" if is_withheld else token)
         try:
+            if needs_token:
+                _expect_token(rights)
             choice = _Choice(
-                rights=_rights(service, key, "" if is_withheld else token, needs_token=needs_token),
+                rights=rights,
                 team=query.get("team", ""),
                 namespace=query.get("namespace", ""),
                 seconds=seconds,
@@ -116,8 +119,8 @@ def _report(service: Service, query: Mapping[str, str], token: str, *, needs_tok
         except StoreError:
             return Refused(HTTPStatus.SERVICE_UNAVAILABLE, _UNREADABLE)
         except Refused as error:
-            is_denied = error.status in {HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN}
-            return Refused(error.status, _WITHHELD) if is_denied and is_withheld else error
+            is_denied = error.status is not HTTPStatus.BAD_REQUEST and not rights.is_unverified
+            return Refused(HTTPStatus.FORBIDDEN, _WITHHELD) if is_denied and is_withheld else error
         if is_withheld:
             report.notes.append("This region was read without your token, which may belong to another cluster.")
         return report
@@ -131,18 +134,21 @@ def _combined(results: Mapping[Key, Report | Refused]) -> Report | Reports:
     unread = [UnreadRegion(cluster, region, str(error)) for (cluster, region), error in errors.items()]
     if not reports:
         status = max(error.status for error in errors.values())
-        raise Refused(status, " ".join(map(str, unread)))
+        reasons = dict.fromkeys(region.reason.removesuffix(".") for region in unread)
+        raise Refused(status, "; ".join(reasons))
     return Reports(regions=reports, unread=unread).as_sent()
 
 
-def _rights(service: Service, key: Key, token: str, *, needs_token: bool) -> Rights:
+def _rights(service: Service, key: Key, token: str) -> Rights:
     watched = service.regions[key]
     own = watched.exporter.leader_first(service.plan.regions[key].exporter)
-    rights = Rights(own, token, allows_anonymous=service.plan.history.anonymous, is_dark=is_dark(watched))
-    if needs_token and not rights.has_token():
+    return Rights(own, token, allows_anonymous=service.plan.history.anonymous, is_dark=is_dark(watched))
+
+
+def _expect_token(rights: Rights) -> None:
+    if not rights.has_token():
         text = "this `outrider serve` has a login; use an ACL token, or add `-f outrider.yaml` to send the login"
         raise Refused(HTTPStatus.UNAUTHORIZED, rights.problem or text)
-    return rights
 
 
 def _assembled(place: Key, watched: Watched, choice: _Choice) -> Report:

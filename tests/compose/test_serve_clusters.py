@@ -5,6 +5,7 @@ import json
 import re
 import threading
 from contextlib import ExitStack
+from dataclasses import replace
 from html import unescape
 
 import pytest
@@ -128,7 +129,7 @@ def test_a_dark_region_is_not_asked_and_does_not_look_healthy(company):
     assert ["resolved", "critical", "expired"] == company.tones()
     assert "may lack incidents of production/us, staging/eu" in company.get()
     assert "production/us: No Nomad server" in company.get("jobs")
-    assert "staging/eu: Hidden" in company.get("jobs")
+    assert "staging/eu: Sign in" in company.get("jobs")
     assert "production-operator" not in company.fleet.servers[US].tokens
 
 
@@ -137,6 +138,10 @@ def test_regions_are_asked_at_the_same_time(company, monkeypatch, link):
     """Each region answers only when all have been asked. Asked in turn, the first ones would time out."""
     everyone = threading.Barrier(len(REGIONS), timeout=20)
     asked = set()
+    # With a login for Nomad, `serve` verifies the token before anything else.
+    plans = company.service.plan.regions
+    with_login = replace(plans[EU].exporter, api=ApiSettings(http_auth="serve:secret"))
+    plans[EU] = replace(plans[EU], exporter=with_login)
 
     def answer(address, *_):
         if address not in asked:

@@ -50,7 +50,9 @@ def _row_of(view: RegionView) -> RegionRow:
     texts = [alarm] if alarm else []
     if outages:
         texts.append(f"{counted(len(outages), 'open incident')}.")
-    if gap:
+    if view.is_dark:
+        texts.append("Its jobs and incidents cannot be shown.")
+    elif gap:
         texts.append(gap)
     elif view.problems:
         texts.append("Outrider cannot see everything.")

@@ -81,7 +81,7 @@ class RegionView:
         if self.rights.problem:
             return self.rights.problem
         if needs_token:
-            return "Hidden in whole or in part until you sign in."
+            return "Sign in to see all its jobs and incidents."
         return "" if is_readable else "Nomad does not accept your token in this region."
 
     @property

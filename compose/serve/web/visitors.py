@@ -22,6 +22,10 @@ _READ_JOB = "/v1/job/-/allocations"
 _MANAGE = "/v1/acl/tokens"
 _NO_ACLS = "ACL support disabled"
 _UNVERIFIED = "No Nomad server can verify your rights now, so jobs and clients are hidden."
+_NOT_SIGNED_IN = (
+    "Nomad requires a client certificate or a proxy login, but Outrider can verify only ACL tokens."
+    " Sign in with a token, or set serve.history.anonymous in outrider.yaml."
+)
 
 
 class Sessions:
@@ -63,15 +67,19 @@ class Rights:
     def __init__(self, own: ExporterSettings, token: str, *, allows_anonymous: bool, is_dark: bool = False) -> None:
         # Always use the visitor's token, even if it is empty, and never the token of `serve`.
         self.nomad = replace(own, api=replace(own.api, token=token)).reader()
-        self.problem = _UNVERIFIED if is_dark else ""
-        """The reason why permissions cannot be verified, if any."""
+        self.is_unverified = is_dark
+        """Whether Nomad could not be asked."""
         self._answers: dict[tuple[str, str], bool] = {}
         self._has_token: bool | None = None
-        if (own.api.client_cert or own.api.http_auth) and not allows_anonymous and not self.has_token():
-            self.problem = self.problem or (
-                "Nomad requires a client certificate or a proxy login, but Outrider can verify only ACL tokens."
-                " Sign in with a token, or set serve.history.anonymous in outrider.yaml."
-            )
+        self._needs_token = bool(own.api.client_cert or own.api.http_auth) and not allows_anonymous
+
+    @property
+    def problem(self) -> str:
+        """The reason why permissions cannot be verified, if any."""
+        lacks_token = self._needs_token and not self.has_token()
+        if self.is_unverified:
+            return _UNVERIFIED
+        return _NOT_SIGNED_IN if lacks_token else ""
 
     def has_token(self) -> bool:
         """Return whether Nomad knows the token."""
@@ -79,7 +87,7 @@ class Rights:
             try:
                 self._has_token = bool(self.nomad.ask(token_type))
             except ApiFailure:
-                self.problem = _UNVERIFIED
+                self.is_unverified = True
         return bool(self._has_token)
 
     def has_acls(self) -> bool:
@@ -89,11 +97,6 @@ class Rights:
         except ApiFailure as error:
             return is_refusal(error) and _NO_ACLS not in str(error)
         return False
-
-    @property
-    def is_unverified(self) -> bool:
-        """Whether Nomad could not be asked."""
-        return self.problem == _UNVERIFIED
 
     @property
     def reads_agents(self) -> bool:
@@ -158,4 +161,4 @@ class Rights:
             if not self.problem:
                 self.nomad.ask(ask)
         except ApiFailure:
-            self.problem = _UNVERIFIED
+            self.is_unverified = True
