@@ -147,6 +147,7 @@ def _page(service: Service, request: Visit, tokens: Mapping[str, str], error: st
         "request": request,
         "error": error,
         "signed_in": list(tokens),
+        "keys": list(service.regions),
         "scope": chosen[0].name if len(chosen) == 1 else scope,
         "is_about_several": len(chosen) > 1,
         "all_clusters": list(dict.fromkeys(cluster for cluster, _ in service.regions)),
@@ -172,7 +173,7 @@ def _page(service: Service, request: Visit, tokens: Mapping[str, str], error: st
         case "/" if views:
             return rendered("overview.html")
         case "/jobs" if views:
-            return rendered("jobs.html", page=JobList(views, query), keys=list(service.regions))
+            return rendered("jobs.html", page=JobList(views, query))
         case "/job" if len(views) == 1 and all(job):
             [view] = views
             return rendered("job.html", view=view, page=view.rights.reads_jobs(job[0]) and JobView(view, job))
