@@ -83,7 +83,7 @@ class AlertSources:
                 clusters = {each.labels.get(dialect.label(CLUSTER), "") for each in alerts if _is_ours(each)} - {""}
                 if len(clusters) > 1 and not self.cluster and self.rules is None:
                     note(
-                        f"{source} has alerts of the clusters {', '.join(sorted(clusters))}; choose one with --cluster."
+                        f"{source} has alerts of the clusters {', '.join(sorted(clusters))}; add -f, or --cluster and --address."
                     )
                     return None
                 return [_firing(each, dialect) for each in alerts if _fires(each, place)]

@@ -95,7 +95,6 @@ def top_command(
         region=region,
         addresses=addresses,
         credentials=taken_credentials(options),
-        has_own_sources=bool(prometheus),
     )
     destination = located(request)
     for text in destination.notes:
@@ -112,7 +111,7 @@ def top_command(
     rules = settings.rules if settings else None
 
     def looked() -> Facts:
-        facts = look(api, list(destination.agents), client, destination.cluster or cluster, SystemClock(), rules)
+        facts = look(api, list(destination.agents), client, destination.cluster, SystemClock(), rules)
         return replace(facts, cluster=destination.cluster)
 
     console = Console(highlight=False)

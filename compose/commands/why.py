@@ -103,7 +103,6 @@ def why_command(*, job: str | None, file: Path | None, cluster: str, as_json: bo
         region=options["region"] or "",
         addresses=(options["address"],) if options["address"] else (),
         credentials=taken_credentials(options),
-        has_own_sources=any(options[name] for name in ("history", "alertmanager", "prometheus")),
     )
     destination = located(request)
     namespace = options["namespace"] or destination.api.namespace or "default"
@@ -114,7 +113,7 @@ def why_command(*, job: str | None, file: Path | None, cluster: str, as_json: bo
     notes = list(destination.notes)
     nomad = _reader(destination, notes)
     place = destination.place(nomad.api.address)
-    cluster = destination.cluster or cluster
+    cluster = destination.cluster
     options["history"] = history_url(options["history"], uses_shell=destination.uses_shell)
     history = history_source(options["history"], destination.settings, is_named=destination.trusts_file)
     if history is not None:

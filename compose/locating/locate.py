@@ -45,9 +45,7 @@ def locate(request: Request, settings: "Settings | None" = None) -> Destination:
         raise NotLocated(" ".join((f"{error}.", *search.notes))) from None
 
 
-def credentials_by_cluster(
-    request: Request, settings: "Settings", *, with_tls: bool = True
-) -> tuple[dict[str, ApiSettings], list[str]]:
+def credentials_by_cluster(request: Request, settings: "Settings") -> tuple[dict[str, ApiSettings], list[str]]:
     """Return the credentials for a command that covers all clusters of *settings*, and notes.
 
     A cluster or an address in *request* chooses one cluster. Raises NotLocated and SettingsError.
@@ -65,7 +63,7 @@ def credentials_by_cluster(
         )
     if request.cluster or request.addresses:
         clusters = (search.cluster(),)
-    found = {cluster: search.credentials(cluster) if with_tls else search.with_token(cluster) for cluster in clusters}
+    found = {cluster: search.credentials(cluster) for cluster in clusters}
     return found, list(dict.fromkeys(search.notes))
 
 
@@ -88,12 +86,12 @@ def _without_file(request: Request, shell: Shell, *notes: str) -> Destination:
 
 def _at_shell(request: Request, shell: Shell) -> Destination:
     found = Destination(api=replace(shell.api, address=shell.address), agents={shell.address: ""})
-    if not request.cluster:
-        return found
-    doubt = f"Outrider cannot tell whether the agent at {found.place().public_address} is in cluster {request.cluster}"
-    if not request.has_own_sources:
-        raise NotLocated(f"{doubt}; give the settings with -f, or an agent of that cluster with --address")
-    return replace(found, notes=(f"{doubt}. To have that checked, give the settings with -f.",))
+    if request.cluster:
+        raise NotLocated(
+            f"Outrider cannot tell whether the agent at {found.place().public_address} is in cluster {request.cluster};"
+            " give the settings with -f, or an agent of that cluster with --address"
+        )
+    return found
 
 
 def _at_addresses(request: Request, shell: Shell) -> Destination:

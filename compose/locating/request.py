@@ -29,8 +29,6 @@ class Request:
     addresses: tuple[str, ...] = ()
     credentials: Mapping[str, Any] = field(default_factory=dict)
     """The options for the token and TLS, as `taken_credentials` returns them."""
-    has_own_sources: bool = False
-    """Whether options name the source of alerts or history. Without a file, *cluster* then selects among those."""
     writes: bool = False
     """Whether the command changes the cluster. The read-only token of the settings is then of no use."""
 
