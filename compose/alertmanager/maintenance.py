@@ -71,7 +71,7 @@ def plan_agent(settings: Settings, name: str, where: Where, *, with_risk: bool) 
     instance = Matcher(
         _label(settings.rules, "instance"), alternatives(dict.fromkeys((name, target.address))), is_regex=True
     )
-    silences = [(name, (instance, *_of_region(settings, found), _ours(settings.rules)))]
+    silences = [(_in_cluster(name, settings, found), (instance, *_of_region(settings, found), _ours(settings.rules)))]
     if role is AgentRole.CLIENT:
         if with_risk:
             raise MaintenanceError(f"{name} is a client, so it does not affect the quorum: leave --with-risk out")
@@ -98,7 +98,7 @@ def plan_unlisted(settings: Settings, name: str, where: Where) -> Plan:
         _still_come(NEVER_SILENCED),
     )
     instance = Matcher(_label(settings.rules, "instance"), name)
-    return Plan(((name, (instance, *place, _ours(settings.rules))),), notes)
+    return Plan(((_in_cluster(name, settings, regions[0]), (instance, *place, _ours(settings.rules))),), notes)
 
 
 def selector_of(matchers: tuple[Matcher, ...]) -> str:
@@ -129,7 +129,12 @@ def plan_region(settings: Settings, region: str, cluster: str | None = None) -> 
         Matcher("severity", "critical", is_equal=False),
         _ours(settings.rules, but=_ABOUT_ALERTING),
     )
-    return Plan(((f"region {found.name}", matchers),), (*_reach(settings.rules), "Critical alerts still arrive."))
+    subject = _in_cluster(f"region {found.name}", settings, found)
+    return Plan(((subject, matchers),), (*_reach(settings.rules), "Critical alerts still arrive."))
+
+
+def _in_cluster(subject: str, settings: Settings, region: Region) -> str:
+    return f"{subject} of cluster {region.cluster}" if len(settings.description.clusters) > 1 else subject
 
 
 def _find(settings: Settings, name: str, where: Where) -> tuple[Region, AgentRole, Target]:

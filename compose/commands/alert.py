@@ -86,7 +86,10 @@ alert_group.add_command(runbook_command)
     help="Add a label to the test alert, such as team=platform. Can be repeated.",
 )
 @click.option(
-    "--cluster", default="", metavar="NAME", help="Test the receivers of this cluster. [default: the first one]"
+    "--cluster",
+    default="",
+    metavar="NAME",
+    help="Test the receivers of this cluster. For one region, add --label region=NAME.",
 )
 def test_command(file: Path, alertmanager: str | None, severity: str, labels: tuple[str, ...], cluster: str) -> None:
     """Send a test notification through Alertmanager to your receivers."""
@@ -94,6 +97,8 @@ def test_command(file: Path, alertmanager: str | None, severity: str, labels: tu
         settings = load_settings(file)
     if cluster and cluster not in settings.rules.clusters:
         fail(f"Error: {file} has no cluster {cluster!r}; choose {' or '.join(settings.rules.clusters)}")
+    if not cluster and settings.description.has_separate_credentials:
+        fail(f"Error: {file} has several clusters; add --cluster {' or --cluster '.join(settings.rules.clusters)}")
     rules = replace(settings.rules, cluster=cluster or settings.cluster)
     severity = SEVERITY_ALIASES[severity].value if severity in SEVERITY_ALIASES else severity
     alertmanagers = alertmanagers_for(alertmanager, settings)

@@ -319,7 +319,8 @@ def _wanted(
         api = logins[agent.cluster]
         url = url_of(agent.address, api, is_https=agent.is_https)
         server_name = agent.server_name or ("" if Role.SERVER in agent.role else client_name(api))
-        wanted[Wanted(url, _place(agent), agent.region)] = replace(named(api, server_name), address=url)
+        place = _place(agent, names_region=len(settings.description.regions) > 1)
+        wanted[Wanted(url, place, agent.region)] = replace(named(api, server_name), address=url)
     return wanted
 
 
@@ -343,8 +344,9 @@ _LONGEST_SECONDS = 15.0
 """The longest scrape interval that the shipped rules allow."""
 
 
-def _place(agent: Configured) -> str:
-    return f"{agent.name} ({agent.place})"
+def _place(agent: Configured, *, names_region: bool) -> str:
+    name = f"{agent.name} in {agent.region}" if names_region else agent.name
+    return f"{name} ({agent.place})"
 
 
 def _shipped(agents: Sequence[AgentFacts]) -> RuleSettings:

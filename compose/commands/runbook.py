@@ -4,6 +4,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from difflib import get_close_matches
 from pathlib import Path
+from typing import Any
 
 import click
 
@@ -48,7 +49,7 @@ OTHERS_MAX = 10
 )
 @click.option("--tls-server-name", default="", metavar="NAME", help="The name in that agent's certificate.")
 def runbook_command(
-    alert: str, file: Path = DEFAULT_FILE, prometheus: str | None = None, labels: tuple[str, ...] = (), **where: str
+    alert: str, file: Path = DEFAULT_FILE, prometheus: str | None = None, labels: tuple[str, ...] = (), **where: Any
 ) -> None:
     """Show what ALERT means, where to look first and what to do.
 

@@ -85,8 +85,11 @@ def ok_to_stop_command(*, names: tuple[str, ...], datacenters: tuple[str, ...], 
     clock, pause = SystemClock(), threading.Event().wait
     deadline, reason = clock.monotonic() + seconds, ""
     while True:
-        with errors_as_sentences(UnknownName, code=Code.UNKNOWN):
+        try:
             verdict = decide(Question(names, datacenters), destination.api, destination.agents, clock, pause)
+        except UnknownName as error:
+            say(f"Error: {error}", f"Asked {destination.place()}.", err=True)
+            sys.exit(Code.UNKNOWN)
         if verdict.code is Code.YES or clock.monotonic() >= deadline:
             break
         if verdict.reason != reason:
@@ -146,7 +149,7 @@ def recovery_plan_command(*, lost: tuple[str, ...], ids: dict[str, str], **optio
     if not any(each.answer in RUNNING for each in found.replies):
         fail(f"Error: {unread(found)}. A plan needs a surviving server that runs.", Code.UNKNOWN)
     try:
-        steps = plan(found, lost, ids, _listens, destination.cluster)
+        steps = plan(found, lost, ids, _listens, destination.checked_cluster)
     except Refused as error:
         say(f"{'No plan' if error.code is Code.NO else _WORDS[error.code]}: {error}", err=True)
         sys.exit(error.code)

@@ -112,7 +112,7 @@ def top_command(
 
     def looked() -> Facts:
         facts = look(api, list(destination.agents), client, destination.cluster, SystemClock(), rules)
-        return replace(facts, cluster=destination.cluster)
+        return replace(facts, cluster=destination.checked_cluster)
 
     console = Console(highlight=False)
     if every_seconds is not None:

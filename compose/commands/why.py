@@ -128,7 +128,7 @@ def why_command(*, job: str | None, file: Path | None, cluster: str, as_json: bo
         fail("\n".join((f"Error: {error}", *map(printable, (f"Asked {place}.", *notes)))), COULD_NOT_LOOK)
     answer = replace(answer, notes=(*answer.notes, *notes))
     if as_json:
-        where = {"cluster": place.cluster, "region": place.region, "address": place.public_address}
+        where = {"cluster": destination.checked_cluster, "region": place.region, "address": place.public_address}
         click.echo(json.dumps(where | asdict(answer), indent=2))
     else:
         say(*screen(answer, place))

@@ -115,6 +115,8 @@ class FileSearch:
             return
         agent = f"the agent at {Place(address=url).public_address}"
         there = f"cluster {cluster} of {self._request.path}"
+        if home := self._homes[url]:
+            raise NotLocated(f"{agent} is not in {there}, but in {home.cluster}; correct --address or --cluster")
         if match is Match.DIFFERENT:
             problem = f"{agent} is not in {there}"
         elif self._given[url].contact is None:
@@ -213,7 +215,7 @@ class FileSearch:
         inside, _ = self._named_agents(listed)
         if not any(agent.contact for agent in inside.values()) and (token := self._file_token(listed)):
             self.notes.append(
-                f"This answer uses the token of the settings. To use yours, add `-f {self._request.path}`."
+                f"The command used the token of the settings. To use yours, add `-f {self._request.path}`."
             )
             return replace(api, token=token), True
         return api, False

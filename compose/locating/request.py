@@ -56,6 +56,11 @@ class Destination:
     """Whether the token may go to the other addresses in the settings, such as that of `outrider serve`."""
     notes: tuple[str, ...] = ()
 
+    @property
+    def checked_cluster(self) -> str:
+        """The cluster's name if the settings confirm it; otherwise empty."""
+        return self.cluster if self.settings else ""
+
     def place(self, address: str = "") -> Place:
         """Return the place for the answer and its commands. *address* is that of the agent that has answered."""
         return Place(
@@ -63,4 +68,5 @@ class Destination:
             region=self.region,
             address=address or self.api.address,
             tls_server_name=self.api.tls_server_name,
+            is_cluster_checked=self.settings is not None,
         )

@@ -78,7 +78,7 @@ class Shell:
             reason = f"Outrider cannot tell whether the agent at {address} is in the same cluster"
         else:
             reason = "NOMAD_ADDR is not set, so the token may belong to another cluster"
-        remedy = " To use your own token, give it with --token." if self.token else ""
+        remedy = " To use your own credentials, export NOMAD_ADDR and the other variables for it." if self.token else ""
         return [f"Your NOMAD_* variables are not used for {target}, because {reason}.{remedy}"]
 
 

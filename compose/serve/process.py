@@ -19,6 +19,7 @@ from telemetry.apis.nomad_api import ApiSettings, from_options
 from telemetry.apis.tokens import token_or_remedy
 from telemetry.shared.address import split_address
 from telemetry.shared.http_server import HttpServer
+from telemetry.shared.region_log import RegionFormatter
 
 GC_OBJECTS = 50_000
 """The number of new objects that triggers a garbage collection.
@@ -39,7 +40,9 @@ with_log_level = click.option(
 
 def start_log(level: str) -> None:
     """Log messages of *level* and above to stderr."""
-    logging.basicConfig(level=level, format="%(asctime)s [%(levelname)s] %(name)s: %(message)s")
+    handler = logging.StreamHandler()
+    handler.setFormatter(RegionFormatter("%(asctime)s [%(levelname)s] %(name)s: %(message)s"))
+    logging.basicConfig(level=level, handlers=[handler])
 
 
 def given_api(token_file: Path | None, credentials: dict[str, Any], ignored: Collection[str] = _PLACES) -> ApiSettings:

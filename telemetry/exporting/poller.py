@@ -24,6 +24,7 @@ from telemetry.exporting.state.journal import Journal
 from telemetry.exporting.state.settings import ExporterSettings
 from telemetry.nomad.source import LISTS, Source
 from telemetry.shared.clock import Clock
+from telemetry.shared.region_log import log_for
 
 log = logging.getLogger(__name__)
 
@@ -64,7 +65,7 @@ class Poller:
             for topic in TOPICS:
                 self._board.show(topic, [])
         self._threads = [
-            threading.Thread(target=self._run, args=(reader, self._stop), name=name, daemon=True)
+            threading.Thread(target=self._run, args=(reader, self._stop, settings), name=name, daemon=True)
             for name, reader in self.readers(settings, reading)
         ]
         for thread in self._threads:
@@ -115,7 +116,8 @@ class Poller:
         """Whether every reader runs."""
         return bool(self._threads) and all(thread.is_alive() for thread in self._threads)
 
-    def _run(self, reader: _Reader, stop: threading.Event) -> None:
+    def _run(self, reader: _Reader, stop: threading.Event, settings: ExporterSettings) -> None:
+        log_for(settings.cluster, settings.region)
         pause = 0.0
         while not stop.wait(pause):
             try:

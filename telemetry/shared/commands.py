@@ -41,6 +41,8 @@ class Place:
     """The URL of an agent in the region."""
     tls_server_name: str = ""
     """The name in that agent's certificate, if it is not the host of *address*."""
+    is_cluster_checked: bool = True
+    """False if only an option says that *address* is in *cluster*."""
 
     @property
     def public_address(self) -> str:
@@ -51,6 +53,8 @@ class Place:
     def __str__(self) -> str:
         """Return the place as answers name it. Only outrider.yaml gives a cluster a name."""
         cluster = self.cluster or f"at {self.public_address}"
+        if self.cluster and not self.is_cluster_checked:
+            cluster = f"at {self.public_address} (no settings confirm that it is {self.cluster})"
         return f"cluster {cluster}, region {self.region or 'unknown'}"
 
 

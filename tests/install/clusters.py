@@ -174,6 +174,7 @@ def prove_a_bad_version(company):
     company.us.submit("exit 1")
     alert = company.alert("NomadJobDown", company.us)
     assert "pager" == alert["receiver"], alert
+    assert re.search("opened alert=NomadJobDown .* cluster=production region=us", company.run("cat serve.log")[1])
     why = "outrider why --cluster production --region us"
     commands = commands_in(
         alert["annotations"]["description"],
@@ -188,7 +189,9 @@ def prove_a_bad_version(company):
         if command.startswith("outrider why"):
             with_file = company.paste(command, company.staging, folder="")[1]
             for answer in (output, with_file):
-                assert "Where    cluster production, region us" in answer, answer
+                assert re.search(f"Where +cluster (production|at https://{company.us.host}).*, region us", answer), (
+                    answer
+                )
                 assert "Version 2 has never worked" in answer, answer
         else:
             assert code == 0 or "revert" in command, output

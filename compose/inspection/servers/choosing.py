@@ -98,6 +98,8 @@ def _with_id(word: str, clients: Sequence[Client]) -> set[str]:
 
 
 def _about_unknown(word: str, found: Survey, agents: Mapping[str, AgentNames]) -> str:
+    if found.is_in_another_region(word):
+        return f"{word} is not in region {found.region}; give its region with --region"
     similar = get_close_matches(word, agents)
     remedy = f"did you mean {' or '.join(similar)}?" if similar else f"the servers are {listed(found.found)}"
     return f"no server or client is called {word!r} in region {found.region}; {remedy}"

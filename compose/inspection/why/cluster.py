@@ -91,7 +91,9 @@ def explain_cluster(reader: Gatherer, sources: AlertSources, place: Place, flags
         notes.append(
             f"Other jobs that may be in trouble: {_some([f'{key[0]}/{key[1]}' for key in keys[len(chosen) :]])}."
         )
-    if alerts is None:
+    if alerts is None and (sources.alertmanagers or sources.prometheuses):
+        notes.append(_NOT_WATCHED)
+    elif alerts is None:
         notes.append(f"{_NOT_WATCHED} To include alerts, add --alertmanager URL or --prometheus URL.")
     is_whole = leader is not None and (alerts is not None or None not in (members, nodes, stubs))
     answer = _answer(problems, region, reader.now(), is_whole=is_whole and len(keys) == len(chosen))

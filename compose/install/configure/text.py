@@ -79,7 +79,9 @@ def entry_blocks(found: Found) -> Iterator[Block]:
         yield _access(found.cluster.access)
     else:
         yield Block(
-            "scrape", {"scheme": "http"}, "With this section, the cluster gets no credentials of other clusters."
+            "scrape",
+            {"scheme": "http"},
+            "The agents do not use TLS. Keep this line, so that no shared TLS settings apply.",
         )
 
 

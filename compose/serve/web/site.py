@@ -130,7 +130,7 @@ def _verify(service: Service, cluster: str, token: str, now: float) -> None:
             f"This token cannot be verified, because no Nomad server answers in {', '.join(silent)}. Try again later."
         )
         raise Refused(HTTPStatus.SERVICE_UNAVAILABLE, error)
-    error = "Nomad did not accept this token. Enter the Secret ID of an ACL token, not its Accessor ID."
+    error = "Nomad did not accept this token. Enter the Secret ID of a token of this cluster, not its Accessor ID."
     raise Refused(HTTPStatus.FORBIDDEN, error)
 
 

@@ -23,8 +23,8 @@ _MANAGE = "/v1/acl/tokens"
 _NO_ACLS = "ACL support disabled"
 _UNVERIFIED = "No Nomad server can verify your rights now, so jobs and clients are hidden."
 _NOT_SIGNED_IN = (
-    "Nomad requires a client certificate or a proxy login, but Outrider can verify only ACL tokens."
-    " Sign in with a token, or set serve.history.anonymous in outrider.yaml."
+    "Sign in with a Nomad token. Outrider cannot verify client certificates or proxy logins, so a cluster without ACLs"
+    " needs serve.history.anonymous in outrider.yaml."
 )
 
 

@@ -180,6 +180,18 @@ def test_a_pasted_address_gets_the_token_only_from_a_shell_of_its_cluster(fleet,
     assert (fleet.servers[US].url, "us", token) == (found.api.address, found.api.region, found.api.token)
 
 
+def test_a_name_that_no_settings_confirm_is_not_stated_as_a_fact(fleet):
+    done = run(f"ok-to-stop nomad-1 --cluster production --address {fleet.servers[STAGING].url}")
+
+    assert f"Asked cluster at {fleet.servers[STAGING].url} (no settings confirm that it is production)" in done.output
+
+
+def test_a_test_alert_pages_no_cluster_by_default(fleet):
+    fleet.write("outrider.yaml", "production", "staging")
+
+    assert "add --cluster production or --cluster staging" in run("alert test --alertmanager http://127.0.0.1:1").output
+
+
 def test_a_token_without_an_address_goes_to_none_of_several_clusters(fleet, monkeypatch):
     monkeypatch.setenv("NOMAD_TOKEN", "production-operator")
     both, one = fleet.write("both.yaml", "production", "staging"), fleet.write("one.yaml", "production")

@@ -66,9 +66,9 @@ def test_yes_means_that_a_majority_of_the_voters_keeps_working(seed):
 def test_a_datacenter_is_all_its_agents():
     with three() as region:
         assert [1, 0] == [region.run("ok-to-stop", "--datacenter", each)[0] for each in ("dc1", "dc2")]
-        assert (2, "Error: no agent is in datacenter 'x' in region global; the datacenters are dc1, dc2") == region.run(
-            "ok-to-stop", "--datacenter", "x"
-        )
+        code, text = region.run("ok-to-stop", "--datacenter", "x")
+        assert 2 == code
+        assert text.startswith("Error: no agent is in datacenter 'x' in region global; the datacenters are dc1, dc2\n")
 
 
 def test_a_server_has_several_names_and_a_wrong_one_is_no_yes():
