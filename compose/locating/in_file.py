@@ -21,8 +21,7 @@ class FileSearch:
         self._shell = shell
         self._settings = settings
         self._listing = Listing(settings, request.path, shell)
-        tls_choices = [shell.api, *self._listing.tls_choices]
-        self._given = {url: Agents(ways_to(url, tls_choices)) for url in request.addresses}
+        self._given = {url: self._agent_at(url) for url in request.addresses}
         self._shell_agent = shell.agent(self._listing.tls_choices)
         self._homes = {url: self._listing.home_of(agent) for url, agent in self._given.items()}
         self._shell_home = None
@@ -106,6 +105,13 @@ class FileSearch:
             trusts_file=trusts_file,
             notes=tuple(dict.fromkeys(self.notes)),
         )
+
+    def _agent_at(self, url: str) -> Agents:
+        """Return the agent of --address, with the credentials that the person has given for that very address."""
+        shell = self._shell
+        own = shell.api if url == shell.address else shell.without_variables
+        ways = ways_to(url, [shell.api, *self._listing.tls_choices])
+        return Agents(replace(way, token=own.token, http_auth=own.http_auth) for way in ways)
 
     def _confirm(self, url: str, cluster: str) -> None:
         """Raise NotLocated unless the given *url* is in *cluster*. A file without servers must take the person's word."""

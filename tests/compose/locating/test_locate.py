@@ -162,11 +162,13 @@ def test_a_listed_region_is_asked_directly_and_an_unreachable_one_is_not_leaderl
     assert "no leader" not in run("why --region us").output.lower()
 
 
-def test_a_load_balancer_serves_where_the_listed_servers_cannot_be_reached(fleet, shell):
+@pytest.mark.parametrize("has_option", [False, True])
+def test_a_load_balancer_serves_where_the_listed_servers_cannot_be_reached(fleet, shell, has_option):
     fleet.servers[STAGING].is_down = True
     shell(fleet.balancers[STAGING])
+    addresses = (fleet.balancers[STAGING].url,) if has_option else ()
 
-    found = locate(Request(file=fleet.write("staging.yaml", "staging")))
+    found = locate(Request(file=fleet.write("staging.yaml", "staging"), addresses=addresses))
 
     assert (fleet.balancers[STAGING].url, "staging-operator") == (found.api.address, found.api.token)
 
