@@ -120,8 +120,10 @@ class Quorum:
         reused = {server.address for server in self.servers.values() if server.is_removed and server.address}
         replaced = {peer.raft_id for peer in self.peers if peer.address in reused}
         unidentified = self.voters - identified - replaced
-        lacking_without_id = [name for name in lacking if not self.servers[name].raft_id]
-        return len(self.voters & present) + max(0, len(unidentified) - len(lacking_without_id))
+        # Behind load balancers, several addresses can have shown one ID. That identifies only one of them.
+        lacking_ids = {self.servers[name].raft_id for name in lacking} - present - {""}
+        lacking_without_id = len(lacking) - len(lacking_ids)
+        return len(self.voters & present) + max(0, len(unidentified) - lacking_without_id)
 
     def _outsiders(self, absent: Collection[str]) -> set[str]:
         """Return the running servers that cannot vote for the best candidate. Voter and candidate must list each other."""
