@@ -6,11 +6,13 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import msgspec
+from msgspec.structs import replace
 
 from compose.serve.damaged_state import read_state
 from compose.serve.snapshots import Snapshot, kept, opening_of
 from telemetry.judging.causes import JobKey
-from telemetry.judging.records import Record, Subject
+from telemetry.judging.records import Record
+from telemetry.judging.stored import former_facts, packed, unpacked
 from telemetry.shared.compiled import compiled
 from telemetry.shared.whole_files import File, Way, write_files
 
@@ -29,10 +31,10 @@ class _Stored(msgspec.Struct, frozen=True, tag_field="version", tag=1):
     snapshots: list[Snapshot] = []
 
 
-def culprit_of(record: Record) -> Subject:
-    """Return the job that caused the shared incident of *record*; empty if the cause is no job."""
-    kind, _, name = record.shared.key.partition(" ") if record.shared else ("", "", "")
-    return name.partition("/")[::2] if kind == "JOB" else ()
+def _unpacked(stored: _Stored) -> _Stored:
+    """Return the content of a file with all its facts, whichever release wrote it."""
+    snapshots = [replace(each, facts=each.facts or former_facts(each.cause)) for each in stored.snapshots]
+    return replace(stored, ended=unpacked(stored.ended), snapshots=snapshots)
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,7 +51,7 @@ class Incident:
     @property
     def main(self) -> Record:
         """The record of the job that caused it, or else the first."""
-        culprit = culprit_of(self.first)
+        culprit = self.first.culprit
         return next((each for each in self.records if culprit and each.job == culprit), self.first)
 
     @property
@@ -64,7 +66,7 @@ class Chronicle:
     def __init__(self, file: Path) -> None:
         self._file = file
         decoder = msgspec.json.Decoder(compiled(_Stored))
-        self._stored = read_state(file, decoder.decode, "the past incidents") or _Stored()
+        self._stored = _unpacked(read_state(file, decoder.decode, "the past incidents") or _Stored())
         self._written = self._stored
 
     def take(
@@ -90,7 +92,8 @@ class Chronicle:
             kept((*self._stored.snapshots, *snapshots), known, keeps_logs=keeps_logs),
         )
         if self._stored != self._written:
-            write_files([File(self._file, msgspec.json.encode(self._stored), Way.REPLACE, mode=0o600)])
+            content = msgspec.json.encode(replace(self._stored, ended=packed(self._stored.ended)))
+            write_files([File(self._file, content, Way.REPLACE, mode=0o600)])
             self._written = self._stored
 
     def incidents(self, records: Iterable[Record]) -> list[Incident]:

@@ -17,7 +17,7 @@ from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, NomadApi
 from telemetry.apis.tokens import can_be_sent
 from telemetry.history.records import History
 from telemetry.history.store import StoreError
-from telemetry.judging.causes import namespaces_in
+from telemetry.judging.causes import sentence
 from telemetry.nomad.reader import Reader, stderr_of
 from telemetry.nomad.refusals import is_refusal
 from telemetry.shared.http_server import PLAIN
@@ -100,15 +100,17 @@ def _history(service: Service, query: Mapping[str, str], token: str) -> History:
         history.logs.clear()
         history.notes.append(note)
     workload = watched.exporter.board.workload
-    culprit = workload.culprit((namespace, job)) if workload else ""
+    culprit = workload.culprit((namespace, job)) if workload else None
+    if culprit is None:
+        return history
     try:
-        for other in namespaces_in(culprit) - {namespace}:
+        for other in set(culprit.namespaces) - {namespace}:
             theirs.get(path, list[object], {"namespace": other, "per_page": 1})
     except ApiFailure as error:
         if not is_refusal(error):
             raise
-        culprit = HIDDEN_CULPRIT
-    return msgspec.structs.replace(history, culprit=culprit)
+        return msgspec.structs.replace(history, culprit=HIDDEN_CULPRIT)
+    return msgspec.structs.replace(history, culprit=sentence(culprit))
 
 
 def _region(service: Service, query: Mapping[str, str], token: str) -> Key:

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from compose.inspection.why.answer import Answer
 from telemetry.explaining.evidence import Evidence
-from telemetry.judging.records import Record, Subject
+from telemetry.judging.records import CauseFacts, Record, Subject
 
 SNAPSHOTS_MAX = 1_000
 EACH_JOB_MAX = 30
@@ -45,6 +45,8 @@ class Snapshot(msgspec.Struct, frozen=True, omit_defaults=True):
     allocations: tuple[str, ...] = ()
     problem: str = ""
     """Why the job could not be read. If it is set, there is no answer."""
+    facts: CauseFacts | None = None
+    """Decides who may read *cause*. None only in the files of release 0.4.0; the chronicle fills it in."""
 
     @property
     def openings(self) -> list[Opening]:
@@ -57,8 +59,8 @@ def opening_of(record: Record) -> Opening:
     return record.job, record.opened_at
 
 
-def snapshot_of(answer: Answer, evidence: Evidence, opened: tuple[float, ...]) -> Snapshot:
-    """Return *answer* in a bounded size."""
+def snapshot_of(answer: Answer, evidence: Evidence, opened: tuple[float, ...], namespaces: tuple[str, ...]) -> Snapshot:
+    """Return *answer* in a bounded size. Its cause names jobs or variables of *namespaces*."""
     return Snapshot(
         job=(evidence.namespace, evidence.name),
         opened=opened,
@@ -74,6 +76,7 @@ def snapshot_of(answer: Answer, evidence: Evidence, opened: tuple[float, ...]) -
         next=tuple(each for each in answer.next[:LINES_MAX] if len(each) <= LETTERS_MAX),
         notes=_lines(answer.notes),
         allocations=_lines(_allocations(evidence)),
+        facts=CauseFacts(namespaces=namespaces),
     )
 
 

@@ -13,17 +13,16 @@ from msgspec.structs import replace
 from compose.inspection.why.gather import CannotExplain, Gatherer
 from compose.inspection.why.history import HistorySource, noted
 from compose.inspection.why.job import explain
-from compose.serve.chronicle import culprit_of
 from compose.serve.snapshots import LETTERS_MAX, Opening, Snapshot, opening_of, snapshot_of
 from telemetry.apis.nomad_api import ApiError, ApiSettings, Params
 from telemetry.exporting.exporter import RegionExporter
-from telemetry.exporting.state.board import Board
 from telemetry.exporting.state.settings import ExporterSettings
 from telemetry.history.keeper import Keeper
 from telemetry.history.records import History
 from telemetry.history.store import StoreError
 from telemetry.judging.alerts import JOB_DOWN
-from telemetry.judging.records import Record, Subject
+from telemetry.judging.causes import Cause, sentence
+from telemetry.judging.records import CauseFacts, Record, Subject
 from telemetry.nomad.reader import Reader
 from telemetry.nomad.refusals import is_refusal
 from telemetry.shared.clock import Clock
@@ -66,14 +65,14 @@ class Turns:
             for key, each in of_jobs
             if not each.ended_at and now - self._seen_at[key] <= DUE_SECONDS
             if key not in self._explained and key not in self._tried_at
-            if not each.shared or counts[each.incident] < EACH_INCIDENT_MAX or each.job == culprit_of(each)
+            if not each.shared or counts[each.incident] < EACH_INCIDENT_MAX or each.job == each.culprit
         ]
         self._settled = [] if due or self._tried_at else records
         if not due:
             return None
 
         def rank(each: Record) -> tuple[bool, bool, int, float]:
-            return each.job != culprit_of(each), each.alert != JOB_DOWN.name, counts[each.incident], -each.opened_at
+            return each.job != each.culprit, each.alert != JOB_DOWN.name, counts[each.incident], -each.opened_at
 
         job = min(due, key=rank).job
         opened = tuple(sorted({each.opened_at for each in due if each.job == job}))
@@ -102,7 +101,7 @@ class _OneNamespace(Reader):
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _OwnHistory(HistorySource):
     keeper: Keeper
-    board: Board
+    culprit: Cause | None
 
     def read(self, nomad: ApiSettings, region: str, namespace: str, job: str) -> History:  # noqa: ARG002
         """Return the history of a job. If it cannot be read, it is empty and has a note."""
@@ -110,8 +109,7 @@ class _OwnHistory(HistorySource):
             history = self.keeper.read(namespace, job)
         except StoreError:
             history = noted("The job history was not read. The log of `outrider serve` has the reason.")
-        workload = self.board.workload
-        return replace(history, culprit=workload.culprit((namespace, job)) if workload else "")
+        return replace(history, culprit=sentence(self.culprit))
 
 
 class Witness:
@@ -119,7 +117,7 @@ class Witness:
 
     def __init__(self, exporter: RegionExporter, keeper: Keeper, stored: Iterable[Snapshot], clock: Clock) -> None:
         self._exporter, self._clock = exporter, clock
-        self._history = _OwnHistory(url="", keeper=keeper, board=exporter.board)
+        self._keeper = keeper
         self._turns = Turns(key for each in stored if not each.problem for key in each.openings)
         self._lock = threading.Lock()
         self._taken: list[Snapshot] = []
@@ -154,16 +152,19 @@ class Witness:
         if settings is None or (turn := self._turns.next(records, self._clock.monotonic())) is None:
             return
         job, opened = turn
-        reader = Gatherer(_OneNamespace(self._exporter.leader_first(settings), job[0]), self._history, self._clock.wall)
+        workload = self._exporter.board.workload
+        culprit = workload.culprit((job[0], job[1])) if workload else None
+        history = _OwnHistory(url="", keeper=self._keeper, culprit=culprit)
+        reader = Gatherer(_OneNamespace(self._exporter.leader_first(settings), job[0]), history, self._clock.wall)
         try:
             evidence = reader.evidence(*job)
         except CannotExplain as error:
             is_refused = isinstance(error.__cause__, ApiError) and is_refusal(error.__cause__)
             problem = "Nomad refused the token of `outrider serve`." if is_refused else str(error)[:LETTERS_MAX]
-            snapshot = Snapshot(job, opened, self._clock.wall(), problem=problem)
+            snapshot = Snapshot(job, opened, self._clock.wall(), problem=problem, facts=CauseFacts())
         else:
             answer = explain(evidence, self._exporter.board.place(), reader.stderr if self.keeps_logs else None)
-            snapshot = snapshot_of(answer, evidence, opened)
+            snapshot = snapshot_of(answer, evidence, opened, culprit.namespaces if culprit else ())
             self._turns.done(snapshot)
         with self._lock:
             self._taken.append(snapshot)

@@ -9,13 +9,10 @@ from msgspec.structs import replace
 from telemetry.jobs.groups import Group, GroupKey
 from telemetry.jobs.jobs import JobKey, Known
 from telemetry.jobs.origins import origin_of
-from telemetry.judging.advice import REVERT
 from telemetry.judging.alerts import Thresholds
 from telemetry.judging.causes import BadVersion, Cause, CauseKind, Signs, sentence
 from telemetry.judging.definition import Alert
 from telemetry.judging.records import (
-    CAUSE_LETTERS_MAX,
-    CULPRIT,
     NO_BASIS,
     Basis,
     Ending,
@@ -23,10 +20,7 @@ from telemetry.judging.records import (
     Record,
     Subject,
 )
-from telemetry.nomad.diagnosis import CLIENT_LOST, NO_IMAGE
-
-_ROOM = CAUSE_LETTERS_MAX - 120
-"""Leaves room for the sentences on flapping and on the revert."""
+from telemetry.nomad.diagnosis import NO_IMAGE
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,19 +79,23 @@ class JobCase:
     ) -> Finding:
         """Return a finding. *shares* is False for a fault that cannot have a cause outside the job."""
         text, origin, version = self.culprit() if shares else Culprit()
-        cause = " ".join(filter(None, (text and CULPRIT + text, *sentences)))
-        if origin and origin.kind is CauseKind.CLIENTS and not origin.through:
-            cause = cause.replace(f" {CLIENT_LOST}", "")
         return Finding(
             self.subject,
-            f"{cause[:_ROOM]} {REVERT}{version.good}." if version and not self.reverted else cause,
+            " ".join(filter(None, (text, *sentences))),
             argument,
             self.job.owner.labels,
             origin,
             may_open=may_open,
             basis=replace(basis, index=basis.index or self.index, may_vanish=self.job.may_vanish),
             is_new_version=version is not None,
+            names_culprit=bool(text),
+            revert_to=version.good if version and not self.reverted else None,
+            has_logs=not shares or self.has_logs(),
         )
+
+    def has_logs(self) -> bool:
+        """Return False if the task that is to blame never ran."""
+        return all(each.has_logs() for each in groups_of(self))
 
 
 @dataclass(frozen=True, slots=True)
@@ -132,6 +130,13 @@ class GroupCase(JobCase):
     def unplaced(self) -> str:
         """A sentence about a failed placement, if there was one."""
         return f"Nomad cannot place group {self.name}: {blocked[1]:.300}." if (blocked := self.group.blocked) else ""
+
+    def has_logs(self) -> bool:
+        """Return False if the task that is to blame never ran."""
+        if streak := self.group.worst_streak():
+            return not streak.last.is_of_driver
+        wanted = [each for each in self.group.members.values() if each.is_wanted]
+        return not wanted or any(each.client_status != "pending" or each.standing.has_started for each in wanted)
 
     def culprit(self) -> Culprit:
         """Return what broke the group. Notifications, the web pages and `why` all show this."""

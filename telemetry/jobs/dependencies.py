@@ -35,8 +35,8 @@ def upstream_causes(
             upstream[key] = min(earlier, key=lambda each: (failing[each].verdict.since, each))
     causes = {}
     for key, root in _roots(upstream):
-        cause = own[root] or Cause(CauseKind.JOB, "/".join(root[:2]), failing[root].verdict.since)
-        causes[key], causes[root] = cause._replace(through="/".join(upstream[key][:2])), cause
+        cause = own[root] or Cause(CauseKind.JOB, root[1], failing[root].verdict.since, namespace=root[0])
+        causes[key], causes[root] = cause._replace(through=upstream[key][:2]), cause
     return causes
 
 

@@ -6,8 +6,9 @@ from telemetry.catalogue import workload as series
 from telemetry.jobs.groups import Group, GroupKey
 from telemetry.jobs.outages import GroupState
 from telemetry.jobs.owner import Owner
+from telemetry.judging.causes import Cause, CauseKind
 from telemetry.metrics.registry import Sampled
-from telemetry.nomad.diagnosis import NO_SECRET, WAITS_FOR_SECRET
+from telemetry.nomad.diagnosis import CLIENT_LOST, NO_SECRET, WAITS_FOR_SECRET
 from telemetry.nomad.job_bodies import NANOSECONDS
 
 LETTERS_MAX = 300
@@ -71,7 +72,7 @@ def lacks_secrets(group: Group) -> bool:
     return group.running < group.asked and any(each.last.reason == NO_SECRET for each in group.streaks.values())
 
 
-def cause_of(group: Group) -> str:
+def cause_of(group: Group, origin: Cause | None = None) -> str:
     """Return in a sentence or two what broke, and what keeps the group from serving now."""
     sentences = [_last_end(group)]
     failing = sorted(group.checks.failing(group.members).keys() & group.checks.passed)
@@ -91,6 +92,8 @@ def cause_of(group: Group) -> str:
         sentences.append("The group has been running again for less than 30 s.")
     if not group.unknown:
         sentences += sorted({each.barrier.value for each in group.members.values() if each.barrier and each.runs})
+    if sentences[0] == CLIENT_LOST and origin and origin.kind is CauseKind.CLIENTS and not origin.through:
+        return " ".join(sentences[1:])[:LETTERS_MAX]  # The sentence about the origin names the lost client.
     return " ".join(filter(None, sentences))[:LETTERS_MAX] or "No allocation runs."
 
 

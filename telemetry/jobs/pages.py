@@ -59,7 +59,7 @@ def judge_pages(
         if group.verdict.state.is_paged:
             basis = Basis(tuple(sorted(group.broken_services)[:NAMES_MAX]))
             found = case.found(
-                cause_of(group), case.reverted, argument=case.failed_task, basis=basis, may_open=group.may_page
+                cause_of(group, origin), case.reverted, argument=case.failed_task, basis=basis, may_open=group.may_page
             )
             said.append(replace(found, age_seconds=now - _start(group), wait_seconds=group.down_after_seconds))
     ledger.judge({JOB_DOWN: [*said, *lost]}, now, is_complete=is_complete, early=early)

@@ -34,7 +34,7 @@ from telemetry.jobs.suspects import Suspect, suspect_of
 from telemetry.jobs.vanished import VanishedGroup, vanished_findings, vanished_schedules
 from telemetry.jobs.warnings import judge_warnings
 from telemetry.judging import alerts, figures
-from telemetry.judging.causes import UNSEEN_BY_THE_JOB, Signs
+from telemetry.judging.causes import UNSEEN_BY_THE_JOB, Cause, Signs
 from telemetry.judging.incidents import WAVE_SECONDS
 from telemetry.judging.ledger import Ledger
 from telemetry.judging.records import Subject
@@ -161,13 +161,13 @@ class Workload(JobTable):
         with self._lock:
             return {key: each for key in self._restless if (each := suspect_of(self._jobs[key], now))}
 
-    def culprit(self, key: JobKey) -> str:
-        """Return the cause of a job's failure as sentences, if the job's own events cannot show it."""
+    def culprit(self, key: JobKey) -> Cause | None:
+        """Return the cause of a job's failure, if the job's own events cannot show it."""
         with self._lock:
             if self._last is None or key not in self._restless:
-                return ""
-            text, origin, _ = JobCase(key, self._jobs[key], self._last).culprit()
-        return text if origin and (origin.through or origin.kind in UNSEEN_BY_THE_JOB) else ""
+                return None
+            origin = JobCase(key, self._jobs[key], self._last).culprit().origin
+        return origin if origin and (origin.through or origin.kind in UNSEEN_BY_THE_JOB) else None
 
     def jobs_on(self, nodes: Collection[str], lost_at: float) -> set[JobKey]:
         """Return the service jobs that had an allocation on one of *nodes* until it was lost."""

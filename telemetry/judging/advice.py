@@ -10,11 +10,8 @@ from functools import lru_cache
 
 from telemetry.judging import alerts
 from telemetry.judging.definition import Alert
-from telemetry.nomad.diagnosis import NO_IMAGE
 from telemetry.shared.commands import Place, with_place
 
-REVERT = "To go back, revert to version "
-"""A cause that ends with this sentence gets the command that reverts the job."""
 RESCHEDULED = "Without heartbeats, the servers reschedule the client's allocations. The old tasks may still be running."
 
 _CAUSE = "{cause}"
@@ -79,12 +76,20 @@ SENTENCES: Mapping[Alert, tuple[str, ...]] = dict.fromkeys(alerts.BY_NAME.values
 }
 """`{id}` is the record's argument. A sentence is left out if the record has no value for one of its fields."""
 
-_NEVER_RAN = re.compile(f"{NO_IMAGE}|driver failure|waits for the (old|download)")
-_GOOD_VERSION = re.compile(rf" {REVERT}([0-9]+)\.\Z")
 _SPECIAL = re.compile(r"[^\w./-]", re.ASCII)
 
 
-def advice(alert: Alert, subject: tuple[str, ...], cause: str, argument: str, place: Place, bytes_max: int) -> str:
+def advice(
+    alert: Alert,
+    subject: tuple[str, ...],
+    cause: str,
+    argument: str,
+    place: Place,
+    bytes_max: int,
+    *,
+    revert_to: int | None = None,
+    has_logs: bool = True,
+) -> str:
     """Return the sentences about a record. A command that does not fit into *bytes_max* is left out, never cut."""
     named = dict(zip(alert.subject, subject, strict=True), id=argument)
     values = {name: _operand(value) for name, value in named.items() if value}
@@ -92,10 +97,10 @@ def advice(alert: Alert, subject: tuple[str, ...], cause: str, argument: str, pl
     if cause := _plain(cause).encode()[: bytes_max - 1].decode(errors="ignore"):
         # Notifications look for the first command after a full stop.
         cause = values["cause"] = cause.removesuffix(".") + "."
-    if not _NEVER_RAN.search(cause):
+    if has_logs:
         values["task_option"] = argument and f" -task {shell_word(argument)}"
-    if version := _GOOD_VERSION.search(cause):
-        values["version"] = version[1]
+    if revert_to is not None:
+        values["version"] = str(revert_to)
     sentences, room = [], bytes_max - len(cause.encode())
     for template in _with_place(SENTENCES[alert], place):
         try:

@@ -13,11 +13,12 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from telemetry.judging.alerts import GONE_SECONDS, JOB, MEMORY_SECONDS, Thresholds
-from telemetry.judging.causes import CauseKind
 from telemetry.judging.definition import Alert
 from telemetry.judging.records import (
     CAUSE_LETTERS_MAX,
+    CULPRIT,
     FLAPPING,
+    CauseFacts,
     Clear,
     Ending,
     Finding,
@@ -45,6 +46,15 @@ CLOSING_SECONDS = 300.0
 ENDED_MAX = 10_000
 """Maximum ended records kept per alert. They are needed for their incident numbers."""
 _JOB = slice(len(JOB))
+_LETTERS_BEFORE_REVERT = CAUSE_LETTERS_MAX - 127
+"""Leaves room for `CULPRIT`, and for the sentences on flapping and on the revert."""
+
+
+def _cause_text(finding: Finding, prefix: str) -> str:
+    text = finding.cause
+    if finding.revert_to is not None:
+        text = f"{text[:_LETTERS_BEFORE_REVERT]} To go back, revert to version {finding.revert_to}."
+    return (prefix + text)[:CAUSE_LETTERS_MAX].replace("\t", " ")
 
 
 class Pending(NamedTuple):
@@ -233,10 +243,17 @@ class Book:
             last, shared = latest.get(each.subject[_JOB]), placed.get(each.subject)
             number = 1 if last is None else last.number + self._is_over(last, now)
             is_flapping = self._is_relapse(each, steady)
-            note = f"{FLAPPING} This alert ends after {duration(steady)} of health. " * is_flapping
-            cause = (note + each.cause)[:CAUSE_LETTERS_MAX].replace("\t", " ")
+            note = f"{FLAPPING} This alert ends after {duration(steady)} of health. " if is_flapping else ""
+            mark = CULPRIT if each.names_culprit else ""
+            cause = _cause_text(each, note + mark)
+            facts = CauseFacts(
+                namespaces=each.origin.namespaces if each.origin else (),
+                revert_to=each.revert_to,
+                has_logs=each.has_logs,
+                unmarked=_cause_text(each, note) if mark else "",
+            )
             record = Record(alert.name, each.subject, now, number, "", "", each.owner, cause, each.argument)
-            record = replace(record, zone=each.zone, basis=each.basis, is_flapping=is_flapping)
+            record = replace(record, zone=each.zone, basis=each.basis, is_flapping=is_flapping, facts=facts)
             if shared is not None:
                 incident, about = shared.sent_as or (shared.incident, shared.title)
                 record = replace(record, incident=incident, together="yes", about=about, shared=shared)
@@ -253,7 +270,8 @@ class Book:
         if not steady or last is None or last.ending is not Ending.RECOVERED:
             return False
         keys = {each.key for each in (finding.origin, last.shared) if each}
-        is_of_jobs = keys <= {self.alert.name} or (len(keys) == 1 and min(keys).startswith(f"{CauseKind.JOB.name} "))
+        culprit = finding.origin.job if finding.origin else last.culprit
+        is_of_jobs = keys <= {self.alert.name} or (len(keys) == 1 and bool(culprit))
         return is_of_jobs and self.pending[finding.subject].since - last.ended_at < steady
 
     def is_taken_over(self, subject: Subject) -> bool:

@@ -15,7 +15,6 @@ JobKey = tuple[str, str]
 _NAME_LETTERS_MAX = 80
 _CLIENT_LETTERS_MAX = 45
 _CLIENTS_NAMED = 2
-_NAMESPACED = re.compile(r"(?:Job|depends on|it through) ([\w-]+)/|in namespace ([\w-]+) was changed")
 _NO_DOCKER = re.compile(r"connect to the docker (daemon|API)|dial unix \S*docker\.sock", re.IGNORECASE)
 _IMAGE = re.compile(
     r"(?:Failed to pull `|docker auth for repo \"|failed to create image: )(?:\w+://)?(?:(localhost|[\w-]+[.:][\w.:-]+)/)?"
@@ -51,8 +50,34 @@ class Cause(NamedTuple):
     name: str = ""
     since: float = 0.0
     hosts: str = ""
-    through: str = ""
+    through: JobKey | None = None
     """The job on which the affected job depends, if the cause reaches it that way."""
+    namespace: str = ""
+    """The namespace of the job or variable *name*."""
+    clients: int = 1
+    """How many clients *name* lists."""
+
+    @property
+    def job(self) -> JobKey | None:
+        """The job that is down, if that is the cause."""
+        return (self.namespace, self.name) if self.kind is CauseKind.JOB else None
+
+    @property
+    def namespaces(self) -> tuple[str, ...]:
+        """The namespaces of the jobs and variables that its `sentence` names. Consul's services cross namespaces."""
+        found = set()
+        if self.namespace:
+            found.add(self.namespace)
+        if self.through:
+            found.add(self.through[0])
+        return tuple(sorted(found))
+
+    def _qualified(self, name: str) -> str:
+        if self.kind is CauseKind.JOB:
+            return f"{self.namespace}/{name}"
+        if self.namespace:
+            return f"{name} in namespace {self.namespace}"
+        return name
 
     @property
     def key(self) -> str:
@@ -61,15 +86,16 @@ class Cause(NamedTuple):
         CUT and CLIENTS share a key, because they look the same until the lost clients have been probed.
         """
         is_of_clients = self.kind in {CauseKind.CLIENTS, CauseKind.CUT}
-        return f"{CauseKind.CLIENTS.name} " if is_of_clients else f"{self.kind.name} {self.name}"
+        return f"{CauseKind.CLIENTS.name} " if is_of_clients else f"{self.kind.name} {self._qualified(self.name)}"
 
     @property
     def text(self) -> str:
         """The cause as a sentence, without the full stop."""
         if self.name and self.kind in {CauseKind.CLIENTS, CauseKind.CUT}:
-            subject = f"Clients {self.name} are" if " and " in self.name else f"Client {self.name} is"
-            return str(self.kind.value).replace("Clients are", subject)
-        return self.kind.value.format(self.name[:_NAME_LETTERS_MAX])
+            subject = f"Clients {self.name} are" if self.clients > 1 else f"Client {self.name} is"
+            state = "lost" if self.kind is CauseKind.CLIENTS else "cut off from the servers"
+            return f"{subject} {state}"
+        return self.kind.value.format(self._qualified(self.name[:_NAME_LETTERS_MAX]))
 
     @property
     def has_own_alert(self) -> bool:
@@ -153,15 +179,15 @@ def sentence(cause: Cause | None) -> str:
     if cause is None:
         return ""
     when = f" at {datetime.fromtimestamp(cause.since, UTC):%H:%M:%S} UTC" if cause.kind is CauseKind.VARIABLE else ""
-    needed = f"{cause.through:.200}"
+    text = f"{cause.text}{when}."
+    if cause.through is None:
+        return text
+    if cause.through == cause.job:
+        return f"{text} This job depends on it."
+    needed = "/".join(cause.through)
     if cause.kind is CauseKind.JOB:
-        needed = "it" if cause.through == cause.name else f"it through {needed}"
-    return f"{cause.text}{when}." + f" This job depends on {needed}." * bool(cause.through)
-
-
-def namespaces_in(text: str) -> set[str]:
-    """Return the namespaces of the jobs and variables that a `sentence` names. Consul's services cross namespaces."""
-    return {job or variable for job, variable in _NAMESPACED.findall(text)}
+        return f"{text} This job depends on it through {needed:.200}."
+    return f"{text} This job depends on {needed:.200}."
 
 
 def named_clients(names: Collection[str]) -> str:

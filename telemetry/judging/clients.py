@@ -193,10 +193,11 @@ class Clients:
         fresh = {each.node_id: at for each in self.missing if now - (at := self._lost_at(each)) <= CAUSE_SECONDS}
         answers = {each.answers for each in self._visits(fresh)} - {None}
         kind = CauseKind.CUT if answers == {True} else CauseKind.CLIENTS
-        names = named_clients([each.name for each in self.missing if each.node_id in fresh])
+        names = [each.name for each in self.missing if each.node_id in fresh]
+        cause = Cause(kind, named_clients(names), clients=len(names))
         for node, at in fresh.items():
             if node not in lost or lost[node].kind is not CauseKind.ZONE or at - lost[node].since > CAUSE_SECONDS:
-                lost[node] = Cause(kind, names, at)
+                lost[node] = cause._replace(since=at)
         for zone in zones:
             if zone.origin and zone.may_open:
                 lost |= dict.fromkeys(self._gone_in(zone.origin.name, now), zone.origin)

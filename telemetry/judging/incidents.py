@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from telemetry.judging.alerts import JOB_DOWN
 from telemetry.judging.causes import Cause, CauseKind, counted
 from telemetry.judging.definition import Alert
-from telemetry.judging.records import AND_MORE, Finding, Record, Shared, Subject
+from telemetry.judging.records import Finding, IncidentFacts, Record, Shared, Subject
 
 WAVE_JOBS = 3
 WAVE_SECONDS = 30.0
@@ -39,15 +39,36 @@ class Trouble(NamedTuple):
     is_new_version: bool = False
 
 
-def _names(jobs: set[Subject]) -> str:
-    """List *jobs* round-robin by namespace, shortest names first, so that truncation treats teams fairly."""
-    teams = ([f"{job[0]}/{job[1]:.200}" for job in own] for _, own in groupby(sorted(jobs), lambda job: job[0]))
-    names = ", ".join(name for turn in zip_longest(*teams) for name in sorted(filter(None, turn), key=len)).encode()
-    return (
-        names[:JOBS_BYTES_MAX].rpartition(b", ")[0].decode() + AND_MORE
-        if len(names) > JOBS_BYTES_MAX
-        else names.decode()
-    )
+def _name(job: Subject) -> str:
+    return f"{job[0]}/{job[1]:.200}"
+
+
+def _jobs_to_name(jobs: set[Subject]) -> tuple[Subject, ...]:
+    """Choose *jobs* round-robin by namespace, shortest names first, so that truncation treats teams fairly."""
+    teams = [list(own) for _, own in groupby(sorted(jobs), lambda job: job[0])]
+    chosen: list[Subject] = []
+    size = 0
+    for turn in zip_longest(*teams):
+        for job in sorted(filter(None, turn), key=lambda job: len(_name(job))):
+            size += len(_name(job).encode())
+            if size > JOBS_BYTES_MAX:
+                return tuple(chosen)
+            chosen.append(job)
+            size += len(", ")
+    return tuple(chosen)
+
+
+def _facts(origin: Cause | None, jobs: set[Subject]) -> IncidentFacts:
+    named = _jobs_to_name(jobs)
+    facts = IncidentFacts(jobs=named, has_more_jobs=len(named) < len(jobs))
+    if origin is None:
+        return facts
+    return replace(facts, kind=origin.kind.name, name=origin.name, namespace=origin.namespace)
+
+
+def _names(facts: IncidentFacts) -> str:
+    names = ", ".join(map(_name, facts.jobs))
+    return f"{names} and more" if facts.has_more_jobs else names
 
 
 class Grouping:
@@ -57,10 +78,9 @@ class Grouping:
         self._alert = alert
         self._now = now
         self._open = {each.incident for each in records if each.shared and not each.ended_at}
-        recent = (replace(each.shared, sent_as=None) for each in records if each.shared)
-        self._recent = sorted(
-            {each for each in recent if now - each.opened_at <= JOIN_SECONDS}, key=lambda each: each.opened_at
-        )
+        incidents = {each.shared.identity: each.shared for each in records if each.shared}
+        recent = (replace(each, sent_as=None) for each in incidents.values() if now - each.opened_at <= JOIN_SECONDS)
+        self._recent = sorted(recent, key=lambda each: each.opened_at)
         self._troubles: dict[str, list[tuple[float, Subject]]] = {}
         self._new_versions: set[Subject] = set()
         for each in troubles:
@@ -97,7 +117,10 @@ class Grouping:
         title = self._title(origin, jobs)
         identity = f"{key} {since:.0f} {is_page}" + " unlisted" * is_private
         number = f"{zlib.crc32(identity.encode()):08x}"
-        self._recent.append(Shared(number, title, key, since, self._now, is_page, _names(jobs), is_unlisted=is_private))
+        facts = _facts(origin, jobs)
+        self._recent.append(
+            Shared(number, title, key, since, self._now, is_page, _names(facts), is_unlisted=is_private, facts=facts)
+        )
         self._open.add(number)
         return self._recent[-1]
 
@@ -106,9 +129,9 @@ class Grouping:
 
         One job takes these labels, which withdraws that message. The other jobs page in *new*, which also names this one.
         """
-        cause = finding.origin.text if finding.origin else ""
         for each in self._recent:
-            is_same = (each.key, each.is_page) == (new.key, new.is_page) and each.title.startswith(cause)
+            has_cause = finding.origin is None or (each.facts is not None and each.facts.is_caused_by(finding.origin))
+            is_same = (each.key, each.is_page) == (new.key, new.is_page) and has_cause
             is_waiting = each.incident not in self._open and self._now - each.opened_at < UPDATE_SECONDS - WAVE_SECONDS
             if is_same and is_waiting and each.opened_at < new.opened_at and each.names(finding.subject[:2]):
                 self._open.add(each.incident)
@@ -126,7 +149,7 @@ class Grouping:
                 return f"{len(jobs)} jobs failed together, {cause}"
             return f"{self._alert.name} for at least {len(jobs)} jobs, {cause}"
         if origin.kind is CauseKind.JOB:
-            others = sum("/".join(each) != origin.name for each in jobs)
+            others = sum(each != origin.job for each in jobs)
             return f"{origin.text}, and {counted(others, 'job')} that depend{'s' * (others == 1)} on it"
         extent = ", ".join(filter(None, (origin.hosts, counted(len(jobs), "job"))))
         is_of_clients = origin.kind in {CauseKind.CLIENTS, CauseKind.CUT}

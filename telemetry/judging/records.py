@@ -14,7 +14,7 @@ import msgspec
 from telemetry.catalogue.verdicts import SUBJECTS
 from telemetry.judging.advice import advice
 from telemetry.judging.alerts import BY_NAME
-from telemetry.judging.causes import Cause
+from telemetry.judging.causes import Cause, CauseKind
 from telemetry.judging.definition import Alert
 from telemetry.shared.commands import Place
 
@@ -22,7 +22,6 @@ NAMES_MAX = 9
 """Maximum names in one sentence. VictoriaMetrics and Mimir limit the length of a label."""
 CAUSE_LETTERS_MAX = 500
 _TITLE_LETTERS_MAX = 350
-AND_MORE = " and more"
 FLAPPING = "The job is flapping."
 EXPIRED = "Expired without a recovery."
 CULPRIT = "Cause: "
@@ -90,6 +89,12 @@ class Finding:
     basis: Basis = NO_BASIS
     is_new_version: bool = False
     """Whether a new version of the job is to blame."""
+    names_culprit: bool = False
+    """Whether *cause* begins with what broke the job. Notifications put that sentence into their title."""
+    revert_to: int | None = None
+    """The job version to go back to."""
+    has_logs: bool = True
+    """False if the task never ran."""
 
 
 class Clear(NamedTuple):
@@ -110,6 +115,34 @@ Findings = Mapping[Alert, Sequence[Judgement] | None]
 """What one evaluation says, by alert. An alert that cannot be judged at all has None, and its fall-back takes over."""
 
 
+class CauseFacts(msgspec.Struct, frozen=True, omit_defaults=True, kw_only=True):
+    """What a record's cause says. Advice and access control read this, and never the sentences."""
+
+    namespaces: tuple[str, ...] = ()
+    """A reader of the cause needs access to these namespaces, and to that of the record."""
+    has_unknown_namespaces: bool = False
+    """If so, only a management token may read the cause."""
+    revert_to: int | None = None
+    has_logs: bool = True
+    unmarked: str = ""
+    """The cause without the mark `CULPRIT`, for web pages and reports. Empty if the cause has no mark."""
+
+
+class IncidentFacts(msgspec.Struct, frozen=True, omit_defaults=True, kw_only=True):
+    """The cause of a shared incident, and the jobs that its first message names."""
+
+    kind: str = ""
+    """The name of a `CauseKind`, or "" without a known cause. It is a string, because a newer peer can have more kinds."""
+    name: str = ""
+    namespace: str = ""
+    jobs: tuple[Subject, ...] = ()
+    has_more_jobs: bool = False
+
+    def is_caused_by(self, cause: Cause) -> bool:
+        """Return whether the incident's title names *cause*."""
+        return (self.kind, self.namespace, self.name) == (cause.kind.name, cause.namespace, cause.name)
+
+
 class Shared(msgspec.Struct, frozen=True):
     """An incident that several alerts share.
 
@@ -127,10 +160,17 @@ class Shared(msgspec.Struct, frozen=True):
     """The number and title of an earlier incident whose labels this one record has, to withdraw its "resolved"."""
     is_unlisted: bool = False
     """Whether the first message lacked *jobs*, because its alerts also went to a team that may not see them."""
+    facts: IncidentFacts | None = None
+    """None only in stored data. `stored.unpacked` fills it in."""
+
+    @property
+    def identity(self) -> tuple[str, float, str]:
+        """Tells incidents apart. Two processes can give one number to different lists of jobs."""
+        return self.incident, self.opened_at, self.jobs
 
     def names(self, job: Subject) -> bool:
         """Return whether the incident's first message names *job*. A truncated list counts as naming every job."""
-        return self.jobs.endswith(AND_MORE) or "/".join(job) in self.jobs.split(", ")
+        return self.facts is not None and (self.facts.has_more_jobs or job in self.facts.jobs)
 
 
 class Record(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -166,6 +206,16 @@ class Record(msgspec.Struct, frozen=True, omit_defaults=True):
 
     Prometheus keeps the alert firing until then.
     """
+    facts: CauseFacts | None = None
+    """None only in the stored data of releases up to 0.4.0. `stored.unpacked` fills it in."""
+
+    @property
+    def culprit(self) -> Subject:
+        """The job that caused its shared incident; empty if the cause is no job."""
+        facts = self.shared.facts if self.shared else None
+        if facts is None or facts.kind != CauseKind.JOB.name:
+            return ()
+        return facts.namespace, facts.name
 
     @property
     def job(self) -> Subject:
@@ -186,7 +236,12 @@ class Record(msgspec.Struct, frozen=True, omit_defaults=True):
         cause = f"{EXPIRED} {self.cause}"[:CAUSE_LETTERS_MAX] if self.ending is Ending.EXPIRED else self.cause
         tail = self.shared.jobs if self.shared else self.argument[:_TITLE_LETTERS_MAX] if alert.has_title else ""
         tail = tail and f"\t{tail}"
-        text = advice(alert, self.subject, cause, self.argument, place, LABEL_BYTES_MAX - len(tail.encode())) + tail
+        facts = self.facts or CauseFacts()
+        room = LABEL_BYTES_MAX - len(tail.encode())
+        text = advice(
+            alert, self.subject, cause, self.argument, place, room, revert_to=facts.revert_to, has_logs=facts.has_logs
+        )
+        text += tail
         cause = f"{cause}\t{self.shared.jobs}" if self.shared else cause
         return (self.alert, *subject, self.incident, self.together, *self.owner, cause, self.argument, self.about, text)
 

@@ -105,6 +105,11 @@ class Failure(NamedTuple):
         """Whether the kernel killed it for lack of memory."""
         return self.reason == _OUT_OF_MEMORY
 
+    @property
+    def is_of_driver(self) -> bool:
+        """Whether the driver could not start the task."""
+        return self.reason == "driver failure" or self.reason.endswith(NO_IMAGE)
+
 
 _Cause = tuple[Kind, str, str]
 """A fault's kind, its reason, and the text that follows the task's name in the explanation."""

@@ -13,6 +13,7 @@ from telemetry.jobs.sight import Blindness, Sight
 from telemetry.judging.alerts import BY_NAME, JOBS_UNWATCHED
 from telemetry.judging.ledger import Ledger
 from telemetry.judging.records import Record
+from telemetry.judging.stored import unpacked
 from telemetry.shared.commands import Place
 from tests.alert_rules.case import Case
 from tests.places import FOR_NOMAD, FOR_OUTRIDER, PLACE
@@ -31,6 +32,7 @@ def recorded(alert, cause, argument="", subject=GROUP):
     """Return *alert*, and the series of its record from a process that has died."""
     named = dict(re.findall(r'(?:exported_)?(\w+)="(.*?)"', subject))
     record = Record(alert, tuple(named[each] for each in BY_NAME[alert].subject), 1, 1, cause=cause, argument=argument)
+    [record] = unpacked([record])
     labels = f'alert="{alert}",text={json.dumps(record.labels(PLACE)[-1])},{subject}'
     return alert, {f"outrider_alert{{{labels}}}": "1x10 stale", "outrider:servers_expected": "3x80"}
 

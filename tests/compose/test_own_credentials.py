@@ -102,7 +102,9 @@ def test_no_alert_has_a_command_that_leaves_the_place_to_the_shell():
         rule.document(settings.rules.links)["annotations"]["description"] for rule in rule_set(settings.rules).alerts
     ]
     cause = "It failed. To go back, revert to version 1."
-    texts += [advice(alert, ("x",) * len(alert.subject), cause, "x", PLACE, 2_000) for alert in BY_NAME.values()]
+    texts += [
+        advice(alert, ("x",) * len(alert.subject), cause, "x", PLACE, 2_000, revert_to=1) for alert in BY_NAME.values()
+    ]
 
     commands = re.findall(r"`((?:nomad |outrider (?!serve|build|check|alert|deploy))[^`]*)`", " ".join(texts))
 

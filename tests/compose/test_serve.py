@@ -33,7 +33,7 @@ from telemetry.exporting.polling.peers import FAILURES_MAX, PeerReader, with_pee
 from telemetry.exporting.polling.readers import Reading
 from telemetry.exporting.state.board import Board
 from telemetry.exporting.state.journal import Journal
-from telemetry.judging.records import Record
+from telemetry.judging.records import CauseFacts, Record
 from telemetry.scrape.configuration import scrape_configs
 from telemetry.shared.clock import SystemClock
 from tests.harness.waiting import wait_until
@@ -226,7 +226,7 @@ def test_a_restart_with_a_revoked_token_drops_no_target(running):
 def test_a_second_process_gets_the_records_of_its_region_at_its_start_and_later(running, caplog):
     """An address that is no `serve` is logged once, and stops nothing."""
     ledger = running.server.service.regions["c", "east"].exporter.board.ledger
-    first, second = (Record("NomadZoneDown", (zone,), 1.0, 3, ended_at=4e9) for zone in "ab")
+    first, second = (Record("NomadZoneDown", (zone,), 1.0, 3, ended_at=4e9, facts=CauseFacts()) for zone in "ab")
     wrong, url = running.get("/livez").url, running.get("/state?cluster=c&region=east").url
     settings = replace(running.server.service.plan.regions["c", "east"].exporter, peers=(wrong, url))
 

@@ -14,13 +14,14 @@ from compose.serve.snapshots import EACH_JOB_MAX, Snapshot, kept, snapshot_of
 from compose.serve.witness import DUE_SECONDS, EACH_INCIDENT_MAX, RETRY_SECONDS, Turns
 from telemetry.explaining.evidence import Evidence
 from telemetry.judging.records import Record, Shared
+from telemetry.judging.stored import unpacked
 from tests.compose.why.bodies import allocation
 
 RELEASED = Path(__file__).parents[1] / "releases/d34599e1/serve/incidents@production@global.json"
 
 
 def down(job, at=100.0, alert="NomadJobDown", group="g", **more):
-    return Record(alert, ("ns", job, group), at, 1, **more)
+    return unpacked([Record(alert, ("ns", job, group), at, 1, **more)])[0]
 
 
 def about(record, **more):
@@ -69,7 +70,7 @@ def test_a_snapshot_is_small_and_has_no_age_or_truncated_command():
     )
     evidence = Evidence(namespace="ns", name="web", now=5.0, allocations=tuple(map(allocation, range(1, 500))))
 
-    found = snapshot_of(answer, evidence, (1.0,))
+    found = snapshot_of(answer, evidence, (1.0,), ())
 
     assert ("Down since 12:00:00 UTC.", ("a",), "and 491 more") == (found.state, found.next, found.allocations[-1])
     assert len(msgspec.json.encode(found)) < 6_000
@@ -116,4 +117,5 @@ def test_a_released_file_opens_whole_and_keeps_its_format(tmp_path, caplog):
     Chronicle(file).take([down("web", at)], {}, at, [about(down("web", at))])
 
     new = json.loads(file.read_text())
+    old["ended"] = [each | {"facts": {}} for each in old["ended"]]  # Earlier releases ignore this field.
     assert (1, old, "") == (len(new.pop("snapshots")), new, caplog.text)

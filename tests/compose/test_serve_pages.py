@@ -23,12 +23,15 @@ from telemetry.apis.nomad_api import ApiSettings
 from telemetry.exporting.exporter import RegionExporter
 from telemetry.history.availability import JobAvailability, JobRuns, Outage, Outcome, Run, State, Times
 from telemetry.jobs.workload import Workload
+from telemetry.judging.causes import Cause, CauseKind
 from telemetry.judging.records import Record, Shared
+from telemetry.judging.stored import unpacked
 from telemetry.scrape.endpoint import query_of
 from telemetry.shared.clock import SystemClock
 from tests.compose.why.bodies import recorded, show
 from tests.harness.waiting import wait_until
 from tests.telemetry.exporting.fake_nomad import FakeNomad
+from tests.telemetry.judging.test_stored_facts import opened, through_older_peer
 
 NOW, DAY = float(int(time.time())), 86_400.0
 ODD = "a\"b'/<script>{{7*7}}&c"
@@ -114,7 +117,9 @@ def serve(tmp_path, nomad, monkeypatch):
 def down(job="bad", ago=100.0, lasted=0.0, namespace="default", shared=None, **more):
     more = {"about": shared.title if shared else f"Job {namespace}/{job} is down.", "shared": shared} | more
     ended_at, incident = lasted and NOW - ago + lasted, shared.incident if shared else ""
-    return Record("NomadJobDown", (namespace, job, "g"), NOW - ago, 1, incident, ended_at=ended_at, **more)
+    return unpacked([Record("NomadJobDown", (namespace, job, "g"), NOW - ago, 1, incident, ended_at=ended_at, **more)])[
+        0
+    ]
 
 
 def entry(job, state=State.UP, share=1.0, namespace="default", days=(), **more):
@@ -422,3 +427,27 @@ def test_odd_names_stay_text_and_their_links_work(serve):
         for page in (pages.get(start), pages.get(link)):
             assert (True, False) == (ODD in unescape(page), "<script" in page)
         assert re.search('id="cause"|>Incident<', pages.get(link))
+
+
+@pytest.mark.parametrize("is_older", [False, True])
+@pytest.mark.parametrize("letters", [61, 100])
+@pytest.mark.parametrize(("namespace", "is_shown"), [("payments", True), ("hr", False)])
+def test_a_long_variable_path_is_shown_only_to_its_namespace(serve, namespace, is_shown, letters, is_older):
+    through = None if namespace == "payments" else ("payments", "db")
+    records = opened(Cause(CauseKind.VARIABLE, "v" * letters, namespace=namespace, through=through))
+    pages = serve()
+    pages.store(*(through_older_peer(records) if is_older else records))
+    link = f"incident?alert=NomadJobDown&namespace=payments&exported_job=a&incident={records[0].incident}"
+
+    page = pages.get(link, "payments")
+
+    assert "payments/b" in page
+    assert (is_shown, is_shown) == ("vvvv" in page, "was changed at" in page)
+    assert "was changed at" in pages.get(link, "root")
+
+
+def test_an_older_cause_that_names_another_job_needs_a_management_token(serve):
+    pages = serve()
+    pages.store(down(cause="Cause: Variable secret in namespace default was changed. This job depends on default/db."))
+
+    assert [False, True] == ["Variable secret" in pages.get(LINK, each) for each in ("default", "root")]

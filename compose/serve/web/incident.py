@@ -11,14 +11,14 @@ from alert_rules.alerts import BY_NAME as SPECS
 from alert_rules.texts.views import dashboard_address
 from compose.inspection.why.answer import Answer
 from compose.inspection.why.cluster import outage_commands
-from compose.serve.chronicle import Incident, Submission, culprit_of
+from compose.serve.chronicle import Incident, Submission
 from compose.serve.history import HIDDEN_CULPRIT, why_no_logs
 from compose.serve.snapshots import Snapshot
 from compose.serve.web.lazy import lazy
 from compose.serve.web.views import RegionView
 from telemetry.judging.alerts import BY_NAME, JOB_DOWN
-from telemetry.judging.causes import namespaces_in
-from telemetry.judging.records import AND_MORE, Ending, Record, Subject
+from telemetry.judging.causes import CauseKind
+from telemetry.judging.records import Ending, IncidentFacts, Record, Subject
 from telemetry.shared.address import watcher
 from telemetry.shared.commands import SUBCOMMAND, Place, command
 
@@ -56,20 +56,31 @@ class IncidentView:
         for each in sorted(self._records, key=lambda each: (bool(each.ended_at), each.alert != JOB_DOWN.name)):
             if each.job:
                 found.setdefault(each.job, each)
-        return sorted(found.values(), key=lambda each: each.job != culprit_of(each))
+        return sorted(found.values(), key=lambda each: each.job != each.culprit)
 
     @lazy
     def unalerted(self) -> list[Subject]:
         """The affected jobs without an alert."""
-        shared, alerted = self.incident and self.incident.first.shared, {each.job for each in self._records}
-        names = shared.jobs.removesuffix(AND_MORE).split(", ") if shared else []
-        keys = (each.partition("/")[::2] for each in names)
-        return [key for key in keys if key[1] and key not in alerted and self._view.rights.reads_jobs(key[0])]
+        alerted = {each.job for each in self._records}
+        return [job for job in self._facts.jobs if job not in alerted and self._view.rights.reads_jobs(job[0])]
+
+    @property
+    def variable(self) -> IncidentFacts | None:
+        """The cause, if it is a changed variable in a namespace that the visitor may read."""
+        facts = self._facts
+        if facts.kind == CauseKind.VARIABLE.name and self._view.rights.reads_jobs(facts.namespace):
+            return facts
+        return None
+
+    @property
+    def _facts(self) -> IncidentFacts:
+        shared = self.incident.first.shared if self.incident else None
+        return shared.facts if shared and shared.facts else IncidentFacts()
 
     @lazy
     def job(self) -> Subject:
         """The job to explain. A notification's link names any job of its incident, so the culprit comes first there."""
-        query, culprit = self._query, culprit_of(self.incident.first) if self.incident else ()
+        query, culprit = self._query, self.incident.first.culprit if self.incident else ()
         linked = (query.get("namespace") or "default", query["exported_job"]) if query.get("exported_job") else ()
         jobs = (() if "at" in query else culprit, linked, *(each.job for each in self.jobs))
         return next((each for each in jobs if each and self._view.rights.reads_jobs(each[0])), ())
@@ -83,9 +94,7 @@ class IncidentView:
         if found is None:
             return None
         found = _directed(found, view.place)
-        if not (
-            view.rights.reads_culprit(self._records[0]) and all(map(view.rights.reads_jobs, namespaces_in(found.cause)))
-        ):
+        if not (view.rights.reads_culprit(self._records[0]) and view.rights.reads_cause(found.facts)):
             found = replace(found, cause=HIDDEN_CULPRIT)
         if not found.stderr:
             return found
@@ -119,7 +128,7 @@ class IncidentView:
         if self.incident is None:
             return []
         first, view = self.incident.first, self._view
-        jobs = {culprit_of(first), *self.unalerted, *(each.job for each in self.jobs)}
+        jobs = {first.culprit, *self.unalerted, *(each.job for each in self.jobs)}
         before = view.watched.chronicle.before(first.opened_at)
         return [(at, job) for at, job in before if job in jobs and view.rights.reads_jobs(job[0])][:CHANGES_MAX]
 

@@ -6,14 +6,12 @@ from collections import Counter
 from collections.abc import Collection
 from dataclasses import replace
 
-from compose.serve.chronicle import culprit_of
 from compose.serve.history import token_type
 from telemetry.apis.nomad_api import ApiError, ApiFailure, NomadApi
 from telemetry.exporting.state.settings import ExporterSettings
 from telemetry.judging.alerts import BY_NAME
-from telemetry.judging.causes import namespaces_in
 from telemetry.judging.figures import FIGURES
-from telemetry.judging.records import CULPRIT, Record
+from telemetry.judging.records import CauseFacts, Record
 from telemetry.nomad.refusals import is_refusal
 
 SESSION_SECONDS = 12 * 3_600
@@ -127,11 +125,27 @@ class Rights:
     def cause(self, record: Record) -> str:
         """Return the cause of a visible *record*; empty if it could name a job that the visitor may not see."""
         is_hidden = BY_NAME[record.alert].names_any_job and not self.is_management()
-        return "" if is_hidden or not self.reads_culprit(record) else record.cause.replace(CULPRIT, "", 1)
+        if is_hidden or not self.reads_culprit(record):
+            return ""
+        if record.facts and record.facts.unmarked:
+            return record.facts.unmarked
+        return record.cause
 
     def reads_culprit(self, record: Record) -> bool:
-        """Return False if another job caused *record*, and the visitor may not see that job."""
-        return all(map(self.reads_jobs, {*culprit_of(record)[:1], *namespaces_in(record.cause)}))
+        """Return False if another job or a variable caused *record*, and the visitor may not read its namespace."""
+        if record.shared is not None:
+            incident = record.shared.facts
+            if incident is None:
+                return self.is_management()
+            if incident.namespace and not self.reads_jobs(incident.namespace):
+                return False
+        return self.reads_cause(record.facts)
+
+    def reads_cause(self, facts: CauseFacts | None) -> bool:
+        """Return whether the visitor may read every namespace that a cause names."""
+        if facts is None or facts.has_unknown_namespaces:
+            return self.is_management()
+        return all(map(self.reads_jobs, facts.namespaces))
 
     def is_management(self) -> bool:
         """Return whether the visitor may see everything."""

@@ -182,7 +182,7 @@ class FailureReader(Asking):
             for changed_at, path in suspects[job, at]:
                 # A job version submitted after the variable changed is an equally likely cause.
                 if spec and spec.SubmitTime / NANOSECONDS < changed_at and spec.reads(path):
-                    found[job] = Cause(CauseKind.VARIABLE, f"{path} in namespace {job[0]}", changed_at)
+                    found[job] = Cause(CauseKind.VARIABLE, path, changed_at, namespace=job[0])
         return found
 
     def _changes(self, namespace: str) -> list[tuple[float, str]]:

@@ -14,6 +14,7 @@ from telemetry.judging.alerts import JOB_DOWN
 from telemetry.judging.clients import KnownClient
 from telemetry.judging.records import NO_BASIS, Basis, Record, Subject
 from telemetry.judging.servers import KnownServer
+from telemetry.judging.stored import packed, unpacked
 
 BYTES_MAX = 64 * 1024 * 1024
 
@@ -66,7 +67,7 @@ _DECODER = msgspec.json.Decoder(Memory | _Version1)
 
 def encoded(memory: Memory) -> bytes:
     """Return *memory* as JSON."""
-    return msgspec.json.encode(memory)
+    return msgspec.json.encode(replace(memory, records=packed(memory.records)))
 
 
 def decoded(content: bytes) -> Memory:
@@ -75,7 +76,9 @@ def decoded(content: bytes) -> Memory:
         found: Memory | _Version1 = _DECODER.decode(content)
     except (msgspec.MsgspecError, RecursionError) as error:
         raise ValueError(str(error)) from None
-    return _with_indexes(found) if isinstance(found, Memory) else found.migrated()
+    if isinstance(found, _Version1):
+        return found.migrated()
+    return _with_indexes(replace(found, records=unpacked(found.records)))
 
 
 def _with_indexes(memory: Memory) -> Memory:

@@ -20,6 +20,7 @@ from telemetry.apis.nomad_api import ApiSettings
 from telemetry.history.keeper import SLOW_SECONDS, Trouble
 from telemetry.history.records import KEPT_SECONDS
 from telemetry.history.store import FORMAT, ROWS_EACH_MAX, Store, StoreError
+from telemetry.judging.causes import Cause, CauseKind
 from telemetry.shared.clock import ManualClock
 from tests.compose.why.bodies import NOW, allocation, crash, event, unplaced
 from tests.harness.waiting import wait_until
@@ -140,7 +141,7 @@ def test_a_culprit_is_named_only_to_a_caller_who_may_read_it(serving, namespace)
     serving.start()
     serving.until(FAILED.ID)
     [watched] = serving.server.service.regions.values()
-    watched.exporter.board.workload.culprit = lambda _: culprit
+    watched.exporter.board.workload.culprit = lambda _: Cause(CauseKind.CLIENTS, "c1", through=(namespace, "db"))
 
     assert (HIDDEN_CULPRIT if namespace == "hidden" else culprit) == serving.get().json()["culprit"]
 

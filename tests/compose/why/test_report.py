@@ -17,6 +17,7 @@ from telemetry.history.keeper import Keeper
 from telemetry.history.logbook import Row
 from telemetry.history.store import Store
 from telemetry.judging.records import Record, Shared
+from telemetry.judging.stored import unpacked
 from tests.compose.why.bodies import NOW
 from tests.compose.why.test_history import Serving
 from tests.compose.why.test_past import DAY, WEB, write
@@ -29,7 +30,8 @@ SHARED = Shared("1", "Job payroll broke 2 jobs", "key", NOW - 600, NOW - 600, is
 
 def down(key, team):
     fields = {"incident": "1", "about": "Job payroll broke 2 jobs.", "shared": SHARED, "ended_at": NOW - 300}
-    return Record("NomadJobDown", (*key, "g"), NOW - 600, 1, owner=(team, "", ""), cause="Exit code 1.", **fields)
+    record = Record("NomadJobDown", (*key, "g"), NOW - 600, 1, owner=(team, "", ""), cause="Exit code 1.", **fields)
+    return unpacked([record])[0]
 
 
 @pytest.fixture

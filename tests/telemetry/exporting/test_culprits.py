@@ -7,7 +7,7 @@ import pytest
 
 from telemetry.jobs.group_series import wait_of
 from telemetry.judging.alerts import ALLOCATIONS_MISSING, JOB_DOWN
-from telemetry.judging.causes import BadVersion, Cause, CauseKind, Signs, cause_in, named_clients
+from telemetry.judging.causes import BadVersion, Cause, CauseKind, Signs, cause_in, named_clients, sentence
 from telemetry.nomad import job_bodies as bodies
 from telemetry.nomad.diagnosis import diagnose
 from telemetry.nomad.upstreams import services_read
@@ -50,7 +50,7 @@ def test_a_chain_is_one_incident_that_names_its_root():
     assert pages["w"].cause.startswith("Cause: Job default/d is down. This job depends on it through default/a. ")
     assert "Cause" not in pages["d"].cause + pages["x"].cause
     assert ("", "Job default/d is down. This job depends on it through default/a.") == tuple(
-        region.workload.culprit(("default", name)) for name in "dw"
+        sentence(region.workload.culprit(("default", name))) for name in "dw"
     )
 
 
@@ -235,7 +235,7 @@ def test_an_allocation_that_waits_for_the_old_one_names_that_client():
     [("a", "Client a is lost"), ("ba", "Clients a and b are lost"), ("abc", "Clients a, b and c are lost"), ("abcde", "Clients a, b and 3 more are lost")],
 )  # fmt: skip
 def test_lost_clients_are_named(names, text):
-    assert text == Cause(CauseKind.CLIENTS, named_clients(names)).text
+    assert text == Cause(CauseKind.CLIENTS, named_clients(names), clients=len(names)).text
 
 
 @pytest.mark.parametrize(

@@ -10,6 +10,7 @@ from telemetry.judging.advice import shell_word
 from telemetry.judging.alerts import BY_NAME
 from telemetry.judging.incidents import JOBS_BYTES_MAX
 from telemetry.judging.records import LABEL_BYTES_MAX, Record, Shared
+from telemetry.judging.stored import unpacked
 from tests.places import FOR_NOMAD, FOR_OUTRIDER, PLACE
 
 LETTERS = "ab-./ `'\"\\$(){};*~#!=\n\t\x1bü\u202e😀"
@@ -17,7 +18,9 @@ TITLED = {spec.alert for spec in SPECS if spec.title}
 
 
 def text(cause, argument="", job="web"):
-    return Record("NomadJobDown", ("shop", job, "g"), 1, 1, cause=cause, argument=argument).labels(PLACE)[-1]
+    """Return the text of a record of release 0.4.0."""
+    [record] = unpacked([Record("NomadJobDown", ("shop", job, "g"), 1, 1, cause=cause, argument=argument)])
+    return record.labels(PLACE)[-1]
 
 
 def test_a_bad_version_gets_every_command():
