@@ -65,6 +65,8 @@ class JobTable:
         indexes = (each.index for each in self._stored_runs.values() if not each.vanished_at)
         self.index = max((*(each.index for each in self._stored.values()), *indexes), default=0)
         """The highest known Raft index of the list of jobs."""
+        self.listed_index = 0
+        """The last lists had every change up to this Raft index."""
         self.needs_lists = False
         """Whether the lists must be re-read, because a skipped job is watched again and its allocations are unknown."""
         self._streamed: set[str | JobKey] | None = None
@@ -281,6 +283,16 @@ class JobTable:
                 else:
                     self._evaluated(item)
 
+    def refresh(self, job: Job, allocations: Sequence[Allocation], now: float) -> None:
+        """Apply a read of one job, in place of events that are late."""
+        with self._lock:
+            if self._streamed is not None:
+                self._streamed.add((job.Namespace, job.ID))
+                self._streamed.update(each.ID for each in allocations)
+            self._register(job, now, is_followed=True)
+            for allocation in allocations:
+                self._allocated(allocation, now)
+
     def apply(self, events: Iterable[Event], now: float) -> None:
         """Apply *events* in order."""
         with self._lock:
@@ -294,7 +306,8 @@ class JobTable:
                         key = (payload.job.Namespace, payload.job.ID)
                         # An operator's "JobDeregistered", or "JobBatchDeregistered" of the garbage collection.
                         if not event.Type.endswith("Deregistered"):
-                            self._register(payload.job, now, is_followed=True)
+                            if not self._is_outdated(payload.job, event.Index):
+                                self._register(payload.job, now, is_followed=True)
                         elif payload.job.ParentID and (runs := self._runs_of(*key)):
                             runs.deregistered(payload.job.ID, event.Index)
                         elif key not in self._jobs or self._jobs[key].modified <= event.Index:
@@ -309,6 +322,12 @@ class JobTable:
                         self._evaluated(payload.evaluation)
 
     # Mutations. The caller holds the lock.
+
+    def _is_outdated(self, job: Job, index: int) -> bool:
+        """Return whether a late event would bring back a job that the lists have since shown as stopped or purged."""
+        if job.ParentID or job.Stop or (job.Namespace, job.ID) in self._jobs:
+            return False
+        return 0 < index <= self.listed_index
 
     def _runs_of(self, namespace: str, job: str) -> Runs | None:
         """Return the `Runs` that *job* belongs to. *job* is a batch job or one of its descendants."""

@@ -4,6 +4,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import Enum
 
+from telemetry.judging.freshness import Freshness
+
 STALE_SECONDS = 10.0
 """A view that nothing has confirmed for this long is not current."""
 SETTLE_SECONDS = 15.0
@@ -63,6 +65,7 @@ class Sight:
     catalog_unread: Mapping[str, int] = field(default_factory=dict)
     """For each namespace, the number of jobs whose entries in Nomad's catalog could not be read."""
     repeats_the_past: bool = False
+    freshness: Freshness = field(default_factory=Freshness)
     _was_cut_off: bool = False
     """Whether the servers were leaderless or unreachable during this gap. A returning server may first deny the token."""
 

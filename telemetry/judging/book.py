@@ -12,8 +12,9 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from telemetry.judging.alerts import GONE_SECONDS, JOB, MEMORY_SECONDS, Thresholds
+from telemetry.judging.alerts import GONE_SECONDS, JOB, JOB_DOWN, MEMORY_SECONDS, Thresholds
 from telemetry.judging.definition import Alert
+from telemetry.judging.freshness import FRESH_SECONDS, PATIENCE_SECONDS, Freshness
 from telemetry.judging.records import (
     CAUSE_LETTERS_MAX,
     CULPRIT,
@@ -84,6 +85,10 @@ class Book:
 
     Only a complete evaluation may resolve alerts that an earlier process or the fall-back opened.
     """
+    freshness: Freshness | None = None
+    """Set if the alert is about jobs, and a reader confirms them."""
+    awaiting_read: dict[Subject, float] = field(default_factory=dict)
+    """The subjects whose page or recovery waits for a fresh read of the job, and since when."""
     _good_since: dict[Subject, float] = field(default_factory=dict)
     _expired: set[Subject] = field(default_factory=set)
     """The subjects whose expired record is still exported."""
@@ -96,6 +101,8 @@ class Book:
         self, said: Sequence[Judgement], limits: Thresholds, defer: float, now: float, stamp: int
     ) -> list[Finding]:
         """Apply one evaluation, and return the findings that open a record now."""
+        awaited = self.awaiting_read
+        self.awaiting_read = {}
         if not (said or self.open or self.pending or self.unproven or self._expired):
             self.judged_at, self.complete_at = now, stamp
             return []
@@ -103,7 +110,7 @@ class Book:
         if self.open:
             verdicts: dict[Subject, Judgement] = {each.subject: each for each in said} | found
             for subject, record in list(self.open.items()):
-                self._follow(record, verdicts.get(subject), limits.steady(self.alert), now)
+                self._follow(record, verdicts.get(subject), limits.steady(self.alert), now, awaited)
         gap, hold = now - self.judged_at, limits.hold(self.alert)
         # In a longer gap, the finding may have ended and begun again.
         before = self.pending if gap <= max(GAP_SECONDS / 2, hold) else {}
@@ -117,6 +124,7 @@ class Book:
         for subject in ready:
             self.pending[subject] = self.pending[subject]._replace(due_at=min(now, self.pending[subject].due_at))
         due -= {subject for subject in ready if 0 <= now - self.pending[subject].due_at < defer}
+        due -= self._hold_pages(ready & due, awaited, now)
         self.unproven = {subject for subject, each in found.items() if not each.may_open}
         # `_start` can restart the wait of an old finding. If it cannot open, that must not delay the end of other alerts.
         decided = due | {name for name in self.unproven if found[name].age_seconds >= hold + found[name].wait_seconds}
@@ -125,16 +133,42 @@ class Book:
         self.judged_at, self.complete_at = now, stamp if is_complete else None
         return [found[subject] for subject in sorted(ready & due)]
 
-    def _follow(self, record: Record, verdict: Judgement | None, steady: float, now: float) -> None:
+    def _is_read_since(self, subject: Subject, since: float) -> bool:
+        return self.freshness is None or self.freshness.is_read_since(subject[_JOB], since)
+
+    def _hold_pages(self, due: set[Subject], awaited: Mapping[Subject, float], now: float) -> set[Subject]:
+        """Return the *due* pages that must wait for a fresh read of their job."""
+        if self.alert is not JOB_DOWN:
+            return set()
+        unconfirmed = 0
+        for subject in due:
+            since = min(now, awaited.get(subject, now))
+            if self._is_read_since(subject, since - FRESH_SECONDS):
+                continue
+            if now - since < PATIENCE_SECONDS:
+                self.awaiting_read[subject] = since
+            else:
+                unconfirmed += 1
+        if unconfirmed:
+            log.warning("paging without a fresh read, because Nomad did not answer in time groups=%d", unconfirmed)
+        return due & self.awaiting_read.keys()
+
+    def _follow(
+        self, record: Record, verdict: Judgement | None, steady: float, now: float, awaited: Mapping[Subject, float]
+    ) -> None:
         """Apply the verdict on the subject of an open record. None means unknown."""
         subject, basis, unknown_since = record.subject, record.basis, record.unknown_since or now
         good_since = self._good_since.pop(subject, now)
+        awaited_since = min(now, awaited.get(subject, now))
         match verdict:
             # A peer can see a fault a few seconds before this process does.
             case Clear() if subject in self._adopted and 0 <= now - record.opened_at < GAP_SECONDS:
                 pass
             case Clear(_, Ending.RECOVERED) if record.is_flapping and now - good_since < steady:
                 self._good_since[subject] = good_since
+            case Clear(_, Ending.RECOVERED) if not self._is_read_since(subject, awaited_since):
+                self._good_since[subject] = good_since
+                self.awaiting_read[subject] = awaited_since
             case Clear(_, ending):
                 published_at = now + UNPUBLISHED_SECONDS if record.job else 0.0
                 self.end(replace(record, ended_at=now, ending=ending, published_at=published_at))

@@ -13,7 +13,9 @@ from msgspec.structs import replace
 from telemetry.catalogue import verdicts as series
 from telemetry.judging.alerts import BY_NAME, JOB, JOB_DOWN, Thresholds
 from telemetry.judging.book import GAP_SECONDS, RELAPSE_SECONDS, Book
+from telemetry.judging.causes import JobKey
 from telemetry.judging.definition import Alert
+from telemetry.judging.freshness import Freshness
 from telemetry.judging.incidents import WAVE_JOBS, Grouping, Trouble
 from telemetry.judging.records import Finding, Findings, Judgement, Record, Shared, Subject
 from telemetry.metrics.registry import Sampled
@@ -130,6 +132,23 @@ class Ledger:
             for each in sorted(due, key=lambda it: (it.subject not in pages, it.subject in private, since[it.subject]))
             if each.subject[_JOB] not in alone and not book.is_taken_over(each.subject)
         }
+
+    def require_fresh_reads(self, freshness: Freshness) -> None:
+        """Make pages about jobs, and recoveries of jobs, wait for *freshness*."""
+        with self._lock:
+            for book in self._books.values():
+                if "job" in book.alert.subject:
+                    book.freshness = freshness
+
+    def awaited_reads(self) -> dict[JobKey, float]:
+        """Return the jobs whose alerts wait for a fresh read, and when the latest wait of each began."""
+        awaited: dict[JobKey, float] = {}
+        with self._lock:
+            for book in self._books.values():
+                for subject, since in book.awaiting_read.items():
+                    job = subject[0], subject[1]
+                    awaited[job] = max(since, awaited.get(job, since))
+        return awaited
 
     def restart_wait(self, alert: Alert) -> None:
         """Reset the `for` timers of *alert*."""

@@ -128,6 +128,24 @@ class JobLists:
         self._explain(workload, stubs, now)
         return news
 
+    def read_job_into(self, workload: Workload, key: JobKey, now: float) -> bool:
+        """Update one job and its allocations. Return False if that takes the lists.
+
+        Only the lists show the runs of a batch job, and tell a purge from a loss of data.
+        """
+        if "/" in key[1]:  # Nomad mistakes the end of such an ID for an API path.
+            versions = self._of_job(key, "/versions", decode_versions) or []
+            job = max(versions, key=lambda each: each.JobModifyIndex, default=None)
+        else:
+            job = self._of_job(key, "", decode_job)
+        if job is None or job.Type not in {"service", "system"}:
+            return False
+        allocations = self._of_job(key, "/allocations", partial(decode_list, Allocation))
+        if allocations is None:
+            return False
+        workload.refresh(job, allocations, now)
+        return True
+
     @contextmanager
     def _alone(self, workload: Workload, key: JobKey, now: float) -> Iterator[None]:
         """Skip a job whose read fails although the server answers other reads."""

@@ -2,7 +2,8 @@
 
 The reader opens the event stream before it reads the lists, so it misses no change. It probes the server every two
 seconds, because the stream does not report an expired token, a lost leader or a new namespace. It also re-reads the
-lists periodically. Without a stream, it reads the lists whenever they change.
+lists periodically, and when `FreshReads` finds the stream behind. Without a stream, it reads the lists whenever they
+change.
 """
 
 import logging
@@ -11,6 +12,7 @@ from functools import partial
 
 from telemetry.apis.nomad_api import ApiError, ApiUnreachable, NomadApi
 from telemetry.exporting.polling.event_stream import LINES_MAX, SILENCE_SECONDS, TOPICS, Stream
+from telemetry.exporting.polling.fresh_reads import FreshReads
 from telemetry.exporting.polling.job_lists import PAGE_ITEMS, JobLists, NoLeader, T
 from telemetry.exporting.polling.readers import AVOIDED_SECONDS, Reading
 from telemetry.exporting.state.journal import DENIED, Trouble
@@ -27,7 +29,8 @@ __all__ = ["LINES_MAX", "PAGE_ITEMS", "SILENCE_SECONDS", "TOPICS", "JobsReader",
 
 log = logging.getLogger(__name__)
 
-WAIT_SECONDS = 1.0
+WAIT_SECONDS = 0.5
+"""The longest pause between two steps. An alert can wait this long for its fresh read."""
 PROBE_SECONDS = 2.0
 PROBE_TIMEOUT_SECONDS = 5.0
 AGAIN_SECONDS = 5.0
@@ -47,6 +50,7 @@ class _Connection:
 
     lists: JobLists
     probes: JobLists
+    fresh: FreshReads
     listed: frozenset[str] = frozenset()
     allowed: frozenset[str] = frozenset()
     stream: Stream | None = None
@@ -69,6 +73,7 @@ class JobsReader:
         self._workload = reading.board.workload or Workload(
             (), memory.groups, reading.board.ledger, memory.vanished, memory.runs, memory.consul_clients
         )
+        self._workload.ledger.require_fresh_reads(self._sight.freshness)
         self._workload.recorder = settings.recorder
         self._workload.configure(settings.job_defaults, settings.elastic_pools, has_consul=settings.consul is not None)
         self._connection: _Connection | None = None
@@ -88,7 +93,7 @@ class JobsReader:
                 connection.stream.close()
 
     def step(self) -> float:
-        """Connect, or process the events that arrive within a second."""
+        """Connect, or process the events that arrive within `WAIT_SECONDS`."""
         now = self._reading.clock.monotonic()
         was_connected = self._connection is not None
         if not was_connected:
@@ -108,7 +113,7 @@ class JobsReader:
             self._lose(Blindness.UNREADABLE)
             raise
         if read is None:
-            return PROBE_SECONDS if self._connection is not None and self._connection.stream is None else 0.0
+            return WAIT_SECONDS if self._connection is not None and self._connection.stream is None else 0.0
         self.close()
         self._failed_at[self._server] = now
         reason = _blindness(read)
@@ -134,7 +139,8 @@ class JobsReader:
             JobLists(self._api(seconds), lambda: self._reading.is_over, self._settings.observer)
             for seconds in (LIST_TIMEOUT_SECONDS, PROBE_TIMEOUT_SECONDS)
         )
-        connection = self._connection = _Connection(lists, probes)
+        fresh = FreshReads(probes, self._workload, self._sight.freshness, self._reading.clock)
+        connection = self._connection = _Connection(lists, probes, fresh)
         connection.listed = probes.namespaces()
         self._find_allowed(connection)
         probes.catch_up()
@@ -177,7 +183,9 @@ class JobsReader:
         connection, now = self._connection, self._reading.clock.monotonic()
         assert connection is not None
         self._take_events(connection)
-        if connection.stream is not None and now < connection.probe_due:
+        is_behind = connection.fresh.needs_lists()
+        connection.fresh.check()
+        if now < connection.probe_due and not is_behind:
             return
         self._reading.board.differed(len(connection.news))
         connection.news = set()
@@ -191,9 +199,9 @@ class JobsReader:
         if connection.stream is None:
             before = connection.allowed
             self._find_allowed(connection)
-            if connection.allowed != before or connection.probes.indexes() != connection.indexes:
+            if is_behind or connection.allowed != before or connection.probes.indexes() != connection.indexes:
                 self._read_lists(connection)
-        elif now >= connection.renew_due:
+        elif is_behind or now >= connection.renew_due:
             connection.news = self._compare(connection)
         self._confirm(connection)
 
@@ -211,9 +219,14 @@ class JobsReader:
             connection.indexes = connection.probes.indexes()
         # Keep confirming the view while the lists are read. In a large region it would otherwise go stale.
         meanwhile = partial(self._keep_current, connection) if connection.stream and connection.probe_due else None
-        return connection.lists.read_into(self._workload, connection.allowed, self._reading.clock.wall(), meanwhile)
+        checkpoint = connection.fresh.checkpoint()
+        news = connection.lists.read_into(self._workload, connection.allowed, self._reading.clock.wall(), meanwhile)
+        connection.fresh.listed(checkpoint)
+        return news
 
     def _keep_current(self, connection: _Connection) -> None:
+        self._take_events(connection)
+        connection.fresh.check()
         if self._reading.clock.monotonic() >= connection.probe_due:
             connection.probes.namespaces()
             self._confirm(connection)
@@ -222,6 +235,8 @@ class JobsReader:
         for line in connection.stream.take() if connection.stream is not None else ():
             events = decode_events(line)
             self._workload.apply(events, self._reading.clock.wall())
+            if events:
+                connection.fresh.streamed(events[-1].Index)
             if self._workload.needs_lists:
                 connection.renew_due = 0.0
             for event in events:

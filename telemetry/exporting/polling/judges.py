@@ -1,10 +1,13 @@
 """Evaluates cluster alerts and job alerts in separate threads, so that failing jobs cannot delay a quorum page."""
 
 from telemetry.exporting.polling.readers import Reading
+from telemetry.judging.freshness import PATIENCE_SECONDS
 
 CLUSTER_SECONDS = 0.25
 JOBS_SECONDS = 1.0
 JOBS_SECONDS_MAX = 4.0
+AWAITING_SECONDS = 0.25
+"""How soon the jobs are judged again while an alert waits for a fresh read."""
 JOBS_SHARE = 0.02
 """The share of a processor that judging the jobs should take."""
 
@@ -41,6 +44,10 @@ class JobsJudge(ClusterJudge):
         board.judge_sight(clock.wall())
         if board.workload is None:
             return CLUSTER_SECONDS
-        due_at = board.workload.judge(clock.wall(), board.sight, board.signs)
+        now = clock.wall()
+        due_at = board.workload.judge(now, board.sight, board.signs)
+        board.sight.freshness.next_page_at = due_at
+        if any(now - since < PATIENCE_SECONDS for since in board.ledger.awaited_reads().values()):
+            due_at = min(due_at, now + AWAITING_SECONDS)
         took = clock.monotonic() - began
         return min(max(JOBS_SECONDS, took / JOBS_SHARE), max(due_at - clock.wall(), took), JOBS_SECONDS_MAX)

@@ -45,6 +45,9 @@ class Network:
         self.region = region
         self.denied, self.peers = set(), {}
         self._servers = {f"{each.host}:4646": each for each in region.servers}
+        self.is_buffering = False
+        """Whether a proxy holds back the event stream. Other requests pass."""
+        self.hides_indexes = False
         self._lists = {}
         self._consul = 1, []
 
@@ -117,7 +120,8 @@ class Network:
                 headers["Date"] = _date(region.now)
                 return 200, f"{server.host}:4647" if server.claims_lead else self._leader()
             case [("nodes" | "jobs" | "allocations" | "deployments") as table]:
-                headers["X-Nomad-Index"] = str(region.indexes[table])
+                if not self.hides_indexes:
+                    headers["X-Nomad-Index"] = str(region.indexes[table])
                 return 200, [] if query.get("per_page") == 1 else self._list(table)
             case ["namespaces"]:
                 return 200, [{"Name": each} for each in NAMESPACES if self.may_read(each)]
@@ -249,8 +253,9 @@ class _Stream:
         """Return at once: the simulation moves the clock."""
 
     def take(self):
-        lines, self.lines = self.lines, []
-        yield from lines
+        if not self._network.is_buffering:
+            lines, self.lines = self.lines, []
+            yield from lines
         if self not in self._network.region.streams:
             raise ApiUnreachable("the stream of events ended")
 
