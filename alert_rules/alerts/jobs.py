@@ -14,8 +14,8 @@ from alert_rules.model.records import CAUSE, Fallback, cause_or
 from alert_rules.model.spec import Number, Special, decided
 from alert_rules.texts.views import JOBS, Also
 from telemetry.catalogue.metric import Unit
-from telemetry.jobs.owner import DOWN_AFTER_SECONDS
-from telemetry.jobs.warnings import GENERAL
+from telemetry.jobs.alerts.warnings import GENERAL
+from telemetry.jobs.policies.durations import DOWN_AFTER_SECONDS
 from telemetry.judging import alerts
 from telemetry.judging.alerts import MEMORY_SECONDS
 

@@ -13,9 +13,11 @@ import click
 
 from compose.commands.destination import cluster_option, located
 from compose.commands.shared import Duration, errors_as_sentences, file_option, note
+from compose.inspection.consul import consul_of
 from compose.inspection.servers.recovery import FILE, Refused, plan
-from compose.inspection.servers.stopping import Code, Question, UnknownName, decide, unread
+from compose.inspection.servers.stopping import Question, UnknownName, decide, unread
 from compose.inspection.servers.survey import TIMEOUT_SECONDS, survey
+from compose.inspection.servers.verdict import Code
 from compose.locating.request import Destination, Request
 from telemetry.cli.credentials import taken_credentials, with_credentials
 from telemetry.cli.dashes import DashedCommand
@@ -66,6 +68,17 @@ def _destination(options: dict[str, Any]) -> Destination:
     help="Check every agent in this datacenter. Can be repeated.",
 )
 @click.option("--wait", "seconds", type=Duration(), default="0s", help="Wait this long for a yes, such as 5m.")
+@click.option(
+    "--restart", is_flag=True, help="Ask about restarting only the Nomad agent, which leaves its tasks running."
+)
+@click.option(
+    "--accept",
+    "accepted",
+    metavar="[NAMESPACE/]JOB",
+    multiple=True,
+    help="Allow an outage of this job. The default namespace is `default`. Can be repeated.",
+)
+@click.option("--ignore-consul", is_flag=True, help="Do not read Consul, and assume that its health checks pass.")
 @_address
 @cluster_option
 @_region
@@ -74,19 +87,30 @@ def _destination(options: dict[str, Any]) -> Destination:
 def ok_to_stop_command(*, names: tuple[str, ...], datacenters: tuple[str, ...], seconds: float, **options: Any) -> None:
     """Say whether these servers and clients may be stopped together.
 
-    A server may be stopped if the others keep the quorum. A client may be stopped if every job keeps a serving
-    allocation, and no batch run is killed. The command takes no lock, so ask and stop from one place at a time.
+    A server may be stopped if the others keep the quorum. A client may be stopped if every job that serves keeps
+    serving, its drain has moved every job, and no batch run is killed. The command takes no lock, so ask and stop from
+    one place at a time.
 
     The exit code is 0 for yes, 1 for no, and 2 if the command cannot tell.
     """
     if not names and not datacenters:
         raise click.UsageError("give the name of a server or a client, or --datacenter NAME")
     destination = _destination(options)
-    clock, pause = SystemClock(), threading.Event().wait
-    deadline, reason = clock.monotonic() + seconds, ""
+    question = Question(
+        names,
+        datacenters,
+        is_restart=options["restart"],
+        accepted=options["accepted"],
+        consul=consul_of(destination),
+        ignores_consul=options["ignore_consul"],
+    )
+    clock = SystemClock()
+    pause = threading.Event().wait
+    deadline = clock.monotonic() + seconds
+    reason = ""
     while True:
         try:
-            verdict = decide(Question(names, datacenters), destination.api, destination.agents, clock, pause)
+            verdict = decide(question, destination.api, destination.agents, clock, pause)
         except UnknownName as error:
             say(f"Error: {error}", f"Asked {destination.place()}.", err=True)
             sys.exit(Code.UNKNOWN)

@@ -10,6 +10,7 @@ import click
 from click.core import ParameterSource
 
 from compose.commands.destination import cluster_option, located
+from compose.inspection.consul import ConsulRead, consul_of
 from compose.inspection.why.answer import Answer, screen
 from compose.inspection.why.gather import TIMEOUT_SECONDS, CannotExplain, Gatherer
 from compose.inspection.why.history import HistorySource
@@ -118,7 +119,7 @@ def why_command(*, job: str | None, file: Path | None, cluster: str, as_json: bo
     history = history_source(options["history"], destination.settings, is_named=destination.trusts_file)
     if history is not None:
         history = replace(history, cluster=cluster, allows_http=options["history_over_http"])
-    reader = Gatherer(nomad, history, SystemClock().wall)
+    reader = Gatherer(nomad, history, SystemClock().wall, ConsulRead(consul_of(destination)).health)
     try:
         if job is None:
             answer = _of_cluster(reader, destination.settings, place, cluster, options, _source_flags(file, options))

@@ -10,6 +10,7 @@ from typing import TypeVar
 
 from msgspec.structs import replace
 
+from compose.inspection.consul import last_read_of
 from compose.inspection.why.gather import CannotExplain, Gatherer
 from compose.inspection.why.history import HistorySource, noted
 from compose.inspection.why.job import explain
@@ -155,7 +156,8 @@ class Witness:
         workload = self._exporter.board.workload
         culprit = workload.culprit((job[0], job[1])) if workload else None
         history = _OwnHistory(url="", keeper=self._keeper, culprit=culprit)
-        reader = Gatherer(_OneNamespace(self._exporter.leader_first(settings), job[0]), history, self._clock.wall)
+        nomad = _OneNamespace(self._exporter.leader_first(settings), job[0])
+        reader = Gatherer(nomad, history, self._clock.wall, lambda: last_read_of(self._exporter.board))
         try:
             evidence = reader.evidence(*job)
         except CannotExplain as error:

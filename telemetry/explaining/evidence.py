@@ -1,19 +1,12 @@
 """The evidence collected about one job. Pure."""
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
 from telemetry.nomad.bodies import Node
-from telemetry.nomad.job_bodies import (
-    Allocation,
-    CheckResult,
-    Deployment,
-    Evaluation,
-    Job,
-    PlacementFailure,
-    Registration,
-)
+from telemetry.nomad.check_results import CheckResult
+from telemetry.nomad.job_bodies import Allocation, Deployment, Evaluation, Job, PlacementFailure, Registration
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -46,6 +39,10 @@ class Evidence:
     """By ID; None if they were not read."""
     checks: Mapping[str, tuple[CheckResult, ...]] = field(default_factory=dict)
     """Check results by allocation, for the allocations that were read."""
+    unread_checks: Collection[str] = ()
+    """The allocations whose checks could not be read."""
+    consul: Mapping[str, Mapping[str, bool]] | None = None
+    """Whether each service passes in Consul, by allocation. Empty if Consul cannot be read; None if it is not needed."""
     catalog: tuple[Registration, ...] | None = None
     """The job's entries in Nomad's catalog; None if they were not read."""
     logs: Mapping[tuple[str, str], str] = field(default_factory=dict)

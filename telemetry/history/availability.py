@@ -152,8 +152,36 @@ class Period:
         """Return how much of the time from *start* to *end* was seen within the period."""
         return max(0.0, min(self._seen_before(end), self._marks[-1]) - max(self._seen_before(start), self._marks[0]))
 
-    def divided(self, stretches: Iterable[Stretch]) -> tuple[Times, tuple[Times, ...]]:
-        """Return the times of the period and of each slice. *stretches* are disjoint."""
+    def existed_from(self, first_seen: float) -> float:
+        """Return the earliest time in the period at which a job may have existed.
+
+        A job that was there when the view began may have been submitted at any time after the previous view.
+        """
+        index = bisect_right(self._starts, first_seen) - 1
+        if index >= 0 and self._starts[index] == first_seen:
+            first_seen = self._ends[index - 1] if index else 0.0
+        return max(first_seen, self._edges[0])
+
+    def divided(self, stretches: Iterable[Stretch], existed_from: float = 0.0) -> tuple[Times, tuple[Times, ...]]:
+        """Return the times of the period and of each slice. *stretches* are disjoint.
+
+        Before *existed_from*, the time that was not seen is off instead of unknown.
+        """
+        total, slices = self._with_stretches(stretches)
+        if existed_from <= self._edges[0] or not self._all.unknown_seconds:
+            return total, slices
+        total = self._off_before(existed_from, total, self._edges[0], self._edges[-1])
+        parts = zip(slices, pairwise(self._edges), strict=True)
+        return total, tuple(self._off_before(existed_from, times, *edges) for times, edges in parts)
+
+    def _off_before(self, moment: float, times: Times, start: float, end: float) -> Times:
+        if moment <= start or not times.unknown_seconds:
+            return times
+        unseen = self._without_stretches(start, min(end, moment)).unknown_seconds
+        unknown = max(0.0, round(times.unknown_seconds - unseen, 3))
+        return Times(times.up_seconds, times.down_seconds, unknown, times.off_seconds + unseen)
+
+    def _with_stretches(self, stretches: Iterable[Stretch]) -> tuple[Times, tuple[Times, ...]]:
         # Positions count only the seconds that were seen, so a stretch takes nothing from unseen time.
         marks, slices, total = self._marks, self._up.copy(), self._all
         first, last, is_sliced = marks[0], marks[-1], len(slices) > 1

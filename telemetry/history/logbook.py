@@ -1,17 +1,18 @@
 """Collects what the evaluations of the jobs change, until the Keeper writes it. Pure apart from its lock."""
 
 import threading
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from telemetry.history.availability import KEPT_SECONDS, Kind, Outcome, Run, State
-from telemetry.history.stretches import WHOLE_JOB, Current, Parts, ended, of_job, state_of
+from telemetry.history.stretches import ALL_UP, Current, GroupStretch, of_ended_job, of_job, of_whole_job, state_of
 from telemetry.jobs.attempts import KILLED, Result
 from telemetry.jobs.jobs import JobKey, Known
-from telemetry.jobs.judged import Judged
+from telemetry.jobs.judged import EVERY_NAMESPACE, Judged
 from telemetry.jobs.runs import Runs
 from telemetry.jobs.sight import STALE_SECONDS
+from telemetry.jobs.skipped import Skip
 from telemetry.jobs.spans import OPEN
 from telemetry.jobs.vanished import VanishedGroup
 
@@ -44,13 +45,20 @@ class Changes:
     runs: dict[tuple[JobKey, float], Run] = field(default_factory=dict)
     seen: dict[tuple[str, float], float] = field(default_factory=dict)
     """The end of each time with a current view, by namespace and start."""
+    created: dict[JobKey, float] = field(default_factory=dict)
+    """When the jobs were first submitted that existed before their namespace came into view."""
+
+    def put(self, key: JobKey, stretches: Iterable[GroupStretch]) -> None:
+        """Add stretches of a job."""
+        for stretch in stretches:
+            self.stretches[key, stretch.group, stretch.kind, stretch.start] = stretch.end
 
 
 @dataclass(slots=True)
 class _Job:
     appeared_at: float
     row: Row | None = None
-    parts: Parts = field(default_factory=dict)
+    current: Current = ALL_UP
     results: tuple[Result, ...] = ()
     missed_at: float = 0.0
     """The last launch that was recorded as missed."""
@@ -95,7 +103,7 @@ class Logbook:
             self._changes, changes.namespaces = Changes(), self._namespaces
             for key, job in self._jobs.items() if changes.is_whole else ():
                 changes.jobs.setdefault(key, (job.row or Row(), job.appeared_at, self._confirmed_at))
-                changes.stretches |= {(key, name, each.kind, each.start): each.end for name, each in job.parts.items()}
+                changes.put(key, job.current.stretches())
                 changes.runs |= {(key, each.started_at): _run_of(each) for each in job.results}
             return changes
 
@@ -105,40 +113,46 @@ class Logbook:
             self._changes, self._seen_from = Changes(is_whole=True), {}
 
     def _note_job(self, key: JobKey, judged: Judged) -> None:
-        found, now = judged.jobs[key], judged.now
-        job = self._jobs.get(key)
-        if job is None:
+        found = judged.jobs[key]
+        now = judged.now
+        if key not in self._jobs:
             if found is None:
                 return
-            job = self._jobs[key] = _Job(now)
-            if gone := self._changes.jobs.get(key):
-                job.appeared_at = gone[1]
-                self._changes.absences.append((key, gone[2], now))
-        row, before = job.row or Row(), job.parts
-        if isinstance(found, Known) and found.runs is None:
-            current, over = of_job(found, before, now)
-            row = Row(found.owner.team, found.kind, state_of(found, current))
+            self._note_appearance(key, found.created_at if isinstance(found, Known) else None, now)
+        job = self._jobs[key]
+        row = job.row or Row()
+        if found is None:
+            update = of_ended_job(job.current, now)
+            row = row._replace(state=State.GONE, next_launch=0.0, running_since=0.0)
+            del self._jobs[key]
+        elif isinstance(found, VanishedGroup):
+            update = of_whole_job(Kind.DOWN, job.current, found.since)
+            row = Row(found.owner[0], row.type, State.DOWN)
+        elif isinstance(found, Skip):
+            update = of_whole_job(Kind.UNKNOWN, job.current, now)
+            row = row._replace(state=State.UNKNOWN)
+        elif found.runs is None:
+            update = of_job(found, job.current, now)
+            row = Row(found.owner.team, found.kind, state_of(found, update.current))
         else:
-            current = {}
-            if found is None:
-                row = row._replace(state=State.GONE, next_launch=0.0, running_since=0.0)
-                del self._jobs[key]
-            elif isinstance(found, Known):
-                row = self._note_runs(key, job, found, judged)
-            elif isinstance(found, VanishedGroup):
-                row = Row(found.owner[0], row.type, State.DOWN)
-                current = {WHOLE_JOB: Current(Kind.DOWN, found.since)}
-            else:
-                row, whole = row._replace(state=State.UNKNOWN), before.get(WHOLE_JOB)
-                current = {WHOLE_JOB: whole if whole and whole.kind is Kind.UNKNOWN else Current(Kind.UNKNOWN, now)}
-            over = {name: ended(each, now) for name, each in before.items() if each != current.get(name)}
-        if current != before:
-            erased = ((name, ended(each, each.start)) for name, each in before.items())
-            for name, each in (*erased, *over.items(), *current.items()):
-                self._changes.stretches[key, name, each.kind, each.start] = each.end
+            update = of_ended_job(job.current, now)
+            row = self._note_runs(key, job, found, judged)
+        if update.settled or update.current != job.current:
+            erased = [stretch._replace(end=stretch.start) for stretch in job.current.stretches()]
+            self._changes.put(key, [*erased, *update.settled, *update.current.stretches()])
         if row != job.row:
             self._changes.jobs[key] = row, job.appeared_at, now
-        job.row, job.parts = row, current
+        job.row = row
+        job.current = update.current
+
+    def _note_appearance(self, key: JobKey, created_at: float | None, now: float) -> None:
+        self._jobs[key] = _Job(now)
+        if key in self._changes.jobs:  # The job was removed after the last write, and is back.
+            _, appeared_at, removed_at = self._changes.jobs[key]
+            self._jobs[key].appeared_at = appeared_at
+            self._changes.absences.append((key, removed_at, now))
+        elif created_at is not None and self._seen_from.keys().isdisjoint((key[0], EVERY_NAMESPACE)):
+            self._changes.created[key] = created_at
 
     def _note_runs(self, key: JobKey, job: _Job, known: Known, judged: Judged) -> Row:
         runs = known.runs

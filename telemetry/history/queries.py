@@ -92,7 +92,7 @@ def _divided(
     down, unknown = Kind.DOWN.value, State.UNKNOWN
     views: dict[str, tuple[Period, float, bool]] = {}
     # Most jobs have no stretch and were first seen at the same moment, so they share one result.
-    shared: dict[tuple[str, tuple[Stretch, ...]], tuple[Times, tuple[Times, ...]]] = {}
+    shared: dict[tuple[str, float, tuple[Stretch, ...]], tuple[Times, tuple[Times, ...]]] = {}
     for number, namespace, job, team, kind, state, first_seen, last_seen in jobs:
         if (scope := seen.scope(namespace)) not in views:
             spans = seen.of(scope)
@@ -104,11 +104,12 @@ def _divided(
             own = [(Kind.OFF, 0.0, first_seen)] if first_seen > first else []
             own += stretches.get(number, ())
             own = disjoint([*own, (Kind.OFF, last_seen, OPEN)] if last_seen != OPEN else own)
+        existed_from = period.existed_from(first_seen)
         if number in stretches:
-            times, slices = period.divided(own)
+            times, slices = period.divided(own, existed_from)
         else:
-            key = scope, tuple(own)
-            times, slices = shared.get(key) or shared.setdefault(key, period.divided(own))
+            key = scope, existed_from, tuple(own)
+            times, slices = shared.get(key) or shared.setdefault(key, period.divided(own, existed_from))
         yield JobAvailability(
             namespace=namespace,
             job=job,

@@ -2,6 +2,7 @@
 
 import sqlite3
 from bisect import bisect_right
+from collections.abc import Iterator
 
 from telemetry.history.availability import FAILURES, KEPT_SECONDS, Kind, State
 from telemetry.history.logbook import Changes
@@ -82,10 +83,7 @@ def write(
         " team = iif(excluded.type = '', team, excluded.team), type = iif(excluded.type = '', type, excluded.type),"
         " state = excluded.state, last_success = max(last_success, excluded.last_success),"
         " next_launch = excluded.next_launch, running_since = excluded.running_since, last_seen = excluded.last_seen",
-        (
-            (*key, *row[:2], row.state.value, *row[3:], appeared, changed if row.state is State.GONE else OPEN)
-            for key, (row, appeared, changed) in changes.jobs.items()
-        ),
+        _job_rows(changes, _last_seen(database) if changes.created else 0.0),
     )
     stretches = [
         (*key, earlier.start_of((*key, group), start) if earlier else start, kind, group, end)
@@ -114,6 +112,17 @@ def write(
     seen = ((*each, end) for each, end in changes.seen.items() if end > each[1])
     database.executemany("REPLACE INTO seen VALUES (?, ?, ?)", seen)
     return True
+
+
+def _job_rows(changes: Changes, last_seen_at: float) -> Iterator[tuple[object, ...]]:
+    """A new job that was submitted while nothing was seen gets the time of its submission as `first_seen`."""
+    for key, (row, appeared_at, changed_at) in changes.jobs.items():
+        first_seen = appeared_at
+        if key in changes.created:
+            first_seen = min(appeared_at, max(changes.created[key], last_seen_at))
+        last_seen = changed_at if row.state is State.GONE else OPEN
+        times = row.last_success, row.next_launch, row.running_since, first_seen, last_seen
+        yield *key, row.team, row.type, row.state.value, *times
 
 
 def _last_seen(database: sqlite3.Connection) -> float:

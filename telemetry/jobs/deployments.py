@@ -7,9 +7,9 @@ from dataclasses import dataclass
 from msgspec.structs import replace
 
 from telemetry.jobs.groups import Group
-from telemetry.nomad.job_bodies import NANOSECONDS, Deployment, Job
+from telemetry.jobs.observations.group import Rollout
+from telemetry.nomad.job_bodies import NANOSECONDS, Deployment, DeploymentGroup, Job
 
-ROLLED_BACK_SECONDS = 3_600.0
 UNFINISHED = frozenset({"running", "pending", "paused", "blocked", "unblocking", "initializing"})
 ENDED = frozenset({"successful", "cancelled"})
 
@@ -36,6 +36,20 @@ class Progress:
         """The job version that Nomad reverted to after the deployment failed, or "" without a revert."""
         found = _REVERTED.search(self.deployment.StatusDescription)
         return found[1] if found and self.deployment.Status == "failed" else ""
+
+
+def rollout_of(progress: Progress, group: str) -> Rollout:
+    """Return the part of a deployment that concerns one group."""
+    deployment = progress.deployment
+    state = (deployment.TaskGroups or {}).get(group, DeploymentGroup())
+    is_under_way = deployment.Status in UNFINISHED and state.HealthyAllocs < state.DesiredTotal
+    has_canaries = state.DesiredCanaries > 0 and not state.Promoted
+    return Rollout(
+        progress=state if is_under_way else None,
+        progressed_at=progress.at,
+        is_promoted=state.Promoted,
+        canary_index=deployment.JobSpecModifyIndex if has_canaries else None,
+    )
 
 
 def as_intended(job: Job, submitted_before: int) -> Job:

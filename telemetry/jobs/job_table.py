@@ -9,12 +9,13 @@ from msgspec.structs import replace
 
 from telemetry.jobs import skipped
 from telemetry.jobs.deployments import as_intended, versions_as_intended
-from telemetry.jobs.groups import Group, GroupKey, StoredGroup
+from telemetry.jobs.groups import Group, GroupKey
 from telemetry.jobs.jobs import JobKey, Known
-from telemetry.jobs.outages import GroupState
 from telemetry.jobs.owner import Default, Owner, owner_of
+from telemetry.jobs.policies.page import GroupState
 from telemetry.jobs.runs import Runs, StoredRuns, lineage
 from telemetry.jobs.skipped import GROUPS_MAX, Skip
+from telemetry.jobs.stored_groups import StoredGroup
 from telemetry.jobs.vanished import VanishedGroup
 from telemetry.judging import alerts
 from telemetry.judging.records import Ending
@@ -100,7 +101,7 @@ class JobTable:
                 if known.kind == "system":
                     self._touch(key)
             for group in self._checked.values():
-                group.checks.keep_providers(self._providers)
+                group.observed.record_providers(self._providers)
             for name in self._checked:
                 self._touch(name[:2])
 
@@ -269,9 +270,7 @@ class JobTable:
         with self._lock:
             has_changed = False
             for group in self._jobs[key].groups.values() if key in self._jobs else ():
-                roles = group.roles
-                group.versions(versions_as_intended(versions))
-                has_changed |= group.roles != roles
+                has_changed |= group.record_versions(versions_as_intended(versions))
             return has_changed
 
     def take(self, items: Iterable[Allocation | Evaluation], now: float) -> None:
@@ -394,8 +393,8 @@ class JobTable:
                 vanished.hand_over(group)
             if group.spec.registrations:
                 self._registering.add(key)
-            if group.checks.services:
-                group.checks.keep_providers(self._providers)
+            if group.spec.checked_services:
+                group.observed.record_providers(self._providers)
                 self._checked[*key, name] = group
         self._touch(key)
 
@@ -425,8 +424,8 @@ class JobTable:
         summaries = (stub.JobSummary.Summary if stub.JobSummary is not None else None) or {}
         for name, group in self._jobs[key].groups.items() if key in self._jobs else ():
             summary = summaries.get(name)
-            if summary is not None and group.queued != summary.Queued:
-                group.queued = summary.Queued
+            if summary is not None and group.observed.placement.queued != summary.Queued:
+                group.observed.record_queued(summary.Queued)
                 self._touch(key)
         if runs := self._runs_of(stub.Namespace, stub.ParentID or stub.ID):
             runs.listed(stub)
@@ -445,9 +444,9 @@ class JobTable:
                 known.deployment_collected(now)
                 self._touch(key)
             for group in known.groups.values():
-                for name, member in group.members.items():
+                for name in group.observed.allocations:
                     if name not in present:
-                        member.collect(now)
+                        group.observed.record_collection(name, now)
                         self._touch(key)
 
     def _allocated(self, allocation: Allocation, now: float, *, is_forced: bool = False) -> bool:
@@ -459,10 +458,11 @@ class JobTable:
             if runs := self._runs_of(*key):
                 runs.allocation(allocation, now)
             return False
-        member = group.members.get(allocation.ID)
-        is_news = member is None or member.is_collected or allocation.ModifyIndex > member.standing.modified
-        if is_news or is_forced:
-            group.allocation(allocation, now)
+        before = group.observed.allocations.get(allocation.ID)
+        is_news = before is None or before.end.is_collected or allocation.ModifyIndex > before.modified_index
+        corrects_version = before is not None and allocation.JobVersion not in {None, before.version}
+        if is_news or is_forced or corrects_version:
+            group.observed.record_allocation(allocation, now)
             self._touch(key)
         return is_news
 
@@ -485,7 +485,7 @@ class JobTable:
             runs.evaluation(evaluation)
         elif key in self._jobs:
             for group in self._jobs[key].groups.values():
-                group.evaluation(evaluation)
+                group.observed.record_evaluation(evaluation)
             self._touch(key)
 
     def _touch(self, key: JobKey) -> None:

@@ -8,17 +8,21 @@ from msgspec.structs import replace
 
 from telemetry.catalogue import workload as series
 from telemetry.catalogue.metric import Metric
-from telemetry.jobs.deployments import ENDED, ROLLED_BACK_SECONDS, UNFINISHED, Progress, progressed_at, steps_of
-from telemetry.jobs.group_series import group_samples, lacks_secrets
-from telemetry.jobs.groups import NO_SIGNS, Group, StoredGroup
+from telemetry.jobs.deployments import ENDED, UNFINISHED, Progress, progressed_at, rollout_of, steps_of
+from telemetry.jobs.group_series import group_samples
+from telemetry.jobs.groups import Group
+from telemetry.jobs.observations.versions import Lifetime
 from telemetry.jobs.owner import PREFIX, Default, Owner, owner_of, problems
+from telemetry.jobs.policies.durations import ROLLED_BACK_SECONDS
+from telemetry.jobs.policies.shortfall import lacks_secrets
 from telemetry.jobs.runs import Runs
 from telemetry.jobs.skipped import is_long, size_of
+from telemetry.jobs.stored_groups import StoredGroup, restore_group, stored_group
 from telemetry.judging.causes import JobKey as JobKey  # noqa: PLC0414
 from telemetry.judging.causes import Signs
 from telemetry.metrics import exposition
 from telemetry.metrics.registry import Sampled
-from telemetry.nomad.job_bodies import NANOSECONDS, Deployment, DeploymentGroup, Job
+from telemetry.nomad.job_bodies import NANOSECONDS, Deployment, Job
 
 PROBLEM_LETTERS_MAX = 500
 COUNTS = (series.WANTED, series.RUNNING, series.PENDING)
@@ -46,6 +50,8 @@ class Known:
     name: str = ""
     """The job's name, or "" if it equals the ID or is too long for a label."""
     submitted: int = 0
+    created_at: float | None = None
+    """When the job was first submitted. None unless its first version was read."""
     pool: str = ""
     size: int = 0
     """How much the job counts against its namespace's group limit."""
@@ -71,7 +77,7 @@ class Known:
         """Whether Nomad's garbage collection may remove the job although no person has stopped it."""
         if self.runs is not None:
             return self.runs.may_vanish
-        return any(group.is_stopped_by_revert for group in self.groups.values())
+        return any(group.timeline.is_stopped_by_revert for group in self.groups.values())
 
     @property
     def unsettled(self) -> Progress | None:
@@ -82,36 +88,44 @@ class Known:
     @property
     def lacks_secrets(self) -> bool:
         """Whether a task waits for Vault, or has failed because of Vault."""
-        return any(map(lacks_secrets, self.groups.values())) or (self.runs is not None and self.runs.lacks_secrets)
+        if self.runs is not None:
+            return self.runs.lacks_secrets
+        return any(lacks_secrets(group.timeline, group.failures) for group in self.groups.values())
 
     def register(self, job: Job, now: float, *, is_followed: bool) -> None:
         """Apply a version of the job. *is_followed* means that no earlier version was missed."""
-        self.modified, self.created, self.submitted = job.JobModifyIndex, job.CreateIndex, job.SubmitTime
+        self.modified = job.JobModifyIndex
+        self.created = job.CreateIndex
+        self.submitted = job.SubmitTime
+        if job.Version == 0 and job.SubmitTime:
+            self.created_at = job.SubmitTime / NANOSECONDS
         self.meta = {name: value for name, value in (job.Meta or {}).items() if name.startswith(PREFIX)}
-        self.pool, self.size = job.NodePool or "default", size_of(job)
+        self.pool = job.NodePool or "default"
+        self.size = size_of(job)
         self.name = "" if job.Name == job.ID or is_long(job.Name) else job.Name
         self.problems = "; ".join(problems(self.meta))[:PROBLEM_LETTERS_MAX]
         if self.runs is not None:
             self.runs.register(job, now)
             return
-        before, self.groups = self.groups, {}
+        groups = {}
         for spec in job.TaskGroups or ():
-            group = self.groups[spec.Name] = before.get(spec.Name) or Group(self.kind, spec.Count)
-            if spec.Name not in before:
-                group.begin(job.JobModifyIndex if is_followed else job.CreateIndex)
-            group.specify(spec, job.JobModifyIndex)
-            group.is_stopped_by_revert = job.is_stopped_by_revert
+            group = self.groups.get(spec.Name)
+            if group is None:
+                group = Group.first_seen(job, spec, floor=job.JobModifyIndex if is_followed else job.CreateIndex)
+            else:
+                group.record_version(job, spec)
             if not is_followed:
-                group.was_stable = None if job.Version else job.Stable
-            since = group.at_maximum_since or job.SubmitTime / NANOSECONDS
-            group.at_maximum_since = since if spec.is_at_maximum else None
+                group.observed.record_lifetime(Lifetime(was_stable=None if job.Version else job.Stable))
+            groups[spec.Name] = group
+        self.groups = groups
 
     def choose(self, key: JobKey, defaults: tuple[Default, ...], elastic_pools: Container[str] = ()) -> None:
         """Apply the alert settings from the job's `meta` on top of *defaults*."""
         self.owner = owner_of(*key, self.meta, defaults)
         for group in self.groups.values():
             group.down_after_seconds = self.owner.down_after_seconds
-            group.is_elastic = self.pool in elastic_pools
+            placement = group.observed.placement._replace(is_elastic=self.pool in elastic_pools)
+            group.observed.record_placement(placement)
 
     def deployed(self, deployment: Deployment, now: float) -> bool:
         """Apply a deployment update, and return whether it is newer than the stored one."""
@@ -124,10 +138,7 @@ class Known:
         at = last.at if last is not None and is_same_step else progressed_at(deployment, self.groups, now) or now
         self.progress = Progress(deployment, at)
         for name, group in self.groups.items():
-            state = (deployment.TaskGroups or {}).get(name, DeploymentGroup())
-            is_under_way = deployment.Status in UNFINISHED and state.HealthyAllocs < state.DesiredTotal
-            group.deployment, group.deployed_at = state if is_under_way else None, at
-            group.is_promoted = state.Promoted
+            group.observed.record_rollout(rollout_of(self.progress, name))
         return True
 
     def deployment_collected(self, now: float) -> None:
@@ -141,32 +152,33 @@ class Known:
                 return
         self.progress = None
         for group in self.groups.values():
-            group.deployment = None
+            group.observed.record_rollout(group.observed.rollout._replace(progress=None))
 
     def stored(self, key: JobKey) -> list[StoredGroup]:
         """Return the state to keep across a restart."""
         failures = (each for each in (self.progress, self.rolled_back) if each and each.status == "failed")
         failed = next(((replace(each.deployment, TaskGroups=None), each.at) for each in failures), None)
-        return [replace(group.stored((*key, name)), failed=failed) for name, group in self.groups.items()]
+        return [stored_group((*key, name), group, failed) for name, group in self.groups.items()]
 
     def restore(self, stored: StoredGroup) -> None:
         """Restore the saved state of one group, unless the job has been recreated."""
-        self.groups[stored.key[2]].restore(stored)
+        restore_group(self.groups[stored.key[2]], stored)
         if stored.failed and stored.index >= self.created:
             self.progress = Progress(*stored.failed)
 
-    def look(self, now: float, signs: Signs | None = None) -> None:
+    def evaluate(self, now: float, signs: Signs) -> None:
         """Evaluate the job's groups at *now*."""
         self.saved = None
         for group in self.groups.values():
-            group.look(now, signs or NO_SIGNS)
+            group.evaluate(now, signs)
         if self.rolled_back is not None and now - self.rolled_back.at > ROLLED_BACK_SECONDS:
             self.rolled_back = None
 
     def counts(self, key: JobKey) -> Iterator[Sampled]:
         """Yield the counts of each group."""
         for name, group in self.groups.items():
-            for metric, count in zip(COUNTS, (group.asked, group.running, group.pending), strict=True):
+            counts = group.timeline.counts
+            for metric, count in zip(COUNTS, (counts.asked, counts.running, counts.pending), strict=True):
                 yield Sampled(metric, count, (*key, name))
 
     def count_lines(self, key: JobKey) -> list[str]:

@@ -7,11 +7,10 @@ from fnmatch import fnmatchcase
 from typing import Any
 from urllib.parse import quote
 
+from telemetry.jobs.policies.durations import DOWN_AFTER_SECONDS
 from telemetry.scrape.duration import parse_duration
 
 PREFIX = "outrider_"
-DOWN_AFTER_SECONDS = 30.0
-"""Long enough for one task restart: Nomad waits 15 s plus up to 25 % jitter before it restarts a task."""
 DOWN_AFTER_SECONDS_MAX = 86_400.0
 LETTERS_MAX = 200
 SEVERITIES = {"critical": "critical", "warning": "warning", "info": "info", "page": "critical", "ticket": "warning"}

@@ -1,7 +1,7 @@
 """Set operations on time, using sorted lists of disjoint spans. Pure."""
 
 import math
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
 OPEN = math.inf
@@ -13,6 +13,11 @@ class Span(NamedTuple):
 
     start: float
     end: float
+
+    @property
+    def seconds(self) -> float:
+        """The length, which is infinite while the span goes on."""
+        return self.end - self.start
 
 
 def union(spans: Iterable[Span]) -> list[Span]:
@@ -26,7 +31,7 @@ def union(spans: Iterable[Span]) -> list[Span]:
     return found
 
 
-def without(spans: Iterable[Span], holes: list[Span]) -> list[Span]:
+def without(spans: Iterable[Span], holes: Sequence[Span]) -> list[Span]:
     """Return the time of *spans* that *holes* do not cover."""
     found = []
     for start, end in spans:
@@ -41,6 +46,6 @@ def without(spans: Iterable[Span], holes: list[Span]) -> list[Span]:
     return found
 
 
-def overlap(spans: list[Span], others: list[Span]) -> list[Span]:
+def overlap(spans: Sequence[Span], others: Sequence[Span]) -> list[Span]:
     """Return the time that both cover."""
     return without(spans, without(spans, others))

@@ -8,8 +8,8 @@ from collections.abc import Iterable, Iterator
 import msgspec
 
 from telemetry.jobs.groups import Group, GroupKey
-from telemetry.jobs.outages import GroupState, Verdict
-from telemetry.jobs.owner import DOWN_AFTER_SECONDS
+from telemetry.jobs.policies.durations import DOWN_AFTER_SECONDS
+from telemetry.jobs.policies.page import GroupState, Verdict
 from telemetry.jobs.runs import StoredRuns
 from telemetry.judging.alerts import MEMORY_SECONDS
 from telemetry.judging.causes import Cause, CauseKind
@@ -27,7 +27,7 @@ class VanishedGroup(msgspec.Struct, frozen=True):
 
     def hand_over(self, group: Group) -> None:
         """Mark the resubmitted *group* as down, so that the page stays open until the group serves."""
-        if group.wanted:
+        if group.spec.Count:
             group.verdict = Verdict(GroupState.DOWN, self.since, self.since + DOWN_AFTER_SECONDS)
 
 

@@ -13,26 +13,30 @@ from operator import itemgetter
 
 from telemetry.catalogue import workload as series
 from telemetry.jobs import skipped
+from telemetry.jobs.alerts.cases import JobCase, Moment
+from telemetry.jobs.alerts.dependencies import upstream_causes
+from telemetry.jobs.alerts.endings import Register
+from telemetry.jobs.alerts.origins import last_break
+from telemetry.jobs.alerts.pages import follow_pages, judge_pages, page_samples
+from telemetry.jobs.alerts.suspects import Suspect, suspect_of
+from telemetry.jobs.alerts.warnings import judge_warnings
 from telemetry.jobs.blindness import View
-from telemetry.jobs.cases import JobCase, Moment
-from telemetry.jobs.dependencies import upstream_causes
-from telemetry.jobs.deployments import ROLLED_BACK_SECONDS, Progress
-from telemetry.jobs.endings import Register
-from telemetry.jobs.groups import UNREGISTERED, GroupKey, StoredGroup
+from telemetry.jobs.deployments import Progress
+from telemetry.jobs.groups import Group, GroupKey
 from telemetry.jobs.job_table import JobTable
 from telemetry.jobs.jobs import COUNTS, PROBLEM_LETTERS_MAX, JobKey, Known, text_of
 from telemetry.jobs.judged import EVERY_NAMESPACE, Judged, Recorder
-from telemetry.jobs.origins import last_break
-from telemetry.jobs.outages import GroupState
+from telemetry.jobs.observations.checks import Passes
 from telemetry.jobs.owner import Default
-from telemetry.jobs.pages import follow_pages, judge_pages, page_samples
+from telemetry.jobs.policies.durations import ROLLED_BACK_SECONDS, WARM_UP_SECONDS
+from telemetry.jobs.policies.page import GroupState
+from telemetry.jobs.policies.shortfall import unreadable_providers
 from telemetry.jobs.runs import StoredRuns
-from telemetry.jobs.service_checks import UNREADABLE, Passes
 from telemetry.jobs.sight import Blindness, Sight
 from telemetry.jobs.skipped import GROUPS_MAX, Skip
-from telemetry.jobs.suspects import Suspect, suspect_of
+from telemetry.jobs.stored_groups import StoredGroup
+from telemetry.jobs.timeline.model import ObservedAllocation
 from telemetry.jobs.vanished import VanishedGroup, vanished_findings, vanished_schedules
-from telemetry.jobs.warnings import judge_warnings
 from telemetry.judging import alerts, figures
 from telemetry.judging.causes import UNSEEN_BY_THE_JOB, Cause, Signs
 from telemetry.judging.incidents import WAVE_SECONDS
@@ -50,8 +54,9 @@ __all__ = ["COUNTS", "GROUPS_MAX", "PROBLEM_LETTERS_MAX", "ROLLED_BACK_SECONDS",
 log = logging.getLogger(__name__)
 
 UNWATCHED_MAX = 100
-WARM_UP_SECONDS = 45.0
-"""A process without saved state resolves no page for this long, so it can first read the checks and reopen the page."""
+NO_CONSUL = "no consul"
+UNREADABLE = "unreadable"
+"""The reasons why a service is not watched."""
 
 
 class Workload(JobTable):
@@ -84,23 +89,26 @@ class Workload(JobTable):
     def checked_groups(self, *, in_trouble: bool) -> list[GroupKey]:
         """Return the groups whose checks Nomad runs: all, or only those of jobs that are changing or in trouble."""
         with self._lock:
-            restless = ((*key, name) for key in self._restless for name in self._jobs[key].groups)
-            found = (
-                {key: self._checked[key] for key in restless if key in self._checked} if in_trouble else self._checked
-            )
-            return [key for key, group in found.items() if group.checks.uses("nomad")]
+            groups = self._restless_checked() if in_trouble else self._checked
+            return [key for key, group in groups.items() if group.observed.checks.uses("nomad")]
+
+    def _restless_checked(self) -> dict[GroupKey, Group]:
+        restless = ((*key, name) for key in self._restless for name in self._jobs[key].groups)
+        return {key: self._checked[key] for key in restless if key in self._checked}
 
     def next_check(self, key: GroupKey, now: float) -> tuple[str, str] | None:
         """Return the allocation of a group whose checks should be read now, and its client."""
         with self._lock:
-            group = self._checked.get(key)
-            name = None if group is None else group.checks.next_read(group.members, now)
-            return None if group is None or name is None else (name, group.members[name].node)
+            if key not in self._checked:
+                return None
+            observed = self._checked[key].observed
+            name = observed.checks.next_read(observed.allocations, now)
+            return None if name is None else (name, observed.allocations[name].node)
 
     def checked(self, key: GroupKey, allocation: str, passes: Passes | None, now: float) -> None:
         """Record the results of an allocation's Nomad checks. *passes* is None if the read failed."""
         with self._lock:
-            if key in self._checked and self._checked[key].checked("nomad", {allocation: passes}, now):
+            if key in self._checked and self._checked[key].record_checks("nomad", {allocation: passes}, now):
                 self._restless.add(key[:2])
 
     def checked_in_consul(self, results: Mapping[str, Mapping[str, bool]], now: float) -> None:
@@ -114,9 +122,13 @@ class Workload(JobTable):
             )
             jobs, self._touched = self._touched | self._restless, set()
             for key, group in self._checked.items():
-                is_same = key[:2] not in jobs and changed.isdisjoint(group.members)
-                if not is_same and group.in_consul(results, self._consul_clients, now):
+                is_same = key[:2] not in jobs and changed.isdisjoint(group.observed.allocations)
+                if not is_same and group.record_consul(results, self._consul_clients, now):
                     self._restless.add(key[:2])
+
+    def consul_results(self) -> Mapping[str, Mapping[str, bool]] | None:
+        """Return the last results of Consul's checks, or None if no Consul is read."""
+        return self._in_consul if "consul" in self._providers else None
 
     def consul_clients(self) -> list[str]:
         """Return the clients whose services Consul has listed."""
@@ -129,7 +141,7 @@ class Workload(JobTable):
             groups = (
                 (key, each) for key in self._restless & self._registering for each in self._jobs[key].groups.values()
             )
-            return list(self._registering), {key for key, each in groups if UNREGISTERED in each.unusable.values()}
+            return list(self._registering), {key for key, each in groups if each.timeline.unregistered}
 
     def registered(self, key: JobKey, catalog: Sequence[Registration], now: float) -> None:
         """Record a job's catalog entries."""
@@ -138,23 +150,20 @@ class Workload(JobTable):
             if known is None:
                 return
             for group in known.groups.values():
-                if group.registered(catalog, now, is_deployed=known.is_deployed):
+                if group.observed.record_catalog(catalog, now):
                     self._restless.add(key)
 
     def breaks(self, since: float) -> list[tuple[float, JobKey, set[str]]]:
         """Return (time, job, clients) for each group whose latest failure was after *since*, newest first."""
+        found = []
         with self._lock:
-            found = (
-                (
-                    broken.at,
-                    key,
-                    {each.node for each in (*broken.members, *group.counted()[-1:]) if each.client_status != "lost"},
-                )
-                for key in self._restless
-                for group in self._jobs[key].groups.values()
-                if (broken := last_break(group)) and broken.at >= since
-            )
-            return sorted(found, key=lambda each: -each[0])
+            groups = ((key, group) for key in self._restless for group in self._jobs[key].groups.values())
+            for key, group in groups:
+                broken = last_break(group)
+                if broken is not None and broken.at >= since:
+                    allocations = (*broken.allocations, *group.timeline.allocations[-1:])
+                    found.append((broken.at, key, {each.node for each in allocations if each.client_status != "lost"}))
+        return sorted(found, key=itemgetter(0), reverse=True)
 
     def suspects(self, now: float) -> dict[JobKey, Suspect]:
         """Return the jobs whose new version may have broken them."""
@@ -174,27 +183,27 @@ class Workload(JobTable):
         found = set()
         with self._lock:
             for key, known in self._jobs.items():
-                groups = known.groups.values() if known.kind == "service" and known.owner.alerts else ()
-                for each in (each for group in groups for each in group.members.values() if each.node in nodes):
-                    if each.ran_until(lost_at - WAVE_SECONDS):
-                        found.add(key)
+                if known.kind != "service" or not known.owner.alerts:
+                    continue
+                if any(
+                    each.node in nodes and each.ran_until(lost_at - WAVE_SECONDS) for each in _allocations_of(known)
+                ):
+                    found.add(key)
         return found
 
     def occupied(self, lost: Mapping[str, float]) -> set[str]:
         """Return the clients that still ran a service when they were *lost*."""
         with self._lock:
-            groups = (
-                group for known in self._jobs.values() if known.kind == "service" for group in known.groups.values()
-            )
-            members = (each for group in groups for each in group.members.values() if each.node in lost)
-            return {each.node for each in members if each.ran_until(lost[each.node] - WAVE_SECONDS)}
+            services = (known for known in self._jobs.values() if known.kind == "service")
+            on_lost = (each for known in services for each in _allocations_of(known) if each.node in lost)
+            return {each.node for each in on_lost if each.ran_until(lost[each.node] - WAVE_SECONDS)}
 
     def recovering_clients(self) -> set[str]:
         """Return the clients of the allocations that are about to end a page."""
         with self._lock:
             groups = (group for key in self._restless for group in self._jobs[key].groups.values())
             recovering = (group for group in groups if group.verdict.state is GroupState.RECOVERING)
-            return {each.node for group in recovering for each in group.members.values() if each.serves}
+            return {each.node for group in recovering for each in group.timeline.serving}
 
     def is_down(self, key: Subject) -> bool:
         """Return False only if the job is known, and none of its groups has an outage that pages."""
@@ -206,7 +215,8 @@ class Workload(JobTable):
         """Return how many allocations of a job serve, and how many should."""
         with self._lock:
             groups = self._jobs[key].groups.values() if key in self._jobs else ()
-            return sum(each.serving for each in groups), sum(each.asked for each in groups)
+            counts = [group.timeline.counts for group in groups]
+            return sum(each.serving for each in counts), sum(each.asked for each in counts)
 
     def submitted(self, since: float = 0.0) -> dict[JobKey, float]:
         """Return when each job was last submitted, in Unix seconds, if that was after *since*."""
@@ -230,7 +240,7 @@ class Workload(JobTable):
             self._restless.update(follow_pages(register, moment, self.ledger))
             seen = {key: self._jobs[key] for key in self._restless if sight is None or key[0] in sight.watched}
             for key, known in seen.items():
-                self._look(key, known, moment)
+                self._evaluate(key, known, moment)
             self._troubles = {key: samples for key, samples in self._troubles.items() if key in self._restless}
             upstream = upstream_causes(self._jobs, seen.keys() & self._restless, moment.signs, now)
             moment = self._last = replace(moment, upstream=upstream)
@@ -306,15 +316,15 @@ class Workload(JobTable):
         """Wake the jobs on the clients that have become unreachable, and forget the clients that Nomad has dropped."""
         if new := signs.unreachable.keys() - self._unreachable.keys():
             for key, known in self._jobs.items():
-                if any(each.node in new for group in known.groups.values() for each in group.members.values()):
+                if any(allocation.node in new for allocation in _allocations_of(known)):
                     self._touch(key)
         self._unreachable = signs.unreachable
         if len(self._consul_clients) > len(signs.names) > 0:
             self._consul_clients.intersection_update(signs.names)
 
-    def _look(self, key: JobKey, known: Known, moment: Moment) -> None:
+    def _evaluate(self, key: JobKey, known: Known, moment: Moment) -> None:
         try:
-            known.look(moment.now, moment.signs)
+            known.evaluate(moment.now, moment.signs)
             if known.is_calm:
                 self._restless.discard(key)
             else:
@@ -362,7 +372,7 @@ class Workload(JobTable):
             unread = {
                 key[0]
                 for key, group in (self._checked.items() if is_warned else ())
-                if self._jobs[key[:2]].owner.alerts and group.checks.is_unread(group.members)
+                if self._jobs[key[:2]].owner.alerts and _lacks_results(group)
             }
             return View(
                 reasons=self._blindness(now, sight, list(self._unwatched(now, restless_only=True))),
@@ -411,8 +421,24 @@ class Workload(JobTable):
     def _unwatched(self, now: float, *, restless_only: bool = False) -> Iterator[tuple[str, ...]]:
         """Yield each service without results. Those of calm jobs can only lack a configured Consul."""
         has_consul = "consul" in self._providers
-        restless = ((*key, name) for key in self._restless for name in self._jobs[key].groups)
-        for key in filter(self._checked.__contains__, restless) if restless_only or has_consul else self._checked:
-            group = self._checked[key]
-            if (key[:2] in self._restless or group.checks.uses("consul")) and self._jobs[key[:2]].owner.alerts:
-                yield from ((*key, *each) for each in group.checks.unwatched(group.members, now, has_consul=has_consul))
+        groups = self._restless_checked() if restless_only or has_consul else self._checked
+        for key, group in groups.items():
+            job = key[:2]
+            if not self._jobs[job].owner.alerts:
+                continue
+            for service in group.observed.checks.services:
+                if service.provider == "consul" and not has_consul:
+                    yield *key, service.Name, NO_CONSUL
+                elif job in self._restless and service.provider in unreadable_providers(group.timeline, now):
+                    yield *key, service.Name, UNREADABLE
+
+
+def _allocations_of(job: Known) -> Iterator[ObservedAllocation]:
+    for group in job.groups.values():
+        yield from group.observed.allocations.values()
+
+
+def _lacks_results(group: Group) -> bool:
+    """Return whether allocations serve, and the last read of the checks gave results for none of them."""
+    timeline = group.timeline
+    return timeline.counts.serving > 0 and timeline.services.is_watched and not timeline.services.has_current_result

@@ -41,8 +41,6 @@ _FROM_VAULT = re.compile(r"Vault: failed|(?:Missing|Template failed): .*\bvault\
 
 NO_SECRET = "no secret from Vault"  # noqa: S105
 """The failure reason for a failed Vault login, or for a template that cannot read its secret."""
-SETUP = "setup failure"
-"""The failure reason for a failed set-up of the allocation. Nomad reports it for each task."""
 CLIENT_LOST = "Its client was lost."
 BY_TEMPLATE = "restarted by a template"
 NO_IMAGE = "does not exist"
@@ -89,6 +87,8 @@ class Fault:
     allocation: Allocation | None = None
     task: str = ""
     ran: float = 0.0
+    is_about_vault: bool = False
+    """Set by `waiting`."""
     counted_at: int = 0
     """When Nomad applied the restart policy or gave the task up, in nanoseconds; 0 if it has done neither."""
 
@@ -99,6 +99,11 @@ class Failure(NamedTuple):
     at: int
     task: str
     reason: str
+
+    @property
+    def seconds(self) -> float:
+        """Its time in Unix seconds."""
+        return self.at / NANOSECONDS
 
     @property
     def is_out_of_memory(self) -> bool:
@@ -173,7 +178,8 @@ def waiting(allocation: Allocation, roles: Mapping[str, Role]) -> Fault | None:
     else:
         kind, task, text = Kind.UNKNOWN, unstarted[0], f"Task {unstarted[0]} has not started."
     at = seconds_of(states[task].StartedAt) if states[task].State == "running" else 0.0
-    return Fault(kind=kind, text=text, reason=text, at=at, allocation=allocation, task=task)
+    needs_vault = is_about_vault(last.get(task, ""))
+    return Fault(kind=kind, text=text, reason=text, at=at, allocation=allocation, task=task, is_about_vault=needs_vault)
 
 
 def unplaced(group: str, failure: PlacementFailure, job: Job | None = None) -> Fault:

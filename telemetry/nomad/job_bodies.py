@@ -13,6 +13,7 @@ from typing import Any, TypeVar
 import msgspec
 
 from telemetry.nomad.bodies import BodyError
+from telemetry.nomad.check_results import CheckResult, passes_of
 from telemetry.nomad.upstreams import Mesh, services_read
 
 NANOSECONDS = 1e9
@@ -229,6 +230,10 @@ class _Disconnection(msgspec.Struct, frozen=True, gc=False):
     LostAfter: int = 0
 
 
+class _Disk(msgspec.Struct, frozen=True, gc=False):
+    Migrate: bool = False
+
+
 class TaskGroup(msgspec.Struct, frozen=True, gc=False):
     """A group of a job."""
 
@@ -241,6 +246,12 @@ class TaskGroup(msgspec.Struct, frozen=True, gc=False):
     Migrate: Strategy | None = None
     Disconnect: _Disconnection | None = None
     MaxClientDisconnect: int | None = None
+    EphemeralDisk: _Disk | None = None
+
+    @property
+    def migrates_data(self) -> bool:
+        """Whether a replacement fetches the data of the previous allocation from that allocation's client."""
+        return self.EphemeralDisk is not None and self.EphemeralDisk.Migrate
 
     @property
     def may_disconnect(self) -> bool:
@@ -351,16 +362,6 @@ class Namespace(msgspec.Struct, frozen=True, gc=False):
     """An entry of the namespace list."""
 
     Name: str
-
-
-class CheckResult(msgspec.Struct, frozen=True, gc=False):
-    """The last result of one of Nomad's own checks."""
-
-    Service: str
-    Status: str
-    Check: str = ""
-    Output: str = ""
-    StatusCode: int = 0
 
 
 class Registration(msgspec.Struct, frozen=True, gc=False):
@@ -558,17 +559,8 @@ def decode_versions(body: bytes) -> list[Job]:
 
 
 def decode_checks(body: bytes) -> dict[str, bool | None]:
-    """Return, for each service of an allocation, whether all its checks pass. Raises BodyError.
-
-    None means that no check is failing but at least one is pending.
-    """
-    states: dict[str, set[str]] = {}
-    for result in (_decoded(_CHECKS, body) or {}).values():
-        states.setdefault(result.Service, set()).add(result.Status)
-    return {
-        service: None if "pending" in found and found <= {"pending", "success"} else found == {"success"}
-        for service, found in states.items()
-    }
+    """Decode the results of an allocation's checks, as `passes_of` returns them. Raises BodyError."""
+    return passes_of((_decoded(_CHECKS, body) or {}).values())
 
 
 def decode_list(kind: type[T], body: bytes) -> list[T]:

@@ -29,7 +29,7 @@ from dashboards.lint import lint
 from dashboards.panel import Panel, Series
 from dashboards.render import DASHBOARDS, document_of
 from telemetry.catalogue import raft
-from telemetry.jobs.groups import Group, Standing
+from telemetry.former.groups import Group, Standing
 from telemetry.jobs.runs import FailedRun, Run, Runs
 from telemetry.shared.clock import ManualClock, SystemClock
 from tests.agent.scheduler.test_process import World, job

@@ -7,8 +7,8 @@ from urllib.parse import quote
 
 import msgspec
 
+from compose.inspection.servers.leader import LIST_SECONDS
 from compose.inspection.servers.survey import Survey
-from compose.inspection.servers.workloads import LIST_SECONDS
 from telemetry.apis.nomad_api import ApiSettings, NomadApi
 from telemetry.judging.records import listed
 from telemetry.nomad.bodies import Node

@@ -8,8 +8,9 @@ from pathlib import PurePosixPath
 from urllib.parse import urlsplit
 
 from compose.inspection.servers.recovery_steps import FILE, UNKNOWN_DATA_DIR, Machine, Plan
-from compose.inspection.servers.stopping import Code, unread
+from compose.inspection.servers.stopping import unread
 from compose.inspection.servers.survey import RAFT_TAG, Found, Survey
+from compose.inspection.servers.verdict import Code
 from telemetry.judging.quorum import GONE, RUNNING, Quorum, Server, majority
 from telemetry.judging.records import listed
 from telemetry.nomad.answers import Answer

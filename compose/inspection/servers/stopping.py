@@ -1,45 +1,36 @@
 """Decides whether servers and clients may be stopped. It only reads."""
 
 from collections.abc import Callable, Collection, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
-from enum import IntEnum
 
+from compose.inspection.consul import ConsulRead
 from compose.inspection.servers.choosing import choose, read_clients
+from compose.inspection.servers.job_verdict import of_jobs
+from compose.inspection.servers.leader import Leader
+from compose.inspection.servers.permissions import Unseen, require_every_namespace
 from compose.inspection.servers.survey import Survey, survey
-from compose.inspection.servers.workloads import Unseen, Workloads
+from compose.inspection.servers.verdict import Code, Verdict
+from compose.inspection.servers.workloads import Workloads, stop_of
 from telemetry.apis.nomad_api import ApiFailure, ApiSettings
+from telemetry.exporting.state.settings import ConsulSettings
 from telemetry.judging.causes import counted
 from telemetry.judging.quorum import GONE, RUNNING, UNREACHED, Quorum, majority
 from telemetry.judging.records import listed
 from telemetry.nomad.answers import Answer
+from telemetry.nomad.bodies import Node
 from telemetry.nomad.refusals import explained, is_refusal
 from telemetry.shared.clock import Clock
 
+THREADS = 16
 SETTLE_SECONDS = 0.2
 """The pause between two reads of the servers. A follower hears from its leader every 0.1 s."""
 SLOW_SECONDS = 1.5
 """How long a follower may take to hear from its leader, which `raft_multiplier` slows down."""
 
 
-class Code(IntEnum):
-    """The exit code."""
-
-    YES = 0
-    NO = 1
-    UNKNOWN = 2
-
-
 class UnknownName(Exception):
     """A name or a datacenter matches no agent."""
-
-
-@dataclass(frozen=True, slots=True)
-class Verdict:
-    """The answer, with its reason as one sentence. *notes* say what was not checked."""
-
-    code: Code
-    reason: str
-    notes: Sequence[str] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,20 +39,27 @@ class Question:
 
     names: Sequence[str]
     datacenters: Sequence[str] = ()
+    is_restart: bool = False
+    """Whether only the agents stop, and their tasks keep running."""
+    accepted: Sequence[str] = ()
+    """The jobs that may go down."""
+    consul: ConsulSettings | None = None
+    ignores_consul: bool = False
 
 
 def decide(
     question: Question, api: ApiSettings, given: Mapping[str, str], clock: Clock, pause: Callable[[float], object]
 ) -> Verdict:
     """Ask the region, and return the answer. Raises UnknownName."""
-    began, first = clock.monotonic(), survey(api, given)
+    began = clock.monotonic()
+    first = survey(api, given)
     quorum = first.quorum()
     if quorum.is_leaderless and first.found:
         return _without_leader(first, quorum)
     led = [each for each in first.replies if each.answer is Answer.LEADER]
     if not led:
         return Verdict(Code.UNKNOWN, unread(first) or "no agent knows a server")
-    workloads = Workloads(max(led, key=lambda each: bool(each.own and each.own.leads)).api, clock.wall())
+    leader = Leader(max(led, key=lambda reply: bool(reply.own and reply.own.leads)).api)
 
     def judged(servers: set[str]) -> Verdict:
         """Judge a second read. A follower counts if it has heard from the leader after the question came."""
@@ -83,8 +81,8 @@ def decide(
     if quorum.newest and any(quorum.servers[each].address == quorum.newest.leader_address for each in quorum.gone):
         return Verdict(Code.UNKNOWN, "the leader does not answer")
     try:
-        nodes = workloads.nodes()
-        clients = read_clients(workloads.api, nodes, question.names)
+        nodes = leader.get("/v1/nodes", list[Node])
+        clients = read_clients(leader.api, nodes, question.names)
         chosen = choose(question.names, question.datacenters, first, clients)
         if chosen.unknown:
             raise UnknownName(chosen.unknown[0])
@@ -92,14 +90,31 @@ def decide(
             verdict = judged(chosen.servers)
         if verdict.code is not Code.YES or not chosen.clients:
             return replace(verdict, notes=chosen.notes)
-        if harm := workloads.harm(chosen.clients, nodes):
-            return Verdict(Code.NO, harm, chosen.notes)
+        about_jobs = of_clients(question, leader, chosen.clients, nodes, clock.wall())
     except ApiFailure as error:
-        return Verdict(Code.UNKNOWN, explained(workloads.api.address, error, api))
+        return Verdict(Code.UNKNOWN, explained(leader.api.address, error, api))
     except Unseen as error:
         return Verdict(Code.UNKNOWN, str(error))
-    spared = "every job keeps a serving allocation, and no batch run is killed"
-    return Verdict(Code.YES, "; ".join(filter(None, (verdict.reason, spared))), [*chosen.notes, *workloads.notes()])
+    if about_jobs.code is Code.YES and verdict.reason:
+        about_jobs = replace(about_jobs, reason=f"{verdict.reason}; {about_jobs.reason}")
+    return replace(about_jobs, notes=[*chosen.notes, *about_jobs.notes])
+
+
+def of_clients(
+    question: Question, leader: Leader, clients: Collection[str], nodes: Sequence[Node], now: float
+) -> Verdict:
+    """Return whether the jobs allow stopping the *clients*. Raises ApiFailure and Unseen."""
+    stop = stop_of(clients, nodes, keeps_tasks=question.is_restart)
+    # Checks do not matter for tasks that keep running.
+    consul = None if question.ignores_consul or question.is_restart else ConsulRead(question.consul)
+    with ThreadPoolExecutor(THREADS, thread_name_prefix="jobs") as threads:
+        outcomes = Workloads(leader, consul, stop, nodes, now).outcomes(threads)
+        verdict = of_jobs(outcomes, question.accepted, keeps_tasks=question.is_restart)
+        if verdict.code is Code.YES:
+            require_every_namespace(leader, threads)
+    if question.ignores_consul:
+        return replace(verdict, notes=[*verdict.notes, "Consul's health checks were not read"])
+    return verdict
 
 
 def unread(found: Survey) -> str:
@@ -136,35 +151,53 @@ def of_servers(found: Survey, stopped: Collection[str], contact_seconds: float) 
         return Verdict(
             Code.UNKNOWN, unread(found) or "no server shows its Raft state; give their addresses with --address"
         )
-    others = {name: each for name, each in quorum.servers.items() if name not in stopped}
-    statuses = {name: each.member.Status for name, each in found.found.items()}
-    troubles = {
-        # Autopilot is about to remove a server that gossip has given up.
-        name: quorum.trouble(each, contact_seconds) or "is not alive in gossip" * (statuses[name] not in {"alive", ""})
-        for name, each in others.items()
-        if not each.is_removed or each.answer in RUNNING
-    }
+    troubles = _troubles(found, quorum, stopped, contact_seconds)
     working = {name for name, trouble in troubles.items() if not trouble}
-    # Autopilot may still promote a new server that is stopped or has just died, and the majority then grows.
-    promotable = {each.raft_id for each in quorum.peers} - quorum.voters
-    promotable &= {
-        each.server.raft_id
-        for name, each in found.found.items()
-        if each.member.vote and statuses[name] == "alive" and (name in stopped or each.server.answer not in RUNNING)
-    }
-    voters = len(quorum.voters | promotable)
+    voters = len(quorum.voters | _promotable(found, quorum, stopped))
     needed = majority(voters)
-    names = f" ({listed(working)})" * bool(working)
+    names = f" ({listed(working)})" if working else ""
     left = f"{len(working)} of {counted(voters, 'voter')} would be left{names}, and the quorum needs {needed}"
-    details = ", ".join(f"{name} {trouble}" for name, trouble in troubles.items() if trouble)
     if len(working) >= needed:
         return Verdict(Code.YES, left)
-    unsure = {name for name, each in others.items() if quorum.may_vote(each) and not each.own}
-    unsure -= quorum.having(Answer.REFUSED, Answer.NO_LEADER)
-    # Only this host may be cut off from a server, unless gossip has lost that server too.
-    unsure -= {name for name in quorum.having(*UNREACHED) if statuses[name] not in {"alive", ""}}
+
+    details = ", ".join(f"{name} {trouble}" for name, trouble in troubles.items() if trouble)
+    unsure = _unread_voters(found, quorum).difference(stopped)
     if len(working | unsure) >= needed:
         replies = (found.found[name].reply for name in sorted(unsure))
-        remedy = unread(Survey(others=[each for each in replies if each]))
+        remedy = unread(Survey(others=[reply for reply in replies if reply]))
         return Verdict(Code.UNKNOWN, f"{details}; {remedy or 'give their addresses with -f or --address'}")
-    return Verdict(Code.NO, left + f": {details}" * bool(details))
+    return Verdict(Code.NO, f"{left}: {details}" if details else left)
+
+
+def _troubles(found: Survey, quorum: Quorum, stopped: Collection[str], contact_seconds: float) -> dict[str, str]:
+    """Return why each remaining server does not count for the quorum, or "" if it counts."""
+    troubles = {}
+    for name, server in quorum.servers.items():
+        if name in stopped or (server.is_removed and server.answer not in RUNNING):
+            continue
+        troubles[name] = quorum.trouble(server, contact_seconds)
+        if not troubles[name] and _is_lost_in_gossip(found, name):
+            troubles[name] = "is not alive in gossip"  # Autopilot is about to remove it.
+    return troubles
+
+
+def _promotable(found: Survey, quorum: Quorum, stopped: Collection[str]) -> set[str]:
+    """Autopilot may still promote a new server that is stopped or has just died, and the majority then grows."""
+    candidates = set()
+    for name, known in found.found.items():
+        will_be_down = name in stopped or known.server.answer not in RUNNING
+        if will_be_down and known.member.vote and known.member.Status == "alive":
+            candidates.add(known.server.raft_id)
+    return candidates & {peer.raft_id for peer in quorum.peers}
+
+
+def _unread_voters(found: Survey, quorum: Quorum) -> set[str]:
+    """Return the servers that may work although they cannot be read."""
+    names = {name for name, server in quorum.servers.items() if quorum.may_vote(server) and not server.own}
+    names -= quorum.having(Answer.REFUSED, Answer.NO_LEADER)
+    # Only this host may be cut off from a server, unless gossip has lost that server too.
+    return names - {name for name in quorum.having(*UNREACHED) if _is_lost_in_gossip(found, name)}
+
+
+def _is_lost_in_gossip(found: Survey, name: str) -> bool:
+    return found.found[name].member.Status not in {"alive", ""}

@@ -1,188 +1,179 @@
-"""Finds the jobs that stopping some clients would harm. All reads go to the leader."""
+"""Reads the jobs of the clients to stop. `telemetry/jobs/policies/stopping.py` decides the effect on each group."""
 
-import re
-from collections.abc import Collection, Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor
-from dataclasses import replace
-from functools import cache
+from collections import defaultdict
+from collections.abc import Collection, Sequence
+from concurrent.futures import Executor
+from dataclasses import dataclass, field, replace
 from http import HTTPStatus
-from typing import TypeVar
+from typing import NamedTuple
 from urllib.parse import quote
 
-import msgspec
-
-from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, NomadApi
-from telemetry.jobs.barriers import barrier_of
-from telemetry.jobs.groups import Group
-from telemetry.jobs.members import RECOVERED_SECONDS, Member
-from telemetry.jobs.spans import OPEN
-from telemetry.judging.causes import JobKey, Signs
+from compose.inspection.consul import ConsulHealth, ConsulRead
+from compose.inspection.servers.leader import Leader
+from telemetry.apis.nomad_api import ApiError, ApiFailure
+from telemetry.explaining.evidence import Evidence
+from telemetry.explaining.timelines import group_of
+from telemetry.jobs.policies.stopping import Effect, Stop, effect_of
+from telemetry.judging.causes import JobKey
 from telemetry.judging.records import listed
 from telemetry.nomad.bodies import Node
-from telemetry.nomad.job_bodies import Allocation, CheckResult, Job, Namespace, TaskGroup
-from telemetry.nomad.reader import read
+from telemetry.nomad.check_results import CheckResult
+from telemetry.nomad.job_bodies import Allocation, Deployment, Job, JobVersions, Registration, TaskGroup
 from telemetry.nomad.refusals import is_refusal
-from telemetry.nomad.source import ANY_NAMESPACE
-
-LIST_SECONDS = 10.0
-THREADS = 16
-_LABEL = re.compile(r'(?:"|namespace\s+)([\w*-]+)')
-"""Matches every word of a policy that could name a namespace, in HCL and in JSON."""
-
-T = TypeVar("T")
 
 
-class Unseen(Exception):
-    """The token may not read every job."""
+class Outcome(NamedTuple):
+    """What the stop does to one group of a job. *details* say which clients or checks could not be read."""
+
+    job: JobKey
+    effect: Effect
+    details: Collection[str] = ()
 
 
-class _Link(msgspec.Struct, frozen=True):
-    ID: str = ""
-    Name: str = ""
+@dataclass(slots=True)
+class _Health:
+    """What has been read about the running allocations of one group."""
+
+    reachable: set[str] = field(default_factory=set)
+    checks: dict[str, tuple[CheckResult, ...]] = field(default_factory=dict)
+    unread_checks: set[str] = field(default_factory=set)
+    problems: set[str] = field(default_factory=set)
 
 
-class _Holder(msgspec.Struct, frozen=True):
-    """A token or a role."""
-
-    Type: str = ""
-    Policies: list[str | _Link] | None = None
-    Roles: list[_Link] | None = None
-
-
-class _Policy(msgspec.Struct, frozen=True):
-    Rules: str = ""
+def stop_of(clients: Collection[str], nodes: Sequence[Node], *, keeps_tasks: bool) -> Stop:
+    """Return the stop of the *clients*. A client that Nomad has marked as down has nothing left to lose."""
+    stopped = [node for node in nodes if node.ID in clients and node.Status != "down"]
+    return Stop(
+        clients={node.ID for node in stopped},
+        draining={node.ID for node in stopped if node.Drain},
+        ineligible={node.ID for node in stopped if node.SchedulingEligibility != "eligible"},
+        keeps_tasks=keeps_tasks,
+    )
 
 
 class Workloads:
-    """Reads through *api*, whose short timeout applies to the requests that a server forwards to a client."""
+    """Answers one question. Without *consul*, every check in Consul is taken to pass."""
 
-    def __init__(self, api: ApiSettings, now: float) -> None:
-        self.api = api
+    def __init__(
+        self, leader: Leader, consul: ConsulRead | None, stop: Stop, nodes: Sequence[Node], now: float
+    ) -> None:
+        self._leader = leader
+        self._consul = consul
+        self._stop = stop
         self._now = now
-        self._in_consul: set[str] = set()
-        self._silent: set[str] = set()
-        self._answers = cache(self._is_connected)
+        self._staying = {node.ID for node in nodes if node.Status == "ready" and not node.Drain} - set(stop.clients)
 
-    def nodes(self) -> list[Node]:
-        """Return the clients. Raises ApiFailure."""
-        return self._get("/v1/nodes", list[Node])
+    def outcomes(self, threads: Executor) -> list[Outcome]:
+        """Return the outcome for each group that has or had an allocation on the clients. Raises ApiFailure."""
+        by_job: dict[JobKey, list[Allocation]] = defaultdict(list)
+        for allocations in threads.map(self._allocations_on, self._stop.clients):
+            for allocation in filter(_may_need_its_client, allocations):
+                by_job[allocation.Namespace, allocation.JobID].append(allocation)
+        return [outcome for outcomes in threads.map(self._of_job, by_job, by_job.values()) for outcome in outcomes]
 
-    def notes(self) -> list[str]:
-        """Return what `harm` did not check."""
-        return [f"Consul's health checks were not read for {listed(self._in_consul)}"] * bool(self._in_consul)
+    def _allocations_on(self, node_id: str) -> list[Allocation]:
+        return self._leader.get(f"/v1/node/{quote(node_id, safe='')}/allocations", list[Allocation])
 
-    def harm(self, stopped: Collection[str], nodes: Sequence[Node]) -> str:
-        """Return the harm of stopping the clients with these IDs, or "" for none. Raises ApiFailure and Unseen."""
-        staying = {each.ID for each in nodes if each.Status == "ready" and not each.Drain and each.ID not in stopped}
-        groups: dict[JobKey, set[str]] = {}
-        with ThreadPoolExecutor(THREADS, thread_name_prefix="jobs") as threads:
-            paths = (f"/v1/node/{quote(each, safe='')}/allocations" for each in stopped)
-            for allocations in threads.map(lambda path: self._get(path, list[Allocation]), paths):
-                for each in (each for each in allocations if each.is_wanted):
-                    groups.setdefault((each.Namespace, each.JobID), set()).add(each.TaskGroup)
-            jobs = list(threads.map(lambda key: self._of_job(key, "", Job), groups))
-            runs = [each for each in jobs if each.Type.endswith("batch")]
-            services = [each for each in jobs if not each.Type.endswith("batch")]
-            survives = threads.map(lambda job: self._survives(job, groups[job.Namespace, job.ID], staying), services)
-            lost = [job for job, is_kept in zip(services, survives, strict=True) if not is_kept]
-            if not lost and not runs:
-                self._check_sight(threads)
-        harms = [f"{_names(lost)} would have no serving allocation left"] * bool(lost)
-        if lost and (silent := [each.Name for each in nodes if each.ID in self._silent]):
-            harms.append(f"these clients do not answer: {listed(silent)}")
-        return "; ".join([*harms, *[f"these batch runs would be killed: {_names(runs)}"] * bool(runs)])
+    def _of_job(self, key: JobKey, leaving: Sequence[Allocation]) -> list[Outcome]:
+        is_wanted = any(allocation.is_wanted for allocation in leaving)
+        try:
+            versions = self._leader.of_job(key, "versions", JobVersions).Versions
+        except ApiError as error:
+            if error.status == HTTPStatus.NOT_FOUND and not is_wanted:
+                return []  # The job was purged.
+            raise
+        if not versions:
+            raise ApiFailure(f"Nomad has no version of job {'/'.join(key)}")
+        job = versions[0]
+        if job.Stop:
+            return []
+        if job.Type.endswith("batch"):
+            return [Outcome(key, Effect.KILLED)] if is_wanted and not self._stop.keeps_tasks else []
 
-    def _survives(self, job: Job, groups: Collection[str], staying: Collection[str]) -> bool:
-        others = self._of_job((job.Namespace, job.ID), "/allocations", list[Allocation])
-        return all(
-            any(
-                self._serves(job, spec, each)
-                for each in others
-                if each.TaskGroup == spec.Name and each.NodeID in staying
-            )
-            for spec in job.TaskGroups or ()
-            if spec.Name in groups and spec.Count
+        names = {allocation.TaskGroup for allocation in leaving}
+        specs = [spec for spec in job.TaskGroups or () if spec.Name in names and spec.Count]
+        evidence = self._evidence(key, versions, needs_catalog=any(spec.registrations for spec in specs))
+        return [self._of_group(evidence, spec) for spec in specs]
+
+    def _evidence(self, key: JobKey, versions: Sequence[Job], *, needs_catalog: bool) -> Evidence:
+        deployments = self._leader.of_job(key, "deployments", list[Deployment])
+        return Evidence(
+            namespace=key[0],
+            name=key[1],
+            now=self._now,
+            versions=tuple(versions),
+            allocations=tuple(self._leader.of_job(key, "allocations", list[Allocation])),
+            deployment=max(deployments, key=lambda deployment: deployment.CreateIndex, default=None),
+            catalog=tuple(self._leader.of_job(key, "services", list[Registration])) if needs_catalog else None,
         )
 
-    def _serves(self, job: Job, spec: TaskGroup, allocation: Allocation) -> bool:
-        """Return whether users can reach an allocation now. Nomad can list a dead client as ready for five minutes."""
-        group = Group(job.Type, spec.Count)
-        group.specify(spec, job.JobModifyIndex)
-        group.allocation(allocation, self._now)
-        member, providers = group.members[allocation.ID], {each.provider for each in spec.checked_services}
-        if not member.serves or barrier_of(member, spec, None, Signs(), is_promoted=False)[0] is not None:
-            return False
-        if not self._is_steady(member, has_unread_checks="consul" in providers) or not self._answers(member.node):
-            return False
-        if "consul" in providers:
-            self._in_consul.add(f"{job.Namespace}/{job.ID}")
-        return "nomad" not in providers or self._passes(allocation)
+    def _of_group(self, evidence: Evidence, spec: TaskGroup) -> Outcome:
+        """Read more and more allocations until one is enough, because a system job can have thousands."""
+        key = evidence.namespace, evidence.name
+        own = [allocation for allocation in evidence.allocations if allocation.TaskGroup == spec.Name]
+        running = [allocation for allocation in own if allocation.is_wanted and allocation.ClientStatus == "running"]
+        consul = self._in_consul(spec, running)
+        unread = [allocation for allocation in running if allocation.NodeID not in self._stop.clients]
+        unread.sort(key=lambda allocation: allocation.CreateIndex)
+        batch = [allocation for allocation in running if allocation.NodeID in self._stop.clients]
+        health = _Health()
+        while True:
+            size = min(len(unread), len(batch) + 1)
+            batch += [unread.pop() for _ in range(size)]
+            for allocation in batch:
+                self._read_health(allocation, spec, health)
+            read = replace(evidence, checks=health.checks, unread_checks=health.unread_checks, consul=consul.results)
+            group = group_of(read, spec)
+            reachable = health.reachable.difference(consul.in_maintenance)
+            effect = effect_of(self._stop, group.timeline, group.verdict, reachable=reachable, now=self._now)
+            is_settled = effect is Effect.NONE and (self._stop.keeps_tasks or bool(reachable))
+            if is_settled or not unread:
+                break
+        if effect is Effect.UNKNOWN and consul.problem:
+            health.problems.add(f"{consul.problem}, or add --ignore-consul")
+        return Outcome(key, effect, health.problems)
 
-    def _is_steady(self, member: Member, *, has_unread_checks: bool) -> bool:
-        if has_unread_checks and member.unhealthy_at != OPEN:
-            return False
-        is_doubtful = member.failures or (has_unread_checks and not member.was_healthy)
-        return not is_doubtful or self._now - member.standing.started_at >= RECOVERED_SECONDS
+    def _in_consul(self, spec: TaskGroup, running: Sequence[Allocation]) -> ConsulHealth:
+        services = [service.Name for service in spec.checked_services if service.provider == "consul"]
+        if not services:
+            return ConsulHealth({})
+        if self._consul is None:
+            return ConsulHealth({allocation.ID: dict.fromkeys(services, True) for allocation in running})
+        health = self._consul.health()
+        absent = [allocation.NodeName for allocation in running if allocation.ID not in health.results]
+        if absent and not health.problem:
+            return health._replace(
+                problem=f"Consul lists no check of it on {listed(absent)}; look at Consul's agent there"
+            )
+        return health
 
-    def _passes(self, allocation: Allocation) -> bool:
+    def _read_health(self, allocation: Allocation, spec: TaskGroup, health: _Health) -> None:
+        if allocation.ID in health.checks or allocation.ID in health.unread_checks:
+            return
+        has_checks = any(service.provider == "nomad" for service in spec.checked_services)
+        is_staying = allocation.NodeID in self._staying
+        if not has_checks and not is_staying:
+            return
+        if not self._leader.reaches(allocation.NodeID):
+            health.unread_checks.add(allocation.ID)
+            health.problems.add(f"client {allocation.NodeName} does not answer")
+            return
+        if is_staying:
+            health.reachable.add(allocation.ID)
+        if not has_checks:
+            return
         path = f"/v1/client/allocation/{quote(allocation.ID, safe='')}/checks"
-        results = self._get(path, dict[str, CheckResult], namespace=allocation.Namespace)
-        return bool(results) and all(each.Status == "success" for each in results.values())
-
-    def _is_connected(self, node_id: str) -> bool:
         try:
-            with NomadApi(self.api) as session:
-                session.get("/v1/client/stats", {"node_id": node_id})
+            results = self._leader.get(path, dict[str, CheckResult], namespace=allocation.Namespace)
         except ApiFailure as error:
             if is_refusal(error):
                 raise
-            self._silent.add(node_id)
-            return False
-        return True
-
-    def _check_sight(self, threads: ThreadPoolExecutor) -> None:
-        """Raise Unseen unless the token reads every namespace. Nomad leaves hidden jobs out, and does not say so."""
-        names = {ANY_NAMESPACE, *(each.Name for each in self._get("/v1/namespaces", list[Namespace]))}
-        # A namespace that a policy denies is missing from that list.
-        names |= {each.replace("*", ANY_NAMESPACE) for rules in self._rules() for each in _LABEL.findall(rules)}
-        if denied := {
-            name for name, is_read in zip(names, threads.map(self._reads, names), strict=True) if not is_read
-        }:
-            where = "every namespace" if ANY_NAMESPACE in denied else listed(denied).replace(ANY_NAMESPACE, "*")
-            raise Unseen(f"the token does not have read-job in {where}; use one with the policy generated/policy.hcl")
-
-    def _rules(self) -> Iterator[str]:
-        try:
-            token = self._get("/v1/acl/token/self", _Holder)
-        except ApiError as error:
-            if "ACL support disabled" not in error.body:
-                raise
-            return
-        roles = (self._get(f"/v1/acl/role/{quote(each.ID, safe='')}", _Holder) for each in token.Roles or ())
-        for policy in (each for holder in (token, *roles) for each in holder.Policies or ()):
-            path = f"/v1/acl/policy/{quote(policy if isinstance(policy, str) else policy.Name, safe='')}"
-            try:
-                yield self._get(path, _Policy).Rules
-            except ApiError as error:
-                if error.status != HTTPStatus.NOT_FOUND:  # A token may name a policy that does not exist.
-                    raise
-
-    def _reads(self, namespace: str) -> bool:
-        try:
-            self._get("/v1/allocations", list[Allocation], namespace=namespace, per_page="1")
-        except ApiFailure as error:
-            if not is_refusal(error):
-                raise
-            return False
-        return True
-
-    def _of_job(self, key: JobKey, part: str, kind: type[T]) -> T:
-        return self._get(f"/v1/job/{quote(key[1], safe='')}{part}", kind, namespace=key[0])
-
-    def _get(self, path: str, kind: type[T], **params: str) -> T:
-        with NomadApi(replace(self.api, timeout_seconds=LIST_SECONDS)) as session:
-            return read(session, path, kind, params, stale=False)
+            health.unread_checks.add(allocation.ID)
+            health.problems.add(f"the checks on client {allocation.NodeName} cannot be read: {error}")
+        else:
+            health.checks[allocation.ID] = tuple(results.values())
 
 
-def _names(jobs: Sequence[Job]) -> str:
-    return ", ".join(sorted(f"{each.Namespace}/{each.ID}" for each in jobs))
+def _may_need_its_client(allocation: Allocation) -> bool:
+    """Return False for an allocation that has ended by itself, such as one of many finished batch runs."""
+    return allocation.is_wanted or allocation.DesiredStatus != "run"

@@ -4,24 +4,25 @@ Every request names one job or allocation, so the time does not grow with the nu
 because a cluster without a leader must be explained, too. The only other request is a plan, which changes nothing.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from http import HTTPStatus
 from typing import Any, TypeVar
 from urllib.parse import quote
 
+from compose.inspection.consul import ConsulHealth, no_consul
 from compose.inspection.why.answer import moment
 from compose.inspection.why.history import HistorySource, noted
 from telemetry.apis.nomad_api import ApiError, ApiFailure
 from telemetry.explaining.evidence import Evidence
 from telemetry.history.records import History, merged
 from telemetry.nomad.bodies import BodyError, Node, typed
+from telemetry.nomad.check_results import CheckResult, passes_of
 from telemetry.nomad.diagnosis import Kind, faults_of
 from telemetry.nomad.job_bodies import (
     NANOSECONDS,
     Allocation,
-    CheckResult,
     Deployment,
     Evaluation,
     GroupSummary,
@@ -42,7 +43,7 @@ CLIENT_SECONDS = 3.0
 PLAN_SECONDS = 1.0
 """A plan needs the leader. Without one, Nomad would hold the request for 5 s."""
 CHECKED_MAX = 8
-"""Checks are read for at most this many allocations per group."""
+"""Checks are read for this many allocations per group, and for the others only if a service fails on all of these."""
 THREADS = 8
 
 T = TypeVar("T")
@@ -55,7 +56,14 @@ class CannotExplain(Exception):
 class Gatherer:
     """Asks one Nomad, and the history if there is one. Safe to use from several threads."""
 
-    def __init__(self, nomad: Reader, history: HistorySource | None, now: Callable[[], float]) -> None:
+    def __init__(
+        self,
+        nomad: Reader,
+        history: HistorySource | None,
+        now: Callable[[], float],
+        consul: Callable[[], ConsulHealth] = no_consul,
+    ) -> None:
+        self._consul = consul
         self.nomad = nomad
         self.now = now
         # An outrider.yaml that happens to be in the directory must not decide where the token goes.
@@ -134,7 +142,7 @@ class Gatherer:
             logs={(each.allocation, each.task): each.text for each in history.logs},
         )
         nodes = threads.submit(self._nodes, evidence, notes)
-        checks = self._checks(evidence, threads, notes)
+        evidence = self._with_consul(self._with_checks(evidence, threads, notes), notes)
         if self._history is None and _has_lost_evidence(summary, evidence):
             notes.append(
                 "Nomad's garbage collector has removed failed allocations of this job. `outrider serve` still has their events. "
@@ -142,9 +150,7 @@ class Gatherer:
             )
         planned, problem = plan.result() if plan else ({}, "")
         notes += _about_old_reason(evidence, planned, problem) if plan else ()
-        evidence = replace(
-            evidence, nodes=nodes.result(), checks=checks, planned=planned, catalog=self._catalog(evidence, notes)
-        )
+        evidence = replace(evidence, nodes=nodes.result(), planned=planned, catalog=self._catalog(evidence, notes))
         return replace(evidence, notes=tuple(dict.fromkeys((*stale.result(), *notes, *history.notes))))
 
     def _staleness(self) -> list[str]:
@@ -208,33 +214,46 @@ class Gatherer:
         nodes = optional("the clients", "node:read", notes, lambda: self.nomad.find("/v1/nodes", list[Node]))
         return None if nodes is None else {each.ID: each for each in nodes}
 
-    def _checks(
-        self, evidence: Evidence, threads: ThreadPoolExecutor, notes: list[str]
-    ) -> dict[str, tuple[CheckResult, ...]]:
-        """Return the results of Nomad's own checks on the newest running allocations of each group."""
-        running = sorted(
-            (each for each in evidence.allocations if each.ClientStatus == "running" and each.is_wanted),
-            key=lambda each: -each.CreateIndex,
-        )
-        chosen: list[Allocation] = []
-        for group in (evidence.job and evidence.job.TaskGroups) or ():
-            own = [each for each in running if each.TaskGroup == group.Name and each.ID not in evidence.collected]
-            in_consul = [each.Name for each in group.checked_services if each.provider == "consul"]
-            if own and in_consul:
-                notes.append(
-                    "This command does not read Consul's health checks. Look in Consul for failing checks of these"
-                    f" services: {', '.join(in_consul)}."
-                )
-            if len(in_consul) < len(group.checked_services):
-                chosen += own[:CHECKED_MAX]
+    def _with_checks(self, evidence: Evidence, threads: ThreadPoolExecutor, notes: list[str]) -> Evidence:
+        """Add the results of Nomad's own checks, beginning with the newest running allocations of each group."""
+        answers: dict[str, tuple[CheckResult, ...] | None] = {}
 
-        def read(allocation: Allocation) -> dict[str, CheckResult] | None:
-            path, params = f"/v1/client/allocation/{allocation.ID}/checks", {"namespace": allocation.Namespace}
-            what, nomad = f'the checks on client "{allocation.NodeName}"', self.nomad.within(CLIENT_SECONDS)
-            return optional(what, "read-job", notes, lambda: nomad.find(path, dict[str, CheckResult], params))
+        def read(allocations: list[Allocation]) -> None:
+            found = threads.map(lambda allocation: self._checks_of(allocation, notes), allocations)
+            answers.update(zip((allocation.ID for allocation in allocations), found, strict=True))
 
-        results = zip(chosen, threads.map(read, chosen), strict=True)
-        return {allocation.ID: tuple(found.values()) for allocation, found in results if found}
+        groups = _checked_allocations(evidence, "nomad")
+        read([allocation for group in groups for allocation in group[:CHECKED_MAX]])
+        for group in groups:
+            if _has_failing_service(answers[allocation.ID] or () for allocation in group[:CHECKED_MAX]):
+                read(group[CHECKED_MAX:])
+        checks = {allocation: results for allocation, results in answers.items() if results is not None}
+        return replace(evidence, checks=checks, unread_checks=answers.keys() - checks.keys())
+
+    def _checks_of(self, allocation: Allocation, notes: list[str]) -> tuple[CheckResult, ...] | None:
+        path = f"/v1/client/allocation/{allocation.ID}/checks"
+        try:
+            found = self.nomad.within(CLIENT_SECONDS).find(
+                path, dict[str, CheckResult], {"namespace": allocation.Namespace}
+            )
+        except ApiFailure as error:
+            notes.append(cannot_read(f'the checks on client "{allocation.NodeName}"', "read-job", error))
+            return None
+        return tuple((found or {}).values())
+
+    def _with_consul(self, evidence: Evidence, notes: list[str]) -> Evidence:
+        allocations = [allocation for group in _checked_allocations(evidence, "consul") for allocation in group]
+        if not allocations:
+            return evidence
+        health = self._consul()
+        results = {each.ID: health.results[each.ID] for each in allocations if each.ID in health.results}
+        if health.problem:
+            notes.append(f"The job's health checks in Consul were not read. {health.problem}.")
+        elif not results:
+            notes.append(
+                "Consul lists no health check of this job. Look in Consul whether its services are registered."
+            )
+        return replace(evidence, consul=results)
 
     def _no_such_job(self, namespace: str, name: str, history: History) -> str:
         params = {"namespace": "*", "prefix": name, "per_page": "5"}
@@ -283,6 +302,23 @@ def _about_old_reason(evidence: Evidence, planned: Mapping[str, object], problem
         return []
     when = moment(max(times) / NANOSECONDS, evidence.now)
     return [f"The reason for the placement failure dates from {when} and may be outdated. {problem}".strip()]
+
+
+def _checked_allocations(evidence: Evidence, provider: str) -> list[list[Allocation]]:
+    """Return the running allocations of each group whose checks *provider* runs, the newest first."""
+    wanted = (each for each in evidence.allocations if each.is_wanted and each.ID not in evidence.collected)
+    running = sorted((each for each in wanted if each.ClientStatus == "running"), key=lambda each: -each.CreateIndex)
+    return [
+        [allocation for allocation in running if allocation.TaskGroup == group.Name]
+        for group in (evidence.job and evidence.job.TaskGroups) or ()
+        if any(service.provider == provider for service in group.checked_services)
+    ]
+
+
+def _has_failing_service(of_allocations: Iterable[Iterable[CheckResult]]) -> bool:
+    results = [result for checks in of_allocations for result in passes_of(checks).items()]
+    passing = {service for service, is_passing in results if is_passing}
+    return any(service not in passing for service, _ in results)
 
 
 def _has_failed(run: JobStub) -> bool:

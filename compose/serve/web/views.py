@@ -6,6 +6,7 @@ from urllib.parse import urlencode
 
 from alert_rules.alerts import BY_NAME as SPECS
 from alert_rules.queries.series import judges_of, subject_of
+from compose.inspection.consul import last_read_of
 from compose.inspection.why.answer import Answer
 from compose.inspection.why.gather import CannotExplain, Gatherer
 from compose.inspection.why.job import explain
@@ -43,7 +44,7 @@ class RegionView:
         self.is_dark = is_dark(self.watched)
         self.rights = Rights(own, token, allows_anonymous=service.plan.history.anonymous, is_dark=self.is_dark)
         history = KeptHistory(url="", cluster=self.cluster, service=service, region=self.region)
-        self._gatherer = Gatherer(self.rights.nomad, history, lambda: now)
+        self._gatherer = Gatherer(self.rights.nomad, history, lambda: now, lambda: last_read_of(self.board))
 
     @property
     def shows_servers(self) -> bool:

@@ -15,7 +15,7 @@ from telemetry.apis.nomad_api import ApiFailure
 from telemetry.exporting.polling.probes import answering_server, is_alive, is_connected
 from telemetry.exporting.polling.readers import Reading
 from telemetry.exporting.state.settings import CLIENTS_ASKED, ExporterSettings
-from telemetry.jobs.origins import could_break
+from telemetry.jobs.alerts.origins import could_break
 from telemetry.judging.causes import Cause, CauseKind, JobKey, Visit
 from telemetry.nomad.bodies import NodeDetails
 from telemetry.nomad.job_bodies import NANOSECONDS

@@ -20,7 +20,8 @@ from telemetry.exporting.polling.readers import Reading, Sessions
 from telemetry.exporting.polling.rota import Rota
 from telemetry.exporting.state.settings import ConsulSettings, ExporterSettings
 from telemetry.jobs.groups import GroupKey
-from telemetry.jobs.service_checks import READ_SECONDS, Passes
+from telemetry.jobs.observations.checks import Passes
+from telemetry.jobs.observations.delays import READ_SECONDS
 from telemetry.jobs.workload import Workload
 from telemetry.judging.causes import JobKey
 from telemetry.nomad.bodies import BodyError

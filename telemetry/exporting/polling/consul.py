@@ -112,6 +112,14 @@ class ConsulChecks:
         self._last = (_index(answer), results, checks)
         return results
 
+    def in_maintenance(self) -> set[str]:
+        """Return the allocations whose service or node was in maintenance mode at the last read."""
+        checks = self._last[2] if self._last else frozenset()
+        marks = {check for check in checks if check.CheckID.startswith(_MAINTENANCE)}
+        nodes = {check.Node for check in marks if not check.ServiceID}
+        affected = (check for check in checks if check in marks or check.Node in nodes)
+        return {found[1] for check in affected if (found := _SERVICE_ID.match(check.ServiceID))}
+
     def _get(self, api: NomadApi, path: str, decoder: "msgspec.json.Decoder[Any]") -> ApiAnswer:
         params = {"dc": self._settings.datacenter} if self._settings.datacenter else {}
         answer = api.get(path, params, decode=decoder.decode)

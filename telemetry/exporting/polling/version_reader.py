@@ -7,9 +7,10 @@ from telemetry.explaining.groups import reports_of
 from telemetry.exporting.polling.cause_readers import READS_MAX, ROUND_SECONDS, Asking
 from telemetry.exporting.polling.readers import Reading
 from telemetry.exporting.state.settings import ExporterSettings
-from telemetry.jobs.suspects import Suspect
+from telemetry.jobs.alerts.suspects import Suspect
 from telemetry.judging.causes import BadVersion, JobKey
-from telemetry.nomad.job_bodies import Allocation, CheckResult, Evaluation, JobVersions
+from telemetry.nomad.check_results import CheckResult
+from telemetry.nomad.job_bodies import Allocation, Evaluation, JobVersions
 
 
 class VersionReader(Asking):
@@ -48,6 +49,7 @@ class VersionReader(Asking):
             allocations=tuple(allocations),
             evaluations=tuple(evaluations or ()),
             queued=suspect.queued,
+            consul={allocation: dict.fromkeys(services, False) for allocation, services in suspect.failing.items()},
             checks={
                 allocation: tuple(CheckResult(name, "failure") for name in services)
                 for allocation, services in suspect.failing.items()

@@ -6,9 +6,10 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
-from telemetry.jobs.groups import GroupKey, StoredGroup
-from telemetry.jobs.outages import GroupState, Verdict
+from telemetry.jobs.groups import GroupKey
+from telemetry.jobs.policies.page import GroupState, Verdict
 from telemetry.jobs.runs import StoredRuns
+from telemetry.jobs.stored_groups import FailingService, StoredGroup
 from telemetry.jobs.vanished import VanishedGroup
 from telemetry.judging.alerts import JOB_DOWN
 from telemetry.judging.clients import KnownClient
@@ -50,12 +51,12 @@ class _Version1(msgspec.Struct, frozen=True, tag_field="version", tag=1):
     def migrated(self) -> Memory:
         passed, failing = (
             defaultdict[GroupKey, list[str]](list),
-            defaultdict[GroupKey, list[tuple[str, str, float]]](list),
+            defaultdict[GroupKey, list[FailingService]](list),
         )
         for service in self.passed:
             passed[service[:3]].append(service[3])
         for failure in self.failing:
-            failing[failure[:3]].append(failure[3:])
+            failing[failure[:3]].append(FailingService(*failure[3:]))
         served, serving = {each[:3]: each[3] for each in self.served}, Verdict(GroupState.SERVING)
         return Memory(
             groups=[StoredGroup(key, at, serving, (*passed[key],), (*failing[key],)) for key, at in served.items()]

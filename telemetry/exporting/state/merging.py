@@ -3,9 +3,9 @@
 from msgspec.structs import replace
 
 from telemetry.exporting.state.memory import Memory
-from telemetry.jobs.groups import StoredGroup
-from telemetry.jobs.outages import GroupState
+from telemetry.jobs.policies.page import GroupState
 from telemetry.jobs.runs import StoredRuns
+from telemetry.jobs.stored_groups import StoredGroup
 from telemetry.judging.clients import KnownClient
 from telemetry.judging.ledger import Ledger
 

@@ -37,9 +37,11 @@ def show(nomad, name, job=""):
     nomad.answers["/v1/regions"] = 200, b'["global"]'
 
 
-def version(number, ago, *, stable=False, deploys=True, count=1, kind="service", tasks=(), **more):
+def version(number, ago, *, stable=False, deploys=True, count=1, kind="service", tasks=(), services=None, **more):
     """A version of the job `web`. Raft indexes are seconds, so that they have the order of the times."""
-    group = TaskGroup("g", count, Tasks=[Task("app"), *tasks], Update=Strategy(MaxParallel=int(deploys)))
+    group = TaskGroup(
+        "g", count, Tasks=[Task("app"), *tasks], Services=services, Update=Strategy(MaxParallel=int(deploys))
+    )
     at = NOW - ago
     return Job(
         "web", "prod", kind, Stable=stable, JobModifyIndex=at, SubmitTime=at * NS, TaskGroups=[group], Version=number, **more

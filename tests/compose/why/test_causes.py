@@ -9,10 +9,11 @@ from compose.inspection.why.answer import screen
 from compose.inspection.why.job import explain
 from telemetry.explaining.changes import changes_of
 from telemetry.explaining.evidence import Evidence
-from telemetry.jobs.group_series import cause_of
 from telemetry.jobs.groups import Group
+from telemetry.jobs.wording import cause_of
 from telemetry.nomad.bodies import Node
-from telemetry.nomad.job_bodies import CheckResult, Evaluation, Reschedules, Task, TaskLifecycle, Transition
+from telemetry.nomad.check_results import CheckResult
+from telemetry.nomad.job_bodies import Check, Evaluation, Reschedules, Service, Task, TaskLifecycle, Transition
 from tests.compose.why.bodies import NOW, allocation, crash, diff, event, task, unplaced, version
 from tests.places import FOR_NOMAD, PLACE
 
@@ -181,7 +182,8 @@ def test_a_check_is_the_cause_only_if_it_fails_on_every_allocation(second, kind)
         each.ID: (CheckResult("db", status, "primary"),) for each, status in zip(pair, ("failure", second), strict=True)
     }
 
-    answer = why([version(0, 1_000, stable=True, count=2, deploys=False)], *pair, checks=checks)
+    job = version(0, 1_000, stable=True, count=2, deploys=False, services=[Service("db", "nomad", [Check()])])
+    answer = why([job], *pair, checks=checks)
 
     assert (kind, bool(kind)) == (answer.kind, not answer.notes)
 
@@ -258,11 +260,15 @@ def test_any_evidence_gives_one_screen_of_plain_text(seed):
 
 def page(*allocations):
     """Return the exporter's group after it has seen *allocations*."""
-    group = Group("service", 1, spec=OLD.TaskGroups[0])
+    group = Group.first_seen(OLD, OLD.TaskGroups[0], floor=0)
     for each in allocations:
-        group.allocation(each, NOW)
-    group.look(NOW)
+        group.observed.record_allocation(each, NOW)
+    group.evaluate(NOW)
     return group
+
+
+def cause_in_page(group):
+    return cause_of(group.timeline, group.verdict)
 
 
 def restarted(ago, message):
@@ -293,7 +299,11 @@ def test_the_page_and_why_name_the_same_cause(events, status, kind, words):
     answer, group = why([OLD], broken), page(broken)
 
     assert (kind, False, True) == (answer.kind, answer.is_well, "hunter2" in answer.cause)
-    assert (True, True, False) == (group.verdict.state.is_paged, words in cause_of(group), "hunter2" in cause_of(group))
+    assert (True, True, False) == (
+        group.verdict.state.is_paged,
+        words in cause_in_page(group),
+        "hunter2" in cause_in_page(group),
+    )
 
 
 def test_a_restart_loop_is_found_in_the_ten_events_that_nomad_keeps():
@@ -308,7 +318,7 @@ def test_a_failure_counts_once_after_nomad_has_dropped_its_cause():
     events = crash(899, 60)
     views = (allocation(900, status="pending", TaskStates={"app": task(each)}) for each in (events, events[2:]))
 
-    streak = page(*views).worst_streak()
+    streak = page(*views).failures.worst_streak
 
     assert (1, "exit code 3") == (streak.failed, streak.last.reason)
 
@@ -320,7 +330,7 @@ def test_a_preemption_is_named_before_the_lack_of_room():
     answer = why([OLD], evicted, evaluations=(unplaced(60, DimensionExhausted={"memory": 1}),), queued={"g": 1})
 
     assert ("preempted", True) == (answer.kind, "memory" in answer.cause)
-    assert all("higher priority" in each for each in (answer.cause, cause_of(page(evicted))))
+    assert all("higher priority" in each for each in (answer.cause, cause_in_page(page(evicted))))
 
 
 @pytest.mark.parametrize(

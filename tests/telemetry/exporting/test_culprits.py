@@ -5,7 +5,7 @@ import random
 
 import pytest
 
-from telemetry.jobs.group_series import wait_of
+from telemetry.jobs.wording import wait_of
 from telemetry.judging.alerts import ALLOCATIONS_MISSING, JOB_DOWN
 from telemetry.judging.causes import BadVersion, Cause, CauseKind, Signs, cause_in, named_clients, sentence
 from telemetry.nomad import job_bodies as bodies
@@ -227,7 +227,7 @@ def test_an_allocation_that_waits_for_the_old_one_names_that_client():
     cause = region.until(500)["a"].cause
 
     assert cause.endswith("The new allocation waits for the old one to stop on client hung.")
-    assert "" == wait_of(Region({"a": ""}).workload._jobs["default", "a"].groups["g"])
+    assert "" == wait_of(Region({"a": ""}).workload._jobs["default", "a"].groups["g"].timeline)
 
 
 @pytest.mark.parametrize(

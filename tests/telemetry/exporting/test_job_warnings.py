@@ -2,10 +2,10 @@
 
 import pytest
 
-from telemetry.jobs.cases import JobCase, Moment
+from telemetry.jobs.alerts.cases import JobCase, Moment
+from telemetry.jobs.alerts.run_warnings import OF_RUNS
 from telemetry.jobs.jobs import Known
 from telemetry.jobs.owner import Owner
-from telemetry.jobs.run_warnings import OF_RUNS
 from telemetry.jobs.runs import Runs
 from telemetry.judging import alerts, figures
 from telemetry.judging.alerts import Thresholds

@@ -3,7 +3,7 @@
 import msgspec
 import pytest
 
-from telemetry.jobs.groups import StoredGroup
+from telemetry.jobs.stored_groups import StoredGroup
 from telemetry.jobs.workload import Workload
 from telemetry.judging import alerts
 from telemetry.nomad.job_bodies import Deployment, Job, JobStub, TaskGroup

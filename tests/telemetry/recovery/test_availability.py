@@ -90,15 +90,60 @@ def test_an_interruption_too_short_to_page_counts_even_without_alerts(past):
     assert near(2) == past.of(job).down_seconds
 
 
-def test_a_replacement_is_not_down_until_its_grace_ends(past):
+def test_a_replacement_is_forgiven_only_if_it_succeeds(past):
     job = past.job(progress_seconds=200)
     job.submit()
     past.run(60)
     assert ([], 1.0) == (past.outages(job), past.of(job).availability)
 
     job.submit(waits_for="a variable")
-    past.run(160)
+    past.run(80)
+    assert 0 == past.of(job).down_seconds
+
+    past.run(80)
+    assert (near(160, SLACK), 1) == (past.of(job).down_seconds, past.of(job).outages)
+
+
+@pytest.mark.parametrize(("ran", "down"), [(5, 60 + 5 + 40), (15, 40)])
+def test_a_replacement_that_crashes_at_its_start_has_not_succeeded(past, ran, down):
+    job = past.job()
+    job.submit(waits_for="a variable")
+    past.run(60)
+    job.live()[0].start()
+    past.run(ran)
+    job.live()[0].crash(delay=40)
+    past.run(100)
+
+    assert (near(down), 1) == (past.of(job).down_seconds, past.of(job).outages)
+
+
+def test_a_replacement_that_is_given_up_has_not_succeeded(past):
+    job = past.job()
+    job.submit(waits_for="a variable")
+    past.run(60)
+    job.stop()
+    past.run(60)
+
     assert near(60, SLACK) == past.of(job).down_seconds
+
+
+@pytest.mark.parametrize(("is_watched", "versions", "unknown"), [(True, 1, 0), (False, 1, 60), (False, 2, 160)])
+def test_the_time_before_a_job_existed_is_not_unknown(past, is_watched, versions, unknown):
+    """Only a job's first version tells its age. Otherwise it may be as old as the last view without it."""
+    if not is_watched:
+        past.world.first.stop()
+    past.run(100)
+    job = past.job()
+    for _ in range(1, versions):
+        job.scale(2)
+    if not is_watched:
+        past.start()
+    past.run(60)
+
+    found = past.of(job, past.region.now - 3_600, slices=7)
+    assert near(unknown, SLACK) == found.unknown_seconds
+    assert near(found.unknown_seconds) == sum(each.unknown_seconds for each in found.slices)
+    assert near(3_600, SLACK) == found.up_seconds + found.unknown_seconds + found.off_seconds
 
 
 @pytest.mark.parametrize(

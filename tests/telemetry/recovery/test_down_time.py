@@ -9,7 +9,7 @@ import pytest
 
 from compose.lab.drill.randomized.report_judge import WITHIN
 from compose.lab.drill.randomized.spans import Spans
-from compose.lab.drill.randomized.truth import MARGIN, STEADY
+from compose.lab.drill.randomized.truth import MARGIN, SERVED, STEADY
 from telemetry.history.availability import Kind
 from tests.telemetry.recovery.jobs import Job
 from tests.telemetry.recovery.test_availability import recording
@@ -29,6 +29,7 @@ class Service:
         self.job = Job(self.region, name, provider=self.provider, restarts=1_000, passes=self._passes).submit()
         self.broken_until = self.ready_at = 0.0
         self.gaps, self.replaced, self.faults, self.steps = [], [], [], []
+        self.crashes = []
 
     def _passes(self, _):
         return self.region.now >= max(self.broken_until, self.ready_at)
@@ -48,6 +49,7 @@ class Service:
             self.faults.append((now, now + seconds))
         elif self.job.live()[0].runs:
             self.job.live()[0].crash(delay=seconds)
+            self.crashes.append(now)
             self.faults.append((now, now + seconds))
 
     def _replace(self, action, seconds):
@@ -64,7 +66,7 @@ class Service:
             new._later(seconds, new.start)
 
     def certain(self, unseen):
-        """Return the gaps that began with a fault. If `serve` could not see that, a replacement hides it."""
+        """Return the gaps that began with a fault, or in which a task crashed. A replacement hides what was not seen."""
         found = []
         for start, end in Spans(self.gaps):
             hidden = (at for at in self.replaced if start - 1 <= at <= end)
@@ -72,19 +74,19 @@ class Service:
             is_unproven = self.provider and self.replaced and Spans(self.gaps).within(start - 2 * TICK_SECONDS, start)
             if is_unproven or (self.provider and unseen.within(start - 2 * TICK_SECONDS, start + TICK_SECONDS)):
                 continue
-            if all(at > start + 2 * TICK_SECONDS for at in hidden):
+            has_crashed = any(start <= at < end - 1 for at in self.crashes)
+            if (has_crashed and not unseen.within(start, end)) or all(at > start + 2 * TICK_SECONDS for at in hidden):
                 found.append((start, end))
         return Spans(found)
 
     def possible(self):
-        """Return the gaps with the short runs between them, without the grace of a replacement that was sure to get it."""
+        """Return the gaps with the short runs between them, without those of a replacement that surely succeeded."""
         found = []
-        for start, end in Spans(self.gaps).moved(0, TICK_SECONDS * bool(self.provider)):
+        gaps = Spans(self.gaps).moved(0, TICK_SECONDS * bool(self.provider))
+        for start, end in gaps.moved(0, SERVED + MARGIN).moved(0, -SERVED - MARGIN):
             if found and start - found[-1][1] < STEADY + MARGIN:
                 found[-1] = found[-1][0], end
-            elif faults := Spans(self.faults).within(start - 1, end):
-                found.append((min(each[0] for each in faults), end))
-            elif end - start > self.job.progress_seconds / 2:
+            elif Spans(self.faults).within(start - 1, end) or end - start > self.job.progress_seconds / 2:
                 found.append((start, end))
         return Spans(found)
 

@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from compose.lab.drill.randomized.record import Record, Reported
 from compose.lab.drill.randomized.spans import Spans, union
-from compose.lab.drill.randomized.truth import GroupTruth, Sight
+from compose.lab.drill.randomized.truth import MARGIN, SERVED, GroupTruth, Sight
 from compose.lab.drill.randomized.violations import Promise, Violation
 
 WITHIN = 10.0
@@ -59,13 +59,29 @@ def comparisons(record: Record) -> Iterator[Comparison]:
     reports, sight = [each for each in record.reports if not each.error], Sight(record)
     for job in record.jobs if reports else ():
         truths = [] if job.is_periodic else [GroupTruth(record, job, group, sight) for group in job.groups]
-        certain = union(each.down for truth in truths for each in truth.certain)
-        # A short run within an outage is no recovery.
-        possible = certain | Spans(
-            (each.start, max(end for _, end in each.down)) for truth in truths for each in truth.possible
-        )
+        certain = union(map(_certainly_down, truths))
+        possible = certain | union(map(_possibly_down, truths))
         for report in reports:
             yield from _of_job(report, job.key, certain, possible)
+
+
+def _certainly_down(truth: GroupTruth) -> Spans:
+    """An outage that outlasts its grace period counts from the moment at which the service stopped."""
+    return union(outage.down | Spans([(outage.stopped, outage.start)]) for outage in truth.certain)
+
+
+def _possibly_down(truth: GroupTruth) -> Spans:
+    """Return the outages, and the gaps of the replacements that may have failed, or were given up, before they served."""
+    # A short run within an outage is no recovery.
+    outages = Spans((outage.stopped, max(end for _, end in outage.down)) for outage in truth.possible)
+    too_short = SERVED + MARGIN
+    gaps = truth.doubtful.moved(0, too_short).moved(0, -too_short)
+    unsuccessful = []
+    for start, end in gaps:
+        endings = [at for at, _ in (*outages, *truth.released) if start <= at <= end]
+        if endings and truth.most_grace(start) > start:
+            unsuccessful.append((start, min(endings)))
+    return outages | Spans(unsuccessful)
 
 
 def _of_job(report: Reported, job: str, certain: Spans, possible: Spans) -> Iterator[Comparison]:

@@ -4,22 +4,20 @@ from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from telemetry.catalogue import workload as series
-from telemetry.jobs.cases import GroupCase, JobCase, Moment, groups_of
-from telemetry.jobs.endings import Register
-from telemetry.jobs.group_series import cause_of
+from telemetry.jobs.alerts.cases import GroupCase, JobCase, Moment, groups_of
+from telemetry.jobs.alerts.endings import Register
+from telemetry.jobs.alerts.warnings import note_reported
 from telemetry.jobs.groups import Group, GroupKey
 from telemetry.jobs.jobs import JobKey, Known
-from telemetry.jobs.outages import GroupState, with_recovery
-from telemetry.jobs.streaks import WELL_SECONDS
-from telemetry.jobs.warnings import note_reported
+from telemetry.jobs.policies.durations import ENDED_SECONDS, WELL_SECONDS
+from telemetry.jobs.policies.page import GroupState, may_open_page, with_recovery
+from telemetry.jobs.wording import cause_of
 from telemetry.judging.alerts import JOB_DOWN
+from telemetry.judging.causes import Cause
 from telemetry.judging.incidents import Trouble
 from telemetry.judging.ledger import Ledger
 from telemetry.judging.records import NAMES_MAX, Basis, Clear, Ending, Finding, Judgement, Record, Subject
 from telemetry.metrics.registry import Sampled
-
-ENDED_SECONDS = 200.0
-"""How long a resolved page is exported. It exceeds the time Alertmanager keeps an alert while Prometheus is down."""
 
 
 def follow_pages(register: Register, moment: Moment, ledger: Ledger) -> Iterator[JobKey]:
@@ -48,42 +46,63 @@ def judge_pages(
     lost: Iterable[Finding] = (),
 ) -> set[Subject]:
     """Judge NomadJobDown, and return the groups with an outage and their jobs. *lost* are vanished groups."""
-    paged, now = ledger.open(JOB_DOWN), moment.now
-    said = [found for record in paged.values() if (found := _follow(record, register, moment))]
-    outages = [one for each in troubled if each.job.runs is None for one in groups_of(each) if _is_out(one.group)]
+    open_pages = ledger.open(JOB_DOWN)
+    judgements = [judgement for record in open_pages.values() if (judgement := _follow(record, register, moment))]
+    outages = [case for job in troubled for case in groups_of(job) if case.group.verdict.state.is_outage]
     early = []
-    for case in (each for each in outages if each.subject not in paged):
-        group, (_, origin, version) = case.group, case.culprit()
-        if origin or group.streaks or not group.serving or group.checks.failing(group.members):
-            early.append(Trouble(_start(group), case.key, origin, version is not None))
-        if group.verdict.state.is_paged:
-            basis = Basis(tuple(sorted(group.broken_services)[:NAMES_MAX]))
-            found = case.found(
-                cause_of(group, origin), case.reverted, argument=case.failed_task, basis=basis, may_open=group.may_page
-            )
-            said.append(replace(found, age_seconds=now - _start(group), wait_seconds=group.down_after_seconds))
-    ledger.judge({JOB_DOWN: [*said, *lost]}, now, is_complete=is_complete, early=early)
-    is_enabled = ledger.thresholds.is_enabled(JOB_DOWN)
-    return {subject for each in outages for subject in (each.key, each.subject) if is_enabled}
+    for case in outages:
+        if case.subject in open_pages:
+            continue
+        culprit = case.culprit()
+        if culprit.origin or _may_go_on(case):
+            early.append(Trouble(_start(case.group), case.key, culprit.origin, culprit.version is not None))
+        if case.group.verdict.state.is_paged:
+            judgements.append(_new_page(case, culprit.origin))
+    ledger.judge({JOB_DOWN: [*judgements, *lost]}, moment.now, is_complete=is_complete, early=early)
+    if not ledger.thresholds.is_enabled(JOB_DOWN):
+        return set()
+    return {subject for case in outages for subject in (case.key, case.subject)}
+
+
+def _may_go_on(case: GroupCase) -> bool:
+    """Return False for a group that serves again after a requested restart."""
+    return bool(case.failures.streaks or case.timeline.services.failing) or not case.timeline.counts.serving
+
+
+def _new_page(case: GroupCase, origin: Cause | None) -> Finding:
+    group = case.group
+    now = case.moment.now
+    finding = case.found(
+        cause_of(case.timeline, group.verdict, origin),
+        case.reverted,
+        argument=case.failed_task,
+        basis=_basis(case.timeline.broken_services),
+        may_open=may_open_page(group.verdict, group.situation(now)),
+    )
+    return replace(finding, age_seconds=now - _start(group), wait_seconds=group.down_after_seconds)
 
 
 def _follow(record: Record, register: Register, moment: Moment) -> Judgement | None:
-    """Judge a group with an open page."""
+    """Judge a group with an open page. None leaves the page as it is."""
     case = register.fate(record, moment)
     if not isinstance(case, GroupCase):
         return None if isinstance(case, JobCase) else case
-    group, state = case.group, case.group.verdict.state
     if moment.limits.is_enabled(JOB_DOWN):
         note_reported(case)
-    if state is GroupState.DOWN and group.checks.known_until(group.members) >= moment.now:
-        names = sorted({*record.basis.names, *group.broken_services})[:NAMES_MAX]
-        return case.found(basis=Basis(tuple(names)), shares=False)
-    has_recovered = group.followed_at == record.opened_at and state in {GroupState.SERVING, GroupState.REPLACING}
-    return Clear(record.subject) if has_recovered and group.proves(record.basis.names) else None
+    timeline = case.timeline
+    state = case.group.verdict.state
+    if state is GroupState.DOWN and moment.now <= timeline.services.known_until:
+        return case.found(basis=_basis({*record.basis.names, *timeline.broken_services}), shares=False)
+    knows_the_page = case.group.followed_at == record.opened_at
+    has_recovered = knows_the_page and state in {GroupState.SERVING, GroupState.REPLACING}
+    if has_recovered and timeline.proves(record.basis.names):
+        return Clear(record.subject)
+    return None
 
 
-def _is_out(group: Group) -> bool:
-    return group.verdict.state.is_paged or group.verdict.state is GroupState.INTERRUPTED
+def _basis(services: set[str]) -> Basis:
+    """Return the services that must be seen to pass before the page ends."""
+    return Basis(tuple(sorted(services)[:NAMES_MAX]))
 
 
 def page_samples(
@@ -95,7 +114,7 @@ def page_samples(
     yield from (Sampled(series.OUTAGE_SEEN, now, (*subject, *each.owner)) for subject, each in pages.items())
     for key, group in _outages(jobs, pages):
         if page := pages.get(key):
-            yield Sampled(series.DOWN, float(group.wanted), (*key, page.together, *page.owner))
+            yield Sampled(series.DOWN, float(group.spec.Count), (*key, page.together, *page.owner))
             yield Sampled(series.PAGED, group.verdict.due_at, (*key, page.together, *page.owner))
         else:
             yield Sampled(series.DOWN, 0.0, (*key, "", *jobs[key[:2]].owner.labels))
@@ -107,7 +126,7 @@ def page_samples(
 def _outages(jobs: Mapping[JobKey, Known], paged: Container[Subject] = ()) -> Iterator[tuple[GroupKey, Group]]:
     for key, known in jobs.items():
         for name, group in known.groups.items():
-            if known.owner.alerts and (_is_out(group) or (*key, name) in paged):
+            if known.owner.alerts and (group.verdict.state.is_outage or (*key, name) in paged):
                 yield (*key, name), group
 
 

@@ -6,9 +6,12 @@ from typing import Generic, NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
+from telemetry.jobs.alerts.origins import origin_of
 from telemetry.jobs.groups import Group, GroupKey
 from telemetry.jobs.jobs import JobKey, Known
-from telemetry.jobs.origins import origin_of
+from telemetry.jobs.policies.failures import Failures
+from telemetry.jobs.policies.shortfall import pending_seconds
+from telemetry.jobs.timeline.model import Timeline
 from telemetry.judging.alerts import Thresholds
 from telemetry.judging.causes import BadVersion, Cause, CauseKind, Signs, sentence
 from telemetry.judging.definition import Alert
@@ -116,27 +119,43 @@ class GroupCase(JobCase):
         return max(self.job.modified, self.group.floor)
 
     @property
+    def timeline(self) -> Timeline:
+        """The facts about the group."""
+        return self.group.timeline
+
+    @property
+    def failures(self) -> Failures:
+        """The failures that still count."""
+        return self.group.failures
+
+    @property
+    def pending_seconds(self) -> float:
+        """The age of the oldest allocation whose main tasks never started, or 0."""
+        return pending_seconds(self.timeline, self.failures, self.moment.now)
+
+    @property
     def failed_task(self) -> str:
         """The task of the group's longest streak of failures, or ""."""
-        return streak.last.task if (streak := self.group.worst_streak()) else ""
+        return streak.last.task if (streak := self.failures.worst_streak) else ""
 
     @property
     def failure(self) -> str:
         """A sentence about the last failure, if there was one."""
-        streak = self.group.worst_streak()
+        streak = self.failures.worst_streak
         return f"Last failure of task {streak.last.task}: {streak.last.reason}." if streak else ""
 
     @property
     def unplaced(self) -> str:
         """A sentence about a failed placement, if there was one."""
-        return f"Nomad cannot place group {self.name}: {blocked[1]:.300}." if (blocked := self.group.blocked) else ""
+        blocked = self.timeline.blocked
+        return f"Nomad cannot place group {self.name}: {blocked.reason:.300}." if blocked else ""
 
     def has_logs(self) -> bool:
         """Return False if the task that is to blame never ran."""
-        if streak := self.group.worst_streak():
+        if streak := self.failures.worst_streak:
             return not streak.last.is_of_driver
-        wanted = [each for each in self.group.members.values() if each.is_wanted]
-        return not wanted or any(each.client_status != "pending" or each.standing.has_started for each in wanted)
+        wanted = self.timeline.wanted
+        return not wanted or any(each.client_status != "pending" or each.tasks.have_started for each in wanted)
 
     def culprit(self) -> Culprit:
         """Return what broke the group. Notifications, the web pages and `why` all show this."""
@@ -146,8 +165,10 @@ class GroupCase(JobCase):
             return Culprit(sentence(origin), origin)
         version = signs.bad_versions.get(self.key, {}).get(self.name)
         version = version if version and version.modified == self.job.modified else None
-        streak, texts = self.group.worst_streak(), []
-        if streak and streak.last.reason.endswith(NO_IMAGE) and self.group.serving < self.group.asked:
+        texts = []
+        streak = self.failures.worst_streak
+        counts = self.timeline.counts
+        if streak and streak.last.reason.endswith(NO_IMAGE) and counts.serving < counts.asked:
             texts.append(f"I{streak.last.reason[1:]}.")
         if version:
             texts.append(f"Version {version.number} has never worked.")

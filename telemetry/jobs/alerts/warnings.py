@@ -10,10 +10,11 @@ from typing import Any
 
 import msgspec
 
-from telemetry.jobs.cases import GroupCase, JobCase, Moment, Rule, groups_of
-from telemetry.jobs.endings import Register
-from telemetry.jobs.group_warnings import OF_DEPLOYMENTS, OF_GROUPS
-from telemetry.jobs.run_warnings import OF_RUNS
+from telemetry.jobs.alerts.cases import GroupCase, JobCase, Moment, Rule, groups_of
+from telemetry.jobs.alerts.deployment_warnings import OF_DEPLOYMENTS
+from telemetry.jobs.alerts.endings import Register
+from telemetry.jobs.alerts.group_warnings import OF_GROUPS
+from telemetry.jobs.alerts.run_warnings import OF_RUNS
 from telemetry.judging import alerts
 from telemetry.judging.causes import Cause, CauseKind
 from telemetry.judging.definition import Alert
@@ -48,34 +49,71 @@ def judge_warnings(
     is_complete: bool = True,
 ) -> None:
     """Judge every warning. *down* has the groups with an outage and their jobs. *lost* are vanished periodic jobs."""
-    services = [each for each in troubled if any(group.wanted for group in each.job.groups.values())]
-    groups = [one for each in services for one in groups_of(each) if one.group.wanted]
-    batches = [each for each in troubled if each.job.runs is not None]
-    cases: dict[Alert, Sequence[JobCase]] = {each.alert: services for each in OF_DEPLOYMENTS}
-    cases |= {each.alert: groups for each in OF_GROUPS} | {each.alert: batches for each in OF_RUNS}
+    cases = _cases_by_alert(troubled)
     records = {alert: ledger.open(alert) for alert in WARNINGS}
-    said = {alert: [*_follow(_RULES[alert], records[alert].values(), register, moment)] for alert in WARNINGS}
-    said[alerts.RUN_MISSED] += lost
-    reported = _reported(said, ledger)
+    judgements = {alert: [*_follow(_RULES[alert], records[alert].values(), register, moment)] for alert in WARNINGS}
+    judgements[alerts.RUN_MISSED] += lost
+
+    reported = _reported(judgements, ledger)
     for alert in WARNINGS:
-        undecided = (records[alert].keys() & reported) - {each.subject for each in said[alert]}
-        said[alert] += _repaired(_RULES[alert], (records[alert][each] for each in sorted(undecided)), register, moment)
+        decided = {judgement.subject for judgement in judgements[alert]}
+        undecided = [records[alert][subject] for subject in sorted((records[alert].keys() & reported) - decided)]
+        judgements[alert] += _repaired(_RULES[alert], undecided, register, moment)
+
     covered: set[tuple[Subject, str]] = set()
     for alert in filter(ledger.thresholds.is_enabled, _RANKED):
-        bases = {subject: each.basis for subject, each in records[alert].items()}
-        bases |= {each.subject: each.basis for each in said[alert] if isinstance(each, Finding)}
-        covered.update((subject[:2], fault) for subject, basis in bases.items() for fault in basis.covers)
+        covered.update(_covered_by_open(records[alert], judgements[alert]))
     for alert in WARNINGS:
-        hidden = down if alert in _RANKED else ()
-        free = (each for each in cases[alert] if each.subject not in records[alert] and each.subject not in hidden)
         # Omitting a finding restarts its `for` timer, so it does not fire as soon as the other alert resolves.
-        new = [found for each in free if (found := _new(alert, each, covered))]
-        ledger.judge({alert: [*said[alert], *new]}, moment.now, is_complete=is_complete)
-        if new and (opened := ledger.notified(alert)):
-            covered.update((e.subject[:2], fault) for e in new if e.subject in opened for fault in e.basis.covers)
-    ledger.judge(
-        {alerts.SECRETS_UNAVAILABLE: [*_secrets(troubled, register, ledger)]}, moment.now, is_complete=is_complete
-    )
+        new = [*_new_findings(alert, cases[alert], records[alert], down, covered)]
+        ledger.judge({alert: [*judgements[alert], *new]}, moment.now, is_complete=is_complete)
+        if new:
+            notified = ledger.notified(alert)
+            covered.update(_covered({each.subject: each.basis for each in new if each.subject in notified}))
+
+    secrets = [*_secrets(troubled, register, ledger)]
+    ledger.judge({alerts.SECRETS_UNAVAILABLE: secrets}, moment.now, is_complete=is_complete)
+
+
+def _cases_by_alert(troubled: Sequence[JobCase]) -> dict[Alert, Sequence[JobCase]]:
+    services = [case for case in troubled if any(group.spec.Count for group in case.job.groups.values())]
+    groups = [case for service in services for case in groups_of(service) if case.group.spec.Count]
+    batches = [case for case in troubled if case.job.runs is not None]
+    return {
+        **{rule.alert: services for rule in OF_DEPLOYMENTS},
+        **{rule.alert: groups for rule in OF_GROUPS},
+        **{rule.alert: batches for rule in OF_RUNS},
+    }
+
+
+def _covered_by_open(
+    records: Mapping[Subject, Record], judgements: Sequence[Judgement]
+) -> Iterator[tuple[Subject, str]]:
+    bases = {subject: record.basis for subject, record in records.items()}
+    bases |= {each.subject: each.basis for each in judgements if isinstance(each, Finding)}
+    return _covered(bases)
+
+
+def _covered(bases: Mapping[Subject, Basis]) -> Iterator[tuple[Subject, str]]:
+    """Yield each job with a fault that one of these alerts reports."""
+    for subject, basis in bases.items():
+        job = subject[:2]
+        yield from ((job, fault) for fault in basis.covers)
+
+
+def _new_findings(
+    alert: Alert,
+    cases: Sequence[JobCase],
+    records: Container[Subject],
+    down: Container[Subject],
+    covered: Container[tuple[Subject, str]],
+) -> Iterator[Finding]:
+    hidden = down if alert in _RANKED else ()
+    for case in cases:
+        if case.subject in records or case.subject in hidden:
+            continue
+        if finding := _new(alert, case, covered):
+            yield finding
 
 
 def note_reported(case: JobCase) -> None:
@@ -85,7 +123,7 @@ def note_reported(case: JobCase) -> None:
     for group in case.job.groups.values() if failed_at else ():
         group.reported_at = max(group.reported_at, failed_at)
     if isinstance(case, GroupCase):
-        case.group.reported_at = max([case.group.reported_at, *case.group.ooms])
+        case.group.reported_at = max([case.group.reported_at, *case.failures.oom_kills])
 
 
 def _follow(rule: Rule[Any], records: Iterable[Record], register: Register, moment: Moment) -> Iterator[Judgement]:
@@ -122,11 +160,9 @@ def _repaired(rule: Rule[Any], records: Iterable[Record], register: Register, mo
 
 def _take_failed_clients(case: GroupCase, record: Record) -> None:
     """Learn from a peer's record on which clients a system job has failed. Nomad may have collected the allocations."""
-    group, expected = case.group, case.moment.signs.expected
     if record.basis.index == case.index:
-        serving = {each.node for each in group.members.values() if each.serves}
-        clients = (each for each in record.basis.names if not each.startswith("/") and each not in serving)
-        group.failed_on |= {each for each in clients if expected is None or each in expected}
+        clients = (name for name in record.basis.names if not name.startswith("/"))
+        case.group.observed.record_failed_clients(clients, case.moment.signs.expected)
 
 
 def _new(alert: Alert, case: JobCase, covered: Container[tuple[Subject, str]]) -> Finding | None:
@@ -156,8 +192,10 @@ def _covering(alert: Alert, case: JobCase, found: Finding, record: Record | None
 
 def _shortfall(case: JobCase) -> str:
     """Name all that a group is missing. Unlike its failures, this stays the same when Nomad collects an allocation."""
-    short = case.group.shortfall - case.group.unknown if isinstance(case, GroupCase) else 0
-    return f"{case.subject[-1]} is short of {short}" if short > 0 else ""
+    if not isinstance(case, GroupCase):
+        return ""
+    short = case.timeline.counts.shortfall - case.timeline.counts.disconnected
+    return f"{case.name} is short of {short}" if short > 0 else ""
 
 
 def _faults(case: JobCase) -> dict[Alert, str]:
@@ -167,19 +205,27 @@ def _faults(case: JobCase) -> dict[Alert, str]:
         faults |= dict.fromkeys((alerts.DEPLOYMENT_FAILED, alerts.DEPLOYMENT_STUCK), progress.deployment.ID)
     if not isinstance(case, GroupCase):
         return faults
-    group, failing = case.group, f"{case.name} fails"
-    if group.streaks or group.loop:
+    failures = case.failures
+    failing = f"{case.name} fails"
+    if failures.streaks or failures.loops:
         faults[alerts.CRASH_LOOPING] = failing
-    if group.ooms:
+    if failures.oom_kills:
         faults[alerts.OUT_OF_MEMORY] = f"{case.name} lacks memory"
-    if group.pending_seconds(case.moment.now):
+    if case.pending_seconds:
         faults[alerts.NOT_STARTING] = f"{case.name} waits"
-    serving = {each.standing.slot for each in group.members.values() if each.serves}
-    short = max(group.shortfall, (group.blocked or (0,))[0]) - group.unknown - len(group.streaks.keys() - serving)
-    if short > 0 or group.streaks:
+    short = _short_without_failure(case)
+    if short > 0 or failures.streaks:
         missing = f"{case.name} lacks {short}" if short > 0 else failing
         faults |= dict.fromkeys((alerts.ALLOCATIONS_MISSING, alerts.SYSTEM_MISSING), missing)
     return faults
+
+
+def _short_without_failure(case: GroupCase) -> int:
+    """Return how many allocations are missing for another reason than a failing task or a disconnected client."""
+    timeline = case.timeline
+    unplaced = timeline.blocked.allocations if timeline.blocked else 0
+    failing_slots = case.failures.streaks.keys() - {allocation.slot for allocation in timeline.serving}
+    return max(timeline.counts.shortfall, unplaced) - timeline.counts.disconnected - len(failing_slots)
 
 
 def _secrets(troubled: Sequence[JobCase], register: Register, ledger: Ledger) -> Iterator[Judgement]:
@@ -203,4 +249,4 @@ def _has_secrets(name: str, register: Register) -> bool:
         return job.runs.succeeded_at > job.runs.failed_at or (
             bool(job.runs.timing.running) and not job.runs.timing.wait
         )
-    return all(group.running >= group.asked for group in job.groups.values())
+    return all(group.timeline.counts.running >= group.timeline.counts.asked for group in job.groups.values())

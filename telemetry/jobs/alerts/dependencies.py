@@ -2,16 +2,16 @@
 
 from collections.abc import Iterable, Iterator, Mapping
 
-from telemetry.jobs.groups import CATALOG, Group, GroupKey
+from telemetry.jobs.alerts.origins import origin_of
+from telemetry.jobs.groups import Group, GroupKey
 from telemetry.jobs.jobs import JobKey, Known
-from telemetry.jobs.origins import SKEW_SECONDS, origin_of
-from telemetry.jobs.outages import GroupState
+from telemetry.jobs.policies.durations import SKEW_SECONDS, UNDATED_SECONDS
+from telemetry.jobs.policies.page import GroupState
+from telemetry.jobs.policies.shortfall import lost_clients
+from telemetry.jobs.policies.steadiness import has_come_up
+from telemetry.jobs.timeline.model import CATALOG
 from telemetry.judging.causes import Cause, CauseKind, Signs
 from telemetry.judging.incidents import JOIN_SECONDS
-from telemetry.nomad.job_bodies import STEADY_SECONDS
-
-UNDATED_SECONDS = 20.0
-"""A failing check or a lost client can be noticed this much later than the jobs that it breaks."""
 
 _Service = tuple[str, str]
 """The namespace and the name. Consul's services have no namespace."""
@@ -42,10 +42,12 @@ def upstream_causes(
 
 def _is_failing(group: Group, now: float) -> bool:
     """A task that a template has restarted once does not count."""
-    if group.verdict.state in {GroupState.STARTING, GroupState.SERVING} or not group.wanted:
+    if group.verdict.state in {GroupState.STARTING, GroupState.SERVING} or not group.spec.Count:
         return False
-    steady = (each.serves and now - each.standing.started_at >= STEADY_SECONDS for each in group.members.values())
-    return bool(group.broken_services) or not any(steady)
+    timeline = group.timeline
+    return bool(timeline.broken_services) or not any(
+        has_come_up(allocation, now) for allocation in timeline.allocations
+    )
 
 
 def _service(namespace: str, provider: str, name: str) -> _Service:
@@ -67,8 +69,8 @@ def _providers(
         found |= {each: key for each in _offers(key, group) if each in needed}
     groups = (((*job, name), group) for job, known in jobs.items() for name, group in known.groups.items())
     for key, group in groups if found else ():
-        for service in (each for each in _offers(key, group) if each in found and group.serving):
-            broken = group.broken_services
+        for service in (each for each in _offers(key, group) if each in found and group.timeline.counts.serving):
+            broken = group.timeline.broken_services
             if key not in failing or (broken and broken.isdisjoint((service[1], CATALOG))):
                 del found[service]
     return found
@@ -76,10 +78,9 @@ def _providers(
 
 def _could_break(provider: Group, user: Group) -> bool:
     """Return whether *provider* stopped serving shortly before *user*, or at the same time."""
-    is_dated = not (provider.broken_services or provider.lost_client)
-    return (
-        -(SKEW_SECONDS if is_dated else UNDATED_SECONDS) <= user.verdict.since - provider.verdict.since <= JOIN_SECONDS
-    )
+    is_noticed_late = provider.timeline.broken_services or lost_clients(provider.timeline)
+    tolerance = UNDATED_SECONDS if is_noticed_late else SKEW_SECONDS
+    return -tolerance <= user.verdict.since - provider.verdict.since <= JOIN_SECONDS
 
 
 def _roots(upstream: Mapping[GroupKey, GroupKey]) -> Iterator[tuple[GroupKey, GroupKey]]:

@@ -4,9 +4,8 @@ from collections.abc import Mapping
 from typing import NamedTuple
 
 from telemetry.jobs.jobs import Known
+from telemetry.jobs.policies.durations import SUSPECT_SECONDS
 from telemetry.nomad.job_bodies import NANOSECONDS
-
-NEW_SECONDS = 3_600.0
 
 
 class Suspect(NamedTuple):
@@ -21,17 +20,19 @@ class Suspect(NamedTuple):
 
 
 def suspect_of(job: Known, now: float) -> Suspect | None:
-    """Return None unless the job fails, and was changed within `NEW_SECONDS`."""
-    if job.modified == job.created or now - job.submitted / NANOSECONDS > NEW_SECONDS or not job.owner.alerts:
+    """Return None unless the job fails, and was changed within `SUSPECT_SECONDS`."""
+    if job.modified == job.created or now - job.submitted / NANOSECONDS > SUSPECT_SECONDS or not job.owner.alerts:
         return None
-    groups = job.groups.values()
-    failed_at = max((each.last.at for group in groups for each in group.streaks.values()), default=0)
-    queued = {name: group.queued for name, group in job.groups.items() if group.blocked}
-    failing = {
-        name: services
-        for group in groups
-        if (services := sorted(group.checks.failing(group.members)))
-        for name, each in group.members.items()
-        if each.serves
-    }
+    failed_at = 0
+    queued = {}
+    failing = {}
+    for name, group in job.groups.items():
+        timeline = group.timeline
+        for streak in group.failures.streaks.values():
+            failed_at = max(failed_at, streak.last.at)
+        if timeline.blocked:
+            queued[name] = timeline.placement.queued
+        if timeline.services.failing:
+            for allocation in timeline.serving:
+                failing[allocation.id] = sorted(timeline.services.failing)
     return Suspect(job.modified, failed_at, queued, failing) if failed_at or queued or failing else None

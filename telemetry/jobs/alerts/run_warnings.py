@@ -1,8 +1,8 @@
 """When each warning about a batch job is bad, and when it is good again. Pure."""
 
+from telemetry.jobs.alerts.cases import JobCase, Rule
+from telemetry.jobs.alerts.group_warnings import over
 from telemetry.jobs.attempts import FailedRun
-from telemetry.jobs.cases import JobCase, Rule
-from telemetry.jobs.group_warnings import over
 from telemetry.jobs.runs import STEADY_RUNS, Runs
 from telemetry.judging import alerts
 from telemetry.judging.alerts import MEMORY_SECONDS

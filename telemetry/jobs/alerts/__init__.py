@@ -1,0 +1,1 @@
+"""Turns the timelines and the results of the policies into alert records, each with its cause."""

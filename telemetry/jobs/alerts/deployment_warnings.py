@@ -1,0 +1,60 @@
+"""When each warning about a deployment is bad, and when it is good again. Pure."""
+
+from telemetry.jobs.alerts.cases import JobCase, Rule, groups_of
+from telemetry.jobs.alerts.group_warnings import over
+from telemetry.jobs.policies.shortfall import is_renewed
+from telemetry.judging import alerts
+from telemetry.judging.records import Basis, Ending, Finding, Record
+
+_STUCK = {"paused": "It is paused.", "promotion": "The canaries are healthy and are waiting to be promoted."}
+
+
+def _failed(case: JobCase, record: Record | None) -> Finding | None:
+    progress = case.job.unsettled
+    if progress is None or progress.status != "failed":
+        return None
+    groups = groups_of(case)
+    is_repaired = progress.reverted_to or all(is_renewed(each.timeline, case.moment.now) for each in groups)
+    is_reported = all(progress.at <= each.group.reported_at for each in groups)
+    if record is None and is_repaired and is_reported:
+        return None
+    failure = max((each.failure for each in groups), default="")
+    unplaced = max((each.unplaced for each in groups), default="")
+    basis = Basis(index=progress.deployment.JobSpecModifyIndex)
+    return case.found("Nomad has marked the deployment as failed.", failure, unplaced, case.reverted, basis=basis)
+
+
+def _is_deployed_again(case: JobCase, record: Record) -> bool | Ending:
+    progress = case.job.progress
+    is_retried = progress is not None and progress.deployment.JobSpecModifyIndex >= record.basis.index
+    if is_retried or case.job.modified != record.basis.index:
+        return Ending.REPLACED
+    return False
+
+
+def _stuck(case: JobCase, _: Record | None) -> Finding | None:
+    progress = case.job.unsettled
+    if progress is None or progress.status == "failed":
+        return None
+    threshold = "promotion" if progress.status == "promotion" else "patience"
+    seconds = case.moment.now - progress.at
+    if seconds <= case.moment.limits.number(alerts.DEPLOYMENT_STUCK, threshold):
+        return None
+    unplaced = next((each.unplaced for each in groups_of(case) if each.unplaced), "")
+    text = f"The deployment has made no progress for {over(seconds)}."
+    return case.found(text, _STUCK.get(progress.status, ""), unplaced)
+
+
+def _has_progressed(case: JobCase, record: Record) -> bool | Ending:
+    progress = case.job.progress
+    if record.basis.index and case.job.modified != record.basis.index:
+        return Ending.REPLACED
+    if progress is None:  # Nomad collects only deployments that have ended.
+        return all(each.timeline.counts.shortfall <= 0 and not each.failures.streaks for each in groups_of(case))
+    return progress.status != "failed" and (case.job.is_deployed or progress.at > record.opened_at)
+
+
+OF_DEPLOYMENTS: tuple[Rule[JobCase], ...] = (
+    Rule(alerts.DEPLOYMENT_FAILED, _failed, _is_deployed_again),
+    Rule(alerts.DEPLOYMENT_STUCK, _stuck, _has_progressed),
+)

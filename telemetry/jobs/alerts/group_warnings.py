@@ -1,0 +1,221 @@
+"""When each warning about a task group is bad, and when it is good again. Pure."""
+
+from collections.abc import Iterable
+
+from telemetry.jobs.alerts.cases import GroupCase, Rule
+from telemetry.jobs.policies import shortfall
+from telemetry.jobs.policies.durations import OOM_SECONDS, TEMPLATE_LOOP_SECONDS, WELL_SECONDS
+from telemetry.jobs.timeline.model import CATALOG, ObservedAllocation
+from telemetry.jobs.wording import templates_of, wait_of
+from telemetry.judging import alerts
+from telemetry.judging.records import NAMES_MAX, Basis, Finding, Record, duration
+from telemetry.nomad.job_bodies import NANOSECONDS
+
+_CHECKS = "/checks"
+"""In the basis of a record: the checks of every allocation must be read to end it."""
+
+
+def over(seconds: float) -> str:
+    """Return a duration in words that are still true when the notification is repeated."""
+    return f"more than {duration(seconds)}"
+
+
+def _is_whole(case: GroupCase, _: Record | None = None) -> bool:
+    counts = case.timeline.counts
+    return counts.serving >= counts.asked
+
+
+def _slots_of(allocations: Iterable[ObservedAllocation], record: Record | None) -> Basis:
+    """Return every slot that has had the fault. More than `NAMES_MAX` names mean that the list is incomplete."""
+    slots = {allocation.slot for allocation in allocations}
+    if record is not None:
+        slots.update(record.basis.names)
+    return Basis(tuple(sorted(slots)[: NAMES_MAX + 1]))
+
+
+def _slots_serve(case: GroupCase, record: Record) -> bool:
+    slots = set(record.basis.names)
+    serving = {allocation.slot for allocation in case.timeline.serving}
+    waiting = {allocation.slot for allocation in shortfall.unstarted(case.timeline, case.failures)}
+    return 0 < len(slots) <= NAMES_MAX and slots <= serving - waiting
+
+
+def _sidecar_down(case: GroupCase, record: Record | None) -> Finding | None:
+    dead = shortfall.dead_sidecars(case.timeline)
+    if not dead:
+        return None
+    limits = case.moment.limits
+    streak = case.failures.worst_streak
+    is_looping = streak is not None and streak.failed >= limits.number(alerts.SIDECAR_DOWN, "failures")
+    is_reported = is_looping and limits.is_enabled(alerts.CRASH_LOOPING)
+    affected = (each for each in case.timeline.allocations if each.runs and each.tasks.dead_sidecars)
+    task = min(dead)
+    text = f"Sidecar {task} is not running. Allocations affected: {dead[task]}."
+    return case.found(text, case.failure, argument=task, basis=_slots_of(affected, record), may_open=not is_reported)
+
+
+def _service_failing(case: GroupCase, _: Record | None) -> Finding | None:
+    services = sorted(case.timeline.services.never_passed)[:NAMES_MAX]
+    if not services:
+        return None
+    text = f"The health checks for service {services[0]:.300} are failing on every allocation."
+    return case.found(text, argument=case.failed_task, basis=Basis(tuple(services)))
+
+
+def _service_passes(case: GroupCase, record: Record) -> bool:
+    timeline = case.timeline
+    return timeline.counts.serving > 0 and timeline.proves(record.basis.names or timeline.services.checked)
+
+
+def _disconnected(case: GroupCase, _: Record | None) -> Finding | None:
+    if not case.timeline.counts.disconnected:
+        return None
+    names = sorted(allocation.id for allocation in case.timeline.allocations if allocation.is_disconnected)
+    return case.found(f"Allocations on disconnected clients: {len(names)}.", basis=Basis(tuple(names[:NAMES_MAX])))
+
+
+def _is_reconnected(case: GroupCase, record: Record) -> bool:
+    reported = {allocation.id for allocation in case.timeline.allocations if allocation.is_reported_by_client}
+    return bool(record.basis.names) and reported.issuperset(record.basis.names)
+
+
+def _crash_looping(case: GroupCase, record: Record | None) -> Finding | None:
+    least = case.moment.limits.number(alerts.CRASH_LOOPING, "failures")
+    looping = {slot: streak for slot, streak in case.failures.streaks.items() if streak.failed >= least}
+    if looping:
+        most = max(streak.failed for streak in looping.values())
+        last_at = max(streak.last.seconds for streak in looping.values())
+        basis = Basis(tuple(sorted(looping)[:NAMES_MAX]), at=last_at)
+        text = f"An allocation failed at least {most} times in a row."
+        return case.found(text, case.failure, case.reverted, argument=case.failed_task, basis=basis)
+    loop = case.failures.loop
+    if loop and (record or loop.last_at - loop.first_at >= TEMPLATE_LOOP_SECONDS):
+        text = f"Template {templates_of(case.timeline.spec, loop.task)} keeps restarting task {loop.task}."
+        return case.found(text, argument=loop.task)
+    return None
+
+
+def _runs_steadily(case: GroupCase, record: Record) -> bool:
+    """Return whether the slots that kept failing have recovered. Nomad may have forgotten their failures."""
+    slots = set(record.basis.names)
+    if not slots:
+        return not case.failures.streaks and _is_whole(case)
+    if not slots.isdisjoint(case.failures.streaks):
+        return False
+    if case.group.verdict.recovered_at > record.basis.at and _is_whole(case):
+        return True  # The page has ended, and has reported these failures.
+    wanted = [allocation for allocation in case.timeline.wanted if allocation.slot in slots]
+    are_well = all(each.serves and case.moment.now - each.started_at >= WELL_SECONDS for each in wanted)
+    are_filled = {allocation.slot for allocation in wanted} == slots
+    return are_well and (are_filled or _is_whole(case))
+
+
+def _is_memory_fixed(case: GroupCase, killed_at: float) -> bool:
+    return killed_at < case.job.submitted / NANOSECONDS and shortfall.is_renewed(case.timeline, case.moment.now)
+
+
+def _out_of_memory(case: GroupCase, record: Record | None) -> Finding | None:
+    kills = case.failures.oom_kills
+    if not kills or _is_memory_fixed(case, max(kills)):
+        return None
+    if record is None and max(kills) <= case.group.reported_at:
+        return None
+    text = f"Tasks killed at their memory limit within an hour: {len(kills)}."
+    return case.found(text, argument=case.failed_task, basis=Basis(at=max(kills)), shares=False)
+
+
+def _has_enough_memory(case: GroupCase, record: Record) -> bool:
+    killed_at = record.basis.at or record.opened_at
+    has_outlasted = case.moment.now - killed_at >= OOM_SECONDS and case.timeline.counts.serving > 0
+    return has_outlasted or _is_memory_fixed(case, killed_at)
+
+
+def _not_starting(case: GroupCase, record: Record | None) -> Finding | None:
+    seconds = case.pending_seconds
+    if seconds <= case.moment.limits.number(alerts.NOT_STARTING, "patience"):
+        return None
+    sentences = [
+        f"An allocation was placed {over(seconds)} ago, but one of its main tasks has not started.",
+        wait_of(case.timeline),
+    ]
+    if case.job.lacks_secrets:
+        sentences.append("One of the job's tasks cannot get its secrets from Vault.")
+    basis = _slots_of(shortfall.unstarted(case.timeline, case.failures), record)
+    return case.found(*sentences, argument=case.failed_task, basis=basis)
+
+
+def _has_started(case: GroupCase, _: Record) -> bool:
+    return _is_whole(case) and not case.pending_seconds
+
+
+def _service_job_missing(case: GroupCase, _: Record | None) -> Finding | None:
+    return None if case.timeline.is_system else _missing(case)
+
+
+def _system_job_missing(case: GroupCase, _: Record | None) -> Finding | None:
+    return _missing(case) if case.timeline.is_system else None
+
+
+def _missing(case: GroupCase) -> Finding | None:
+    """During a deployment, only a failed placement counts. An alert about the clients or the scheduler comes first."""
+    timeline = case.timeline
+    count = shortfall.missing(timeline, case.failures, case.moment.now)
+    if not count and case.job.unsettled and timeline.blocked:
+        count = timeline.blocked.allocations
+    if not count:
+        return None
+    text = f"Missing allocations: {count}."
+    if timeline.unusable:
+        text = f"Missing or unusable allocations: {count}. {min(timeline.unusable.values())}"
+    names = set(timeline.placement.failed_on)
+    for allocation in timeline.unusable:
+        names.add(CATALOG if allocation in timeline.unregistered else _CHECKS)
+    return case.found(
+        text,
+        case.unplaced,
+        case.failure,
+        argument=case.failed_task,
+        basis=Basis(tuple(sorted(names))),
+        may_open=case.moment.schedules and not _is_reported_with_clients(case),
+    )
+
+
+def _is_reported_with_clients(case: GroupCase) -> bool:
+    if case.timeline.is_system or not case.moment.reports_clients:
+        return False
+    lost = shortfall.lost_clients(case.timeline)
+    return bool(lost) and all(client in case.moment.signs.missing for client in lost)
+
+
+def _is_complete(case: GroupCase, record: Record) -> bool:
+    timeline = case.timeline
+    services = timeline.services
+    if CATALOG in record.basis.names and not timeline.is_in_catalog:
+        return False
+    if _CHECKS in record.basis.names and services.is_watched and len(services.results) < timeline.counts.serving:
+        return False
+    return timeline.counts.shortfall <= 0 and not timeline.blocked
+
+
+def _at_maximum(case: GroupCase, _: Record | None) -> Finding | None:
+    since = case.timeline.at_maximum_since
+    if since is None or case.moment.now - since <= case.moment.limits.number(alerts.AT_MAXIMUM, "patience"):
+        return None
+    return case.found(f"The group has been at its maximum count for {over(case.moment.now - since)}.", shares=False)
+
+
+def _is_below_maximum(case: GroupCase, _: Record) -> bool:
+    return case.timeline.at_maximum_since is None
+
+
+OF_GROUPS: tuple[Rule[GroupCase], ...] = (
+    Rule(alerts.SIDECAR_DOWN, _sidecar_down, _is_whole, _slots_serve),
+    Rule(alerts.SERVICE_FAILING, _service_failing, _service_passes),
+    Rule(alerts.ALLOCATIONS_UNKNOWN, _disconnected, _is_whole, _is_reconnected),
+    Rule(alerts.CRASH_LOOPING, _crash_looping, _runs_steadily),
+    Rule(alerts.OUT_OF_MEMORY, _out_of_memory, _has_enough_memory),
+    Rule(alerts.NOT_STARTING, _not_starting, _has_started, _slots_serve),
+    Rule(alerts.ALLOCATIONS_MISSING, _service_job_missing, _is_complete),
+    Rule(alerts.SYSTEM_MISSING, _system_job_missing, _is_complete),
+    Rule(alerts.AT_MAXIMUM, _at_maximum, _is_below_maximum),
+)

@@ -1,0 +1,131 @@
+"""Finds a cause of a group's failure that other jobs can share. A cause is reported only with evidence. Pure."""
+
+from collections import defaultdict
+from typing import NamedTuple
+
+from telemetry.jobs.groups import Group
+from telemetry.jobs.policies.durations import SKEW_SECONDS
+from telemetry.jobs.policies.steadiness import is_steady
+from telemetry.jobs.spans import OPEN
+from telemetry.jobs.timeline.model import ObservedAllocation, Timeline
+from telemetry.judging.causes import Cause, CauseKind, JobKey, Signs, named_clients
+from telemetry.judging.incidents import CAUSE_SECONDS
+
+
+class Break(NamedTuple):
+    """When a group last broke, and the allocations that broke then."""
+
+    at: float
+    allocations: list[ObservedAllocation]
+
+
+def last_break(group: Group) -> Break | None:
+    """Return the start of the group's outage, or else its latest failure."""
+    timeline = group.timeline
+    if group.verdict.state.is_outage:
+        at = group.verdict.since
+        ended = [each for each in timeline.allocations if any(abs(run.end - at) <= SKEW_SECONDS for run in each.ran)]
+        return Break(at, ended or timeline.wanted)
+    if not group.failures.streaks and timeline.counts.serving >= timeline.counts.asked:
+        return None
+    # What broke before its slot last recovered explains nothing.
+    recovered_at = _last_recoveries(group)
+    broken = [each for each in timeline.allocations if _broke_at(each) and _broke_at(each) >= recovered_at[each.slot]]
+    if not broken:
+        return None
+    latest = max(broken, key=_broke_at)
+    return Break(_broke_at(latest), [latest])
+
+
+def origin_of(job: JobKey, group: Group, signs: Signs) -> Cause | None:
+    """Return the cause of the group's last failure. Causes that Nomad reports outrank correlation in time or place."""
+    timeline = group.timeline
+    if drain := _drain(timeline, signs):
+        return drain
+    broken = last_break(group)
+    if broken is None:
+        return None
+    if loss := _lost_client(broken, signs):
+        return loss
+    nodes = _failing_clients(timeline, broken)
+    cause = _unhealthy_driver(timeline, nodes, signs) or _stated_cause(timeline, broken) or _full_disk(nodes, signs)
+    if cause is not None:
+        return cause._replace(since=broken.at)
+    variable = signs.variables.get(job)
+    return variable if variable and could_break(variable.since, broken.at) else None
+
+
+def could_break(changed_at: float, broken_at: float) -> bool:
+    """Return whether a change came just before a break."""
+    return -SKEW_SECONDS <= broken_at - changed_at <= CAUSE_SECONDS
+
+
+def _last_recoveries(group: Group) -> dict[str, float]:
+    """Return the start of each slot's last steady run. A run that goes on counts, unless the slot keeps failing."""
+    found: dict[str, float] = defaultdict(float)
+    for allocation in group.timeline.allocations:
+        keeps_failing = allocation.slot in group.failures.streaks
+        for run in allocation.ran:
+            if is_steady(run.seconds) and not (run.end == OPEN and keeps_failing):
+                found[allocation.slot] = max(found[allocation.slot], run.start)
+    return found
+
+
+def _drain(timeline: Timeline, signs: Signs) -> Cause | None:
+    """Return the drain whose allocation finds no other client."""
+    if not timeline.blocked or signs.expected is None:
+        return None
+    by_age = sorted(timeline.allocations, key=lambda allocation: allocation.created_index)
+    newest = {allocation.slot: allocation for allocation in by_age}.values()
+    moved = [each for each in newest if each.is_migrated and each.desired == "stop" and not each.is_lost]
+    drained = [allocation for allocation in moved if allocation.node not in signs.expected]
+    if not drained:
+        return None
+    latest = max(drained, key=lambda allocation: allocation.changed_at)
+    if any(_broke_at(allocation) > latest.changed_at for allocation in newest):
+        return None
+    return Cause(CauseKind.DRAIN, latest.client or latest.node[:8], latest.end.stopped_at)
+
+
+def _lost_client(broken: Break, signs: Signs) -> Cause | None:
+    lost = next((allocation for allocation in broken.allocations if allocation.is_lost), None)
+    if lost is None:
+        return None
+    if lost.node in signs.lost:
+        return signs.lost[lost.node]
+    return Cause(CauseKind.CLIENTS, named_clients([lost.client]), max(lost.changed_at, broken.at))
+
+
+def _failing_clients(timeline: Timeline, broken: Break) -> set[str]:
+    since = broken.at - SKEW_SECONDS
+    failed = [each for each in timeline.allocations if each.faults.failures and _broke_at(each) >= since]
+    # An allocation that was stopped for an update says nothing about its client.
+    return {each.node for each in (*failed, *broken.allocations) if not each.was_stopped_at(broken.at)}
+
+
+def _unhealthy_driver(timeline: Timeline, nodes: set[str], signs: Signs) -> Cause | None:
+    for driver in sorted({task.Driver for task in timeline.spec.Tasks or ()}):
+        if nodes and all((node, driver) in signs.drivers for node in nodes):
+            return Cause(CauseKind.DRIVER, driver)
+    return None
+
+
+def _stated_cause(timeline: Timeline, broken: Break) -> Cause | None:
+    causes = (allocation.faults.origin for allocation in timeline.allocations)
+    return next((cause for cause in causes if cause and cause.since >= broken.at - SKEW_SECONDS), None)
+
+
+def _full_disk(nodes: set[str], signs: Signs) -> Cause | None:
+    if nodes and all(node in signs.full_disks for node in nodes):
+        return Cause(CauseKind.DISK, min(signs.names.get(node, node) for node in nodes))
+    return None
+
+
+def _broke_at(allocation: ObservedAllocation) -> float:
+    """Return when the allocation last failed or was lost, or 0 if it never did."""
+    times = [allocation.last_failure_at]
+    if allocation.client_status in {"lost", "unknown"}:
+        times.append(allocation.changed_at)
+    if allocation.faults.origin:
+        times.append(allocation.faults.origin.since)
+    return max(times)

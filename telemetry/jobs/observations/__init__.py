@@ -1,0 +1,1 @@
+"""What Nomad and Consul reported about each task group, and when."""

@@ -1,0 +1,155 @@
+"""Compares the answers of Nomad and Consul about checks with each allocation's own job version. Pure.
+
+*serving_from* is a time at which the group is known to have served, or 0. Each function returns whether anything changed.
+"""
+
+from collections.abc import Mapping
+
+from telemetry.jobs.observations.allocation import ObservedAllocation
+from telemetry.jobs.observations.checks import Instance, Passes, Source
+from telemetry.jobs.observations.delays import READ_SECONDS, STARTUP_SECONDS
+from telemetry.jobs.observations.group import Observations
+from telemetry.jobs.spans import OPEN
+from telemetry.nomad.job_bodies import TaskGroup
+
+
+def record_checks(
+    observed: Observations, provider: str, answers: Mapping[str, Passes | None], now: float, serving_from: float
+) -> bool:
+    """Record the results of checks, by allocation. None stands for a read that failed."""
+    if not observed.checks.uses(provider):
+        return False
+    observed.revision += 1
+    known = {name: passes for name, passes in answers.items() if name in observed.allocations}
+    has_changed = False
+    for name, passes in known.items():
+        if observed.allocations[name].serves:
+            has_changed |= _record_one(observed, Source(name, provider), passes, now, serving_from)
+    has_failure = any(passes and False in passes.values() for passes in known.values())
+    if has_failure and observed.spec.is_judged_by_checks:
+        tested = [each.id for each in observed.allocations.values() if _has_passed_current_checks(observed, each)]
+        has_changed |= observed.checks.infer_passes(tested, observed.allocations, now)
+    for name, passes in known.items():
+        if passes and None not in passes.values():
+            has_changed |= _note_unusable(observed, Source(name, provider), passes)
+    return has_changed
+
+
+def record_consul(
+    observed: Observations, listed: Mapping[str, Passes], clients: set[str], now: float, serving_from: float
+) -> bool:
+    """Record a complete answer of Consul, in which an absent service fails.
+
+    *clients* collects the clients whose services this Consul has listed. Others may belong to another datacenter.
+    """
+    if not observed.checks.uses("consul"):
+        return False
+    answers: dict[str, Passes | None] = {}
+    for name, allocation in observed.allocations.items():
+        passes = listed.get(name, {})
+        if passes:
+            clients.add(allocation.node)
+        if allocation.serves and allocation.node in clients:
+            answers[name] = _with_absent_services(observed, allocation, passes, now)
+        else:
+            answers[name] = passes
+    return record_checks(observed, "consul", answers, now, serving_from)
+
+
+def _record_one(observed: Observations, source: Source, passes: Passes | None, now: float, serving_from: float) -> bool:
+    allocation = observed.allocations[source.allocation]
+    results = observed.checks.results_from(source)
+    version = observed.versions.find(allocation.version)
+    expects_results = True
+    if version is observed.versions.current or version is None:
+        results.unchecked = ()
+    elif passes is not None:
+        # An update in place is noticed late, so an earlier result proves a check whatever the version says.
+        seen = {*passes, *results.passes}
+        results.unchecked = {service.Name for service in version.spec.main_services if not service.Checks} - seen
+        providers = {service.provider for service in version.spec.checked_services}
+        expects_results = bool(seen) or source.provider in providers
+    if expects_results and not passes:
+        passes = None
+    is_starting = _is_starting(observed, allocation, now, serving_from)
+    return observed.checks.record(results, allocation, passes, now, is_starting=is_starting)
+
+
+def _is_starting(observed: Observations, allocation: ObservedAllocation, now: float, serving_from: float) -> bool:
+    if allocation.was_healthy or serving_from >= allocation.started_at:
+        return False
+    age = now - allocation.started_at
+    is_being_deployed = (
+        observed.rollout.progress is not None and allocation.created_index > observed.versions.current.index
+    )
+    if is_being_deployed and observed.spec.is_judged_by_checks:
+        return age < max(STARTUP_SECONDS, observed.versions.current.update_deadline_seconds)
+    return age < STARTUP_SECONDS
+
+
+def _has_passed_current_checks(observed: Observations, allocation: ObservedAllocation) -> bool:
+    if allocation.created_index < observed.lifetime.floor:
+        return False
+    version = observed.versions.find(allocation.version)
+    if (
+        version is not None
+        and not allocation.is_wanted
+        and observed.versions.current.health_services - version.health_services
+    ):
+        return False
+    return observed.checks.tightened_at < allocation.healthy_at < OPEN
+
+
+def _note_unusable(observed: Observations, source: Source, passes: Passes) -> bool:
+    checks = observed.checks
+    allocation = observed.allocations[source.allocation]
+    failing = (service for service in checks.passed if passes.get(service) is False)
+    required = [service for service in failing if _must_pass(observed, allocation, service)]
+    before = checks.unusable.pop(source, None)
+    if required:
+        checks.unusable[source] = f"The checks of service {min(required):.200} fail."
+    return checks.unusable.get(source) != before
+
+
+def _must_pass(observed: Observations, allocation: ObservedAllocation, service: str) -> bool:
+    """Return whether Nomad requires *service* to pass on *allocation*.
+
+    If it does, the check cannot be failing by design, as on a replica: the group could not have been deployed.
+    """
+    is_judged = observed.spec.is_judged_by_checks and observed.checks.decides_health(service)
+    return is_judged and (observed.spec.is_deployed or allocation.was_healthy)
+
+
+def _with_absent_services(
+    observed: Observations, allocation: ObservedAllocation, passes: Passes, now: float
+) -> Passes | None:
+    """Return *passes* with a failure for each absent service.
+
+    The first such answer counts as unreadable, because Nomad's event about a stop may still be under way.
+    """
+    results = observed.checks.results_from(Source(allocation.id, "consul"))
+    unlisted = observed.checks.passed - passes.keys()
+    absent = [service for service in unlisted if _is_expected_in_consul(observed, allocation, service)]
+    if not absent:
+        results.absent_since = OPEN
+        return passes
+    if not allocation.started_at <= results.absent_since <= now:
+        results.absent_since = now
+    if now - results.absent_since < READ_SECONDS:
+        return None
+    return {**passes, **dict.fromkeys(absent, False)}
+
+
+def _is_expected_in_consul(observed: Observations, allocation: ObservedAllocation, service: str) -> bool:
+    checks = observed.checks
+    current = _checked_in_consul(observed.spec)
+    results = checks.results_from(Source(allocation.id, "consul"))
+    was_listed = service in results.passes or Instance(allocation.id, service) in checks.saved_failures
+    if was_listed:
+        return service in current or any("${" in name for name in current)
+    version = observed.versions.find(allocation.version)
+    return service in current and version is not None and service in _checked_in_consul(version.spec)
+
+
+def _checked_in_consul(spec: TaskGroup) -> set[str]:
+    return {service.Name for service in spec.main_services if service.Checks and service.provider == "consul"}

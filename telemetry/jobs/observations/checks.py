@@ -1,0 +1,255 @@
+"""The results of a group's service checks, and when they changed. Pure.
+
+Nomad and Consul keep only the latest result of a check, so a change is dated by the read that shows it.
+"""
+
+from collections import Counter
+from collections.abc import Collection, Container, Mapping
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from telemetry.jobs.observations.allocation import ObservedAllocation
+from telemetry.jobs.observations.delays import READ_SECONDS, RESULT_SECONDS, STARTUP_SECONDS
+from telemetry.jobs.observations.tasks import HISTORY_MAX
+from telemetry.jobs.spans import OPEN, Span, without
+from telemetry.nomad.job_bodies import Service
+
+PROVIDERS = ("nomad", "consul")
+
+Passes = Mapping[str, bool | None]
+"""Whether each service of an allocation passes its checks; None while one is pending."""
+Allocations = Mapping[str, ObservedAllocation]
+
+
+class Source(NamedTuple):
+    """An allocation, and the provider that runs its checks."""
+
+    allocation: str
+    provider: str
+
+
+class Instance(NamedTuple):
+    """One service on one allocation."""
+
+    allocation: str
+    service: str
+
+
+@dataclass(slots=True)
+class Results:
+    """The results of one `Source`."""
+
+    passes: Mapping[str, bool] = field(default_factory=dict)
+    failing: dict[str, list[Span]] = field(default_factory=dict)
+    """When each service failed."""
+    unchecked: Collection[str] = ()
+    """The services that have no check in the allocation's own job version."""
+    asked_at: float = -OPEN
+    unreadable_since: float = OPEN
+    absent_since: float = OPEN
+    """When Consul first lacked one of its services."""
+
+    def fails(self, service: str) -> bool:
+        """Return whether the last failure of *service* goes on."""
+        spans = self.failing.get(service)
+        return spans[-1].end == OPEN if spans else False
+
+    def forget_failures(self, service: str, until: float) -> None:
+        """Forget that *service* failed before *until*."""
+        self.failing[service] = without(self.failing.get(service, ()), [Span(-OPEN, until)])
+
+
+@dataclass(slots=True)
+class Checks:
+    """The services of a group that have checks, and their results."""
+
+    services: tuple[Service, ...] = ()
+    is_watched: bool = True
+    """False if all checks run in a Consul that is not read."""
+    results: dict[Source, Results] = field(default_factory=dict)
+    passed: frozenset[str] = frozenset()
+    """The services that are known to have passed. Only these can cause an outage."""
+    saved_failures: dict[Instance, float] = field(default_factory=dict)
+    """When failures began, according to an earlier process. A time is used if the first read also fails."""
+    unusable: dict[Source, str] = field(default_factory=dict)
+    """The allocations that fail a check that Nomad requires, each with a sentence that names the service."""
+    first_read_at: float = OPEN
+    broken_at: tuple[float, ...] = ()
+    """The recent times at which a service went from passing to failing on one allocation."""
+    tightened_at: float = 0.0
+    """Allocations marked healthy up to this time were not tested against the current checks."""
+
+    def specify(self, services: tuple[Service, ...]) -> None:
+        """Set the services with checks of the current job version."""
+        if services == self.services:
+            return
+        removed = {service.Name for service in self.services} - {service.Name for service in services}
+        if removed:
+            self.results.clear()
+        self.unusable.clear()
+        self.services = services
+
+    def uses(self, provider: str) -> bool:
+        """Return whether *provider* runs checks of the group."""
+        return any(service.provider == provider for service in self.services)
+
+    def keep_only(self, allocations: Container[str]) -> None:
+        """Forget the results of all other allocations."""
+        self.results = {source: each for source, each in self.results.items() if source.allocation in allocations}
+        self.unusable = {source: why for source, why in self.unusable.items() if source.allocation in allocations}
+
+    def keep_providers(self, providers: Collection[str]) -> None:
+        """Forget the results of providers that are not read."""
+        self.results = {source: each for source, each in self.results.items() if source.provider in providers}
+        self.is_watched = any(map(self.uses, providers))
+
+    def of(self, allocation: str) -> list[Results]:
+        """Return the results of an allocation from each provider that was asked."""
+        found = (self.results.get(Source(allocation, provider)) for provider in PROVIDERS)
+        return [results for results in found if results is not None]
+
+    def results_from(self, source: Source) -> Results:
+        """Return the results of *source*, which are empty before its first read."""
+        if source not in self.results:
+            self.results[source] = Results()
+        return self.results[source]
+
+    def record(
+        self, results: Results, allocation: ObservedAllocation, passes: Passes | None, now: float, *, is_starting: bool
+    ) -> bool:
+        """Add one read to *results*, and return whether anything changed. *passes* is None if the read failed.
+
+        If the allocation *is_starting*, a check that fails at its first read has never passed.
+        """
+        if passes is None or _is_pending_again(results, allocation, passes, now):
+            results.asked_at = now
+            results.unreadable_since = min(results.unreadable_since, now)
+            return True
+        self.first_read_at = min(self.first_read_at, now)
+        decided = {}
+        for service, is_passing in passes.items():
+            decided[service] = results.passes.get(service, False) if is_passing is None else is_passing
+        has_changed = decided != results.passes or results.unreadable_since != OPEN
+        if decided != results.passes:
+            self._record_change(results, allocation, decided, now, is_starting=is_starting)
+        results.asked_at = now
+        results.unreadable_since = OPEN
+        return has_changed
+
+    def _record_change(
+        self,
+        results: Results,
+        allocation: ObservedAllocation,
+        passes: Mapping[str, bool],
+        now: float,
+        *,
+        is_starting: bool,
+    ) -> None:
+        for service in {*passes, *results.passes}:
+            failures = results.failing.setdefault(service, [])
+            failed_at = self.saved_failures.pop(Instance(allocation.id, service), now)
+            is_failing = passes.get(service) is False
+            if is_failing and not results.fails(service):
+                if is_starting and service not in results.passes:
+                    failed_at = allocation.started_at
+                failures.append(Span(failed_at, OPEN))
+                del failures[:-HISTORY_MAX]
+                if results.passes.get(service):
+                    self.broken_at = (*self.broken_at[-HISTORY_MAX:], now)
+            elif results.fails(service) and not is_failing:
+                # This allocation may have recovered earlier: it was not read while another allocation passed.
+                failures[-1] = Span(failures[-1].start, min(now, results.asked_at + RESULT_SECONDS))
+            if passes.get(service) and service not in self.passed:
+                # Failures before a service's first pass count as startup, not as an outage.
+                self.passed |= {service}
+                for each in self.results.values():
+                    each.forget_failures(service, until=now)
+        results.passes = passes
+
+    def infer_passes(self, healthy: Collection[str], allocations: Allocations, now: float) -> bool:
+        """Conclude that failing services once passed, because Nomad marked allocations *healthy* by their checks.
+
+        The failure of such a service counts from *now*. Return whether there was one.
+        """
+        never_passed = self.failing_everywhere(allocations).keys() - self.passed
+        proven = set(filter(self.decides_health, never_passed))
+        if not healthy or not proven:
+            return False
+        self.passed |= proven
+        for allocation in healthy:
+            for results in self.of(allocation):
+                for service in proven:
+                    results.forget_failures(service, until=now)
+        return True
+
+    def decides_health(self, service: str) -> bool:
+        """Return whether *service* must pass for an allocation to be healthy. Service names may be interpolated."""
+        named = [each for each in self.services if each.Name == service] or self.services
+        return all(each.decides_health for each in named)
+
+    def failing_everywhere(self, allocations: Allocations) -> dict[str, int]:
+        """Return the services that pass on no serving allocation, each with its number of failing allocations."""
+        if all(all(results.passes.values()) for results in self.results.values()):
+            return {}
+        failing = Counter[str]()
+        passing = set[str]()
+        for source, results in self.results.items():
+            if allocations[source.allocation].serves:
+                failing.update(service for service, is_passing in results.passes.items() if not is_passing)
+                passing.update(service for service, is_passing in results.passes.items() if is_passing)
+                passing.update(results.unchecked)
+        return {service: count for service, count in failing.items() if service not in passing}
+
+    def failures_to_save(self, allocations: Allocations) -> dict[Instance, float]:
+        """Return the `saved_failures` of the next process: those of services that fail on every allocation."""
+        found = {
+            instance: since for instance, since in self.saved_failures.items() if instance.allocation in allocations
+        }
+        for service in self.failing_everywhere(allocations).keys() & self.passed:
+            for source, results in self.results.items():
+                if results.fails(service):
+                    found[Instance(source.allocation, service)] = results.failing[service][-1].start
+        return found
+
+    def next_read(self, allocations: Allocations, now: float) -> str | None:
+        """Return an allocation whose Nomad checks should be read now.
+
+        One passing allocation proves that a service is up. While all allocations pass, they are read in rotation.
+        Otherwise the passing allocations are read every time, and the others in rotation.
+        """
+        serving = {
+            name: self.results.get(Source(name, "nomad"), _NEVER_ASKED)
+            for name, allocation in allocations.items()
+            if allocation.serves
+        }
+        outdated = {name for name, results in serving.items() if now - results.asked_at >= READ_SECONDS}
+        always_read = _always_read(serving)
+        in_rotation = serving.keys() - always_read
+        due = [name for name in always_read if name in outdated]
+        if not due and in_rotation <= outdated:
+            due = sorted(in_rotation)
+        return min(due, key=lambda name: serving[name].asked_at, default=None)
+
+
+_NEVER_ASKED = Results()
+
+
+def _always_read(serving: Mapping[str, Results]) -> list[str]:
+    """Return the allocations that prove each service, or all if one is unproven, or none if nothing fails."""
+    unproven = {service for results in serving.values() for service in results.passes}
+    proving = []
+    for name, results in serving.items():
+        proven = {service for service in unproven if results.passes.get(service)}
+        if proven and results.unreadable_since == OPEN:
+            proving.append(name)
+            unproven -= proven
+    if unproven or not proving:
+        return list(serving)
+    all_pass = all(results.unreadable_since == OPEN and all(results.passes.values()) for results in serving.values())
+    return [] if all_pass else proving
+
+
+def _is_pending_again(results: Results, allocation: ObservedAllocation, passes: Passes, now: float) -> bool:
+    """After a client restart or a change to a check, it is pending for half its interval. That is not a result."""
+    lacks_result = any(is_passing is None and service not in results.passes for service, is_passing in passes.items())
+    return lacks_result and (allocation.was_healthy or now - allocation.started_at >= STARTUP_SECONDS)

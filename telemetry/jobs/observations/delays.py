@@ -1,0 +1,12 @@
+"""How late Nomad and Consul report things. These durations date an observation; they decide no alert."""
+
+LOST_SECONDS = 15.0
+"""An allocation stopped serving this long before Nomad marked it lost: a missed heartbeat takes 10 to 30 s to notice."""
+READ_SECONDS = 4.0
+"""The least time between two reads of an allocation's checks."""
+RESULT_SECONDS = 2 * READ_SECONDS
+"""How long the result of a check stays valid."""
+STARTUP_SECONDS = 60.0
+"""If the first result of a check is a failure and the allocation is younger than this, the check never passed."""
+REGISTRATION_SECONDS = 30.0
+"""A running allocation is expected in Nomad's catalog after this long."""

@@ -1,0 +1,177 @@
+"""When the tasks of one allocation ran, and how they failed. Pure.
+
+Everything is derived from Nomad's task states and timestamps, so a process that starts later gets the same result. A
+client keeps ten events per task, so each function also takes what earlier states have shown.
+"""
+
+from collections.abc import Mapping, Sequence
+from typing import NamedTuple
+
+from telemetry.jobs.spans import OPEN, Span, union
+from telemetry.judging.causes import Cause, cause_in
+from telemetry.nomad.diagnosis import BY_TEMPLATE, Failure, Kind, diagnose
+from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, Role, TaskState, seconds_of
+
+EVENTS_KEPT = 10
+HISTORY_MAX = 30
+"""Maximum recent runs remembered per task, and failures per allocation."""
+
+_ENDING_EVENTS = frozenset({"Terminated", "Killed", "Restarting", "Not Restarting", "Failed Restoring Task"})
+
+
+class Restart(NamedTuple):
+    """A restart that an operator or a template requested."""
+
+    at: float
+    task: str
+    reason: str
+    is_of_main_task: bool
+
+    @property
+    def is_by_template(self) -> bool:
+        """Whether a template requested it."""
+        return self.reason == BY_TEMPLATE
+
+
+class Faults(NamedTuple):
+    """What has interrupted an allocation. The tuples are in the order of time."""
+
+    failures: tuple[Failure, ...] = ()
+    restarts: tuple[Restart, ...] = ()
+    ended_by: str = ""
+    """Why the whole allocation ended, as a sentence."""
+    origin: Cause | None = None
+    """The last cause in its events that other jobs can share."""
+
+
+NO_FAULTS = Faults()
+
+
+class _Edge(NamedTuple):
+    """The start or the end of a run."""
+
+    at: float
+    is_start: bool
+
+
+def faults_after(known: Faults, allocation: Allocation, roles: Mapping[str, Role]) -> Faults:
+    """Return the *known* faults together with those in a newer state of the allocation."""
+    diagnosed = diagnose(allocation)
+    if not diagnosed and not known.ended_by:
+        return known
+    failures = {(failure.at, failure.task): failure for failure in known.failures}
+    restarts = set(known.restarts)
+    origin = known.origin
+    ended_by = ""
+    for fault in diagnosed:
+        if fault.counted_at:
+            # Keep the first diagnosis, because Nomad drops the causing event before the restart event.
+            failures.setdefault((fault.counted_at, fault.task), Failure(fault.counted_at, fault.task, fault.reason))
+        if fault.kind is Kind.RESTART:
+            restarts.add(Restart(fault.at, fault.task, fault.reason, is_of_main_task=fault.task not in roles))
+        if not fault.task:
+            ended_by = fault.reason
+        origin = cause_in(fault) or origin
+    return Faults(
+        failures=tuple(sorted(failures.values())[-HISTORY_MAX:]),
+        restarts=tuple(sorted(restarts)[-HISTORY_MAX:]),
+        ended_by=ended_by,
+        origin=origin,
+    )
+
+
+def dead_sidecars(allocation: Allocation, roles: Mapping[str, Role], faults: Faults) -> tuple[str, ...]:
+    """Return the sidecars that should run and do not."""
+    found = []
+    for task, state in (allocation.TaskStates or {}).items():
+        if roles.get(task) is not Role.SIDECAR or state.State == "running" or state.is_paused:
+            continue
+        # A task that finished successfully was no sidecar in a job version that has not been read.
+        has_finished = state.State == "dead" and all(failure.task != task for failure in faults.failures)
+        if not has_finished:
+            found.append(task)
+    return tuple(found)
+
+
+def dropped_until(state: TaskState) -> float:
+    """Return the time before which the client has dropped the events of a restarted task, or 0."""
+    if state.Restarts and state.Events and len(state.Events) >= EVENTS_KEPT:
+        return state.Events[0].Time / NANOSECONDS
+    return 0.0
+
+
+def runs_after(known: Sequence[Span], state: TaskState, *, created_at: float, changed_at: float) -> tuple[Span, ...]:
+    """Return when a task ran, by the *known* runs and a newer *state*. The times are those of its allocation."""
+    runs: list[Span] = []
+    for edge in sorted(_edges(known, state, created_at)):
+        is_running = bool(runs) and runs[-1].end == OPEN
+        if edge.is_start and not is_running:
+            runs.append(Span(edge.at, OPEN))
+        elif is_running and not edge.is_start:
+            runs[-1] = Span(runs[-1].start, edge.at)
+        elif not runs:
+            runs.append(Span(edge.at, edge.at))  # Nomad has dropped this run's start event.
+    if runs:
+        runs[-1] = _corrected(runs[-1], state, changed_at)
+    return _thinned(runs)
+
+
+def with_pauses(runs: Sequence[Span], state: TaskState, changed_at: float) -> Sequence[Span]:
+    """Count pauses as runs, not outages. Source: nomad/structs/task_sched.go; not tested on Enterprise."""
+    events = state.Events or ()
+    pauses = []
+    for pause in (event for event in events if event.Type == "Pausing"):
+        resumes = (event.Time for event in events if event.Type in {"Running", "Started"} and event.Time > pause.Time)
+        end = min(resumes, default=OPEN) / NANOSECONDS
+        if end == OPEN and not state.is_paused:
+            end = changed_at
+        pauses.append(Span(pause.Time / NANOSECONDS, end))
+    if state.is_paused:
+        last_end = runs[-1].end if runs else OPEN
+        pauses.append(Span(min(changed_at, last_end), OPEN))
+    return union([*runs, *pauses]) if pauses else runs
+
+
+def _edges(known: Sequence[Span], state: TaskState, created_at: float) -> list[_Edge]:
+    edges = []
+    for run in known:
+        if run.start < run.end:
+            edges.append(_Edge(run.start, is_start=True))
+        if run.end != OPEN:
+            edges.append(_Edge(run.end, is_start=False))
+    for event in state.Events or ():
+        is_start = event.Type == "Started"
+        if is_start or event.Type in _ENDING_EVENTS:
+            edges.append(_Edge(event.Time / NANOSECONDS, is_start))
+    if started_at := seconds_of(state.StartedAt):
+        # Nomad may have dropped the "Started" event. If not, its time differs from `StartedAt` by microseconds.
+        if not any(edge.is_start and abs(edge.at - started_at) < 1 for edge in edges):
+            edges.append(_Edge(started_at, is_start=True))
+    elif state.State == "running":
+        edges.append(_Edge(created_at, is_start=True))
+    return edges
+
+
+def _corrected(last_run: Span, state: TaskState, changed_at: float) -> Span:
+    """Where the events and the state disagree, the state is right."""
+    if state.State == "running":
+        return Span(last_run.start, OPEN)
+    if last_run.end != OPEN:
+        return last_run
+    last_event_at = max((event.Time for event in state.Events or ()), default=0) / NANOSECONDS
+    end = seconds_of(state.FinishedAt) or last_event_at or changed_at
+    return Span(last_run.start, max(last_run.start, end))
+
+
+def _thinned(runs: list[Span]) -> tuple[Span, ...]:
+    """Keep the recent runs, and each older run that lasted more whole seconds than every later one.
+
+    The last run of any given length is therefore known, however many shorter ones follow.
+    """
+    older = []
+    longest = 0.0
+    for run in reversed(runs[:-HISTORY_MAX]):
+        if run.seconds // 1 > longest:
+            older.append(run)
+            longest = run.seconds // 1
+    return (*reversed(older[: 2 * HISTORY_MAX]), *runs[-HISTORY_MAX:])

@@ -1,0 +1,214 @@
+"""How each kind of news changes what is known about an allocation. Pure.
+
+Each function returns the same object if nothing changes, except `reported`.
+"""
+
+from collections.abc import Mapping, Sequence
+from functools import reduce
+from sys import intern
+
+from msgspec.structs import replace
+
+from telemetry.jobs.observations.allocation import ENDED, Barrier, ObservedAllocation, Tasks
+from telemetry.jobs.observations.delays import LOST_SECONDS
+from telemetry.jobs.observations.tasks import (
+    HISTORY_MAX,
+    dead_sidecars,
+    dropped_until,
+    faults_after,
+    runs_after,
+    with_pauses,
+)
+from telemetry.jobs.spans import OPEN, Span, overlap, union
+from telemetry.nomad.diagnosis import waiting
+from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, Role, TaskState, seconds_of
+
+
+def reported(known: ObservedAllocation, body: Allocation, roles: Mapping[str, Role]) -> ObservedAllocation:
+    """Apply a newer state from Nomad. *roles* has the tasks with a `lifecycle`."""
+    found = replace(known, modified_index=body.ModifyIndex, replacement=body.NextAllocation or "")
+    if known.end.is_collected:
+        found = replace(found, end=known.end._replace(is_collected=False, has_vanished=False))
+    if known.client_status == "lost":
+        # A returning client reports that its tasks have just ended, although they may have died when the client did.
+        return replace(found, desired=body.DesiredStatus)
+    found = replace(
+        found,
+        node=intern(body.NodeID),
+        client=intern(body.NodeName),
+        created_index=body.CreateIndex or body.ModifyIndex,
+        is_rescheduled=body.RescheduleTracker is not None,
+        is_migrated=body.DesiredTransition is not None and bool(body.DesiredTransition.Migrate),
+        is_canary=body.DeploymentStatus is not None and body.DeploymentStatus.Canary,
+        faults=faults_after(known.faults, body, roles),
+    )
+    found = _with_status(found, body)
+    found = _with_health(found, body)
+    main_tasks = {task: state for task, state in (body.TaskStates or {}).items() if task not in roles}
+    found = replace(found, tasks=_tasks(found, body, main_tasks, roles))
+    ended_at = found.changed_at
+    # The tasks of a disconnected client may have run long after its last heartbeat, so that loss is not backdated.
+    if found.client_status == "lost" and known.client_status != "unknown":
+        ended_at -= LOST_SECONDS
+    return replace(found, ran=_ran(found, body, main_tasks, ended_at))
+
+
+def barred(known: ObservedAllocation, barrier: Barrier | None, since: float, now: float) -> ObservedAllocation:
+    """Record the present barrier, which began at *since*."""
+    reach = known.reach
+    if barrier is reach.barrier:
+        return known
+    if reach.barrier is Barrier.CANARY:
+        # A promotion has no timestamp. If it is noticed late, the canary may have served all along.
+        reach = reach._replace(barred=(), promoted_at=now)
+    elif reach.barrier is not None:
+        lifted = Span(reach.barred[-1].start, now)
+        reach = reach._replace(barred=(*reach.barred[-HISTORY_MAX:-1], lifted))
+    if barrier is not None:
+        reach = reach._replace(barred=tuple(union([*reach.barred, Span(since, OPEN)])))
+    return replace(known, reach=reach._replace(barrier=barrier))
+
+
+def probed(known: ObservedAllocation, *, is_silent: bool) -> ObservedAllocation:
+    """Record whether its client answered the last probe."""
+    if is_silent == known.reach.is_client_silent:
+        return known
+    return replace(known, reach=known.reach._replace(is_client_silent=is_silent))
+
+
+def replaced(known: ObservedAllocation, placed_at: float) -> ObservedAllocation:
+    """Record when its replacement was placed. Any loss happened before that, whatever the client reports later."""
+    if placed_at < known.end.stopped_at:
+        known = replace(known, end=known.end._replace(stopped_at=placed_at))
+    if known.end.is_loss_undated and placed_at < known.changed_at:
+        known = replace(known, changed_at=placed_at, ran=_cut(known.ran, placed_at - LOST_SECONDS))
+    return known
+
+
+def client_gone(known: ObservedAllocation, noticed_at: float) -> ObservedAllocation:
+    """Count the allocation as lost if its client has not confirmed a stop.
+
+    Nomad can leave such an allocation "running", and its replacement then waits for it until the client returns.
+    """
+    if not known.is_stopping or known.end.lost_at != OPEN:
+        return known
+    if not known.ran or known.ran[0].start >= noticed_at:
+        return known
+    last_run = known.ran[-1]
+    lost_at = max(last_run.start, min(last_run.end, noticed_at - LOST_SECONDS))
+    return replace(known, end=known.end._replace(lost_at=lost_at), ran=_cut(known.ran, lost_at))
+
+
+def reverted(known: ObservedAllocation) -> ObservedAllocation:
+    """Record that a revert has stopped the job."""
+    if known.desired != "stop" or known.end.is_by_revert:
+        return known
+    return replace(known, end=known.end._replace(is_by_revert=True))
+
+
+def collected(known: ObservedAllocation, now: float) -> ObservedAllocation:
+    """Record that Nomad has garbage-collected it. If its end was not seen, assume that it ended *now*."""
+    if known.end.is_collected:
+        return known
+    if known.client_status in ENDED:
+        return replace(known, end=known.end._replace(is_collected=True))
+    return replace(
+        known,
+        client_status="complete",
+        changed_at=now,
+        ran=_cut(known.ran, now),
+        tasks=known.tasks._replace(status="complete"),
+        end=known.end._replace(is_collected=True, has_vanished=known.runs and not known.is_lost),
+    )
+
+
+def _with_status(known: ObservedAllocation, body: Allocation) -> ObservedAllocation:
+    status = "lost" if body.was_lost else body.ClientStatus
+    if status == known.client_status and body.DesiredStatus == known.desired:
+        return known
+    # Nomad stops a failed allocation when it replaces it. Keep the original end time.
+    had_ended = known.client_status in ENDED and status in ENDED
+    changed_at = known.changed_at if had_ended else body.ModifyTime / NANOSECONDS
+    end = known.end
+    if body.DesiredStatus != "run":
+        end = end._replace(stopped_at=min(end.stopped_at, changed_at), is_loss_undated=status != body.ClientStatus)
+    elif end.stopped_at != OPEN:
+        end = end._replace(stopped_at=OPEN)
+    return replace(
+        known, client_status=intern(status), desired=intern(body.DesiredStatus), changed_at=changed_at, end=end
+    )
+
+
+def _with_health(known: ObservedAllocation, body: Allocation) -> ObservedAllocation:
+    health = body.DeploymentStatus
+    if health is None or health.Healthy is None:
+        return known
+    judged_at = seconds_of(health.Timestamp) or known.changed_at
+    if health.Healthy:
+        return replace(known, healthy_at=min(known.healthy_at, judged_at), unhealthy_at=OPEN)
+    # Nomad also marks an allocation unhealthy if it is stopped while it starts.
+    return replace(known, unhealthy_at=judged_at) if known.desired == "run" else known
+
+
+def _tasks(
+    known: ObservedAllocation, body: Allocation, main_tasks: Mapping[str, TaskState], roles: Mapping[str, Role]
+) -> Tasks:
+    runs = dict(known.tasks.runs)
+    forgotten_until = known.tasks.forgotten_until
+    for task, state in main_tasks.items():
+        if task not in runs:
+            forgotten_until = max(forgotten_until, dropped_until(state))
+        runs[task] = runs_after(
+            runs.get(task, ()), state, created_at=body.CreateTime / NANOSECONDS, changed_at=known.changed_at
+        )
+    status = _status(known.client_status, main_tasks)
+    wait = None if status == "running" else waiting(body, roles)
+    return Tasks(
+        status=status,
+        runs=runs,
+        are_set_up=any(map(_is_set_up, (body.TaskStates or {}).values())),
+        have_started=bool(main_tasks) and all(seconds_of(state.StartedAt) for state in main_tasks.values()),
+        waiting=wait.reason if wait else "",
+        waits_for_vault=wait is not None and wait.is_about_vault,
+        dead_sidecars=dead_sidecars(body, roles, known.faults),
+        forgotten_until=forgotten_until,
+    )
+
+
+def _is_set_up(state: TaskState) -> bool:
+    return bool(seconds_of(state.StartedAt) or state.Restarts) or any(
+        event.Type == "Task Setup" for event in state.Events or ()
+    )
+
+
+def _status(client_status: str, main_tasks: Mapping[str, TaskState]) -> str:
+    idle = [state for state in main_tasks.values() if state.is_paused or state.State != "running"]
+    if not idle or client_status not in {"pending", "running"}:
+        return client_status
+    return "paused" if all(state.is_paused for state in idle) else "pending"
+
+
+def _ran(
+    known: ObservedAllocation, body: Allocation, main_tasks: Mapping[str, TaskState], ended_at: float
+) -> tuple[Span, ...]:
+    """Return when all main tasks ran. Unless the allocation goes on, a run with no reported end stops at *ended_at*.
+
+    That includes a stopped allocation: a dead client never reports its end, and Nomad does not mark it lost.
+    """
+    ran: Sequence[Span] = known.ran
+    if main_tasks:
+        modified_at = body.ModifyTime / NANOSECONDS
+        of_tasks = [with_pauses(known.tasks.runs[task], state, modified_at) for task, state in main_tasks.items()]
+        ran = reduce(overlap, of_tasks)
+    elif known.client_status == "running":
+        ran = [Span(body.CreateTime / NANOSECONDS, OPEN)]
+    goes_on = known.is_paused or (known.desired == "run" and known.client_status == "running")
+    if ran and ran[-1].end == OPEN and not goes_on:
+        start = ran[-1].start
+        ran = [*ran[:-1], Span(start, max(start, ended_at))]
+    return tuple(ran) if known.end.lost_at == OPEN else _cut(ran, known.end.lost_at)
+
+
+def _cut(runs: Sequence[Span], moment: float) -> tuple[Span, ...]:
+    """Return *runs* without the time after *moment*."""
+    return tuple(Span(run.start, min(run.end, moment)) for run in runs if run.start <= moment)

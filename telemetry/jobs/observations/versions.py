@@ -1,0 +1,132 @@
+"""The job versions of one task group. Pure."""
+
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from telemetry.nomad.job_bodies import NANOSECONDS, Job, Role, Strategy, TaskGroup
+
+HEALTHY_DEADLINE_SECONDS = 300.0
+"""Nomad's default."""
+
+
+@dataclass(frozen=True, slots=True)
+class Version:
+    """The group's specification in one job version. *index* is the Raft index of that version."""
+
+    spec: TaskGroup
+    number: int = 0
+    index: int = 0
+    is_stable: bool = False
+
+    @property
+    def health_services(self) -> set[str]:
+        """The services that must pass before Nomad calls an allocation healthy."""
+        if not self.spec.is_judged_by_checks:
+            return set()
+        return {service.Name for service in self.spec.checked_services if service.decides_health}
+
+    @property
+    def update_deadline_seconds(self) -> float:
+        """The `healthy_deadline` of an update."""
+        return _deadline_seconds(self.spec.Update)
+
+    @property
+    def migrate_deadline_seconds(self) -> float:
+        """The `healthy_deadline` of a drain."""
+        return _deadline_seconds(self.spec.Migrate)
+
+
+def _deadline_seconds(strategy: Strategy | None) -> float:
+    if strategy is None or not strategy.HealthyDeadline:
+        return HEALTHY_DEADLINE_SECONDS
+    return strategy.HealthyDeadline / NANOSECONDS
+
+
+class Lifetime(NamedTuple):
+    """The part of a group's past that counts."""
+
+    floor: int = 0
+    """The Raft index at which the group was last created, stopped or scaled to zero."""
+    was_stable: bool | None = None
+    """Whether a version after *floor* deployed successfully. None until any missed versions have been read."""
+
+
+def version_in(job: Job, spec: TaskGroup) -> Version:
+    """Return the version of the group *spec* of *job*."""
+    return Version(spec, job.Version, job.JobModifyIndex, job.Stable)
+
+
+def spec_in(job: Job, group: str) -> TaskGroup | None:
+    """Return the specification of a group, or None if *job* does not have it."""
+    return next((spec for spec in job.TaskGroups or () if spec.Name == group), None)
+
+
+def lifetime_of(group: str, jobs: Sequence[Job]) -> Lifetime:
+    """Return the lifetime of a group. *jobs* are the versions of its job, oldest first."""
+    lifetime = Lifetime(floor=0, was_stable=False)
+    # Scaling copies the `Stable` flag, even when scaling up from zero.
+    is_flag_copied = False
+    for job in jobs:
+        spec = spec_in(job, group)
+        if spec is None or job.Stop or not spec.Count:
+            lifetime = Lifetime(floor=job.JobModifyIndex, was_stable=False)
+            is_flag_copied = job.Stable
+        elif not job.Stable:
+            is_flag_copied = False
+        elif not is_flag_copied:
+            lifetime = lifetime._replace(was_stable=True)
+    return lifetime
+
+
+@dataclass(slots=True)
+class Versions:
+    """The current version, and the earlier ones that allocations may still run."""
+
+    current: Version
+    earlier: tuple[Version, ...] = ()
+    """Oldest first."""
+
+    def add(self, version: Version) -> None:
+        """Make *version* the current one. After a snapshot restore, it can be older than the known ones."""
+        known = (*self.earlier, self.current)
+        self.earlier = tuple(each for each in known if each.index < version.index)
+        self.current = version
+
+    def add_earlier(self, jobs: Sequence[Job]) -> None:
+        """Add the versions that Nomad still has."""
+        by_index = {version.index: version for version in self.earlier}
+        for job in jobs:
+            spec = spec_in(job, self.current.spec.Name)
+            if spec is not None and job.JobModifyIndex < self.current.index:
+                by_index[job.JobModifyIndex] = version_in(job, spec)
+        self.earlier = tuple(by_index[index] for index in sorted(by_index))
+
+    def keep_only(self, numbers: Collection[int]) -> None:
+        """Forget the earlier versions that are not among *numbers*."""
+        self.earlier = tuple(version for version in self.earlier if version.number in numbers)
+
+    def find(self, number: int) -> Version | None:
+        """Return a version, or None if it has not been read or Nomad has dropped it."""
+        if number >= self.current.number:
+            return self.current
+        return next((version for version in self.earlier if version.number == number), None)
+
+    def at(self, index: int) -> Version:
+        """Return the version that was current at a Raft index, or else the oldest known one."""
+        found = self.current
+        for version in reversed(self.earlier):
+            if found.index > index:
+                found = version
+        return found
+
+    def roles(self, number: int) -> Mapping[str, Role]:
+        """Return the tasks with a `lifecycle` in a version. Other versions fill in for tasks that it does not have."""
+        if not self.earlier:
+            return self.current.spec.roles
+        roles: dict[str, Role] = {}
+        for version in (*self.earlier, self.current, self.find(number) or self.current):
+            for task in version.spec.main_tasks:
+                roles.pop(task, None)
+            roles.update(version.spec.roles)
+        return roles

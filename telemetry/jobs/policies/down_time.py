@@ -1,0 +1,135 @@
+"""How the gaps in a group's service count for its availability. Pure.
+
+A gap begins when the service stopped, and ends with the start of the next steady run. It is down time, unless Nomad
+replaced the group on purpose and the replacement succeeded within its grace period.
+"""
+
+from enum import Enum
+from typing import NamedTuple
+
+from telemetry.jobs.policies.grace import grace_after
+from telemetry.jobs.policies.page import GroupState, Situation, Verdict
+from telemetry.jobs.policies.shortfall import unreadable_providers
+from telemetry.jobs.policies.steadiness import has_served, is_steady, steady_at
+from telemetry.jobs.spans import OPEN, Span, overlap, union
+from telemetry.jobs.timeline.model import Timeline
+
+
+class Rating(Enum):
+    """How a gap counts."""
+
+    DOWN = "down"
+    FORGIVEN = "a replacement that has not failed"
+    DOUBTFUL = "a replacement of a group that may have been down already"
+    UNKNOWN = "a disconnected client, or checks that cannot be read"
+
+
+class Gap(NamedTuple):
+    """A gap in the service. It has an *end* once the group runs again, but the group may still fail again."""
+
+    rating: Rating
+    start: float
+    end: float = OPEN
+    floor: float = 0.0
+    """The time before this is settled, so a late report cannot move *start* there."""
+
+
+class Account(NamedTuple):
+    """The gap that can still change, and the gaps that have just become final."""
+
+    current: Gap | None = None
+    settled: tuple[Gap, ...] = ()
+
+
+def account_of(last: Gap | None, verdict: Verdict, situation: Situation) -> Account:
+    """Return the gaps of a group that has served. They replace *last*, the current gap of the previous account."""
+    unknown_since = _unknown_since(verdict, situation)
+    if last is not None and last.rating is Rating.UNKNOWN:
+        if unknown_since != OPEN:
+            return Account(last)
+        after = _known_gaps(None, verdict, situation, floor=situation.now)
+        return Account(after.current, (last._replace(end=situation.now),))
+    if unknown_since == OPEN:
+        return _known_gaps(last, verdict, situation, floor=last.floor if last else 0.0)
+    unknown = Gap(Rating.UNKNOWN, unknown_since)
+    if last is None:
+        return Account(unknown)
+    return Account(unknown, (last._replace(end=min(last.end, unknown_since)),))
+
+
+def abandoned(gap: Gap, now: float) -> Gap:
+    """Return the last gap of a group that a person has stopped. A replacement that never served is not forgiven."""
+    if gap.rating is Rating.FORGIVEN and gap.end == OPEN:
+        return gap._replace(rating=Rating.DOWN, end=now)
+    return gap._replace(end=min(gap.end, now))
+
+
+def _known_gaps(last: Gap | None, verdict: Verdict, situation: Situation, *, floor: float) -> Account:
+    """There can be several gaps, because the group may have recovered and failed again while it was not watched."""
+    timeline = situation.timeline
+    start = last.start if last else OPEN
+    if verdict.state is not GroupState.SERVING:
+        start = max(floor, min(start, verdict.stopped_at))
+    settled = []
+    end = OPEN
+    for run in timeline.runs:
+        if run.start <= start:
+            start = max(start, run.end)  # A client has reported that the run went on.
+            continue
+        if run.end == OPEN and verdict.state is not GroupState.SERVING:
+            end = run.start
+            break
+        rating = _rating(Span(start, run.start), last, verdict, situation)
+        is_successful_replacement = rating is not Rating.DOWN and has_served(timeline, run, situation.now)
+        if is_successful_replacement or _is_recovery(run, verdict, timeline):
+            settled.append(Gap(rating, start, run.start))
+            floor = run.start
+            start = run.end
+    if start == OPEN:
+        return Account(None, tuple(settled))
+    rating = _rating(Span(start, end), last, verdict, situation)
+    return Account(Gap(rating, start, end, floor), tuple(settled))
+
+
+def _is_recovery(run: Span, verdict: Verdict, timeline: Timeline) -> bool:
+    if run.end in {OPEN, verdict.stopped_at}:
+        return True  # The page has counted it as service.
+    if not is_steady(run.seconds):
+        return False
+    return any(is_steady(part.seconds) for part in overlap([run], _confirmed_runs(timeline)))
+
+
+def _confirmed_runs(timeline: Timeline) -> list[Span]:
+    """Leave out the time after Nomad stopped an allocation, because a returning client reports its end too late."""
+    runs = []
+    for allocation in timeline.allocations:
+        limit = OPEN if allocation.client_status == "failed" else allocation.end.stopped_at
+        runs += [Span(run.start, min(run.end, limit)) for run in allocation.served if run.start < limit]
+    return union(runs)
+
+
+def _rating(gap: Span, last: Gap | None, verdict: Verdict, situation: Situation) -> Rating:
+    """Prefer what was decided about the gap, because Nomad may have forgotten how it began."""
+    if verdict.state is not GroupState.SERVING and gap.start <= verdict.stopped_at < gap.end:
+        return Rating.DOWN if verdict.state.is_outage else Rating.FORGIVEN
+    grace = grace_after(situation.timeline, gap.start, situation.down_after_seconds, situation.now)
+    if grace.until == gap.start or grace.until < min(gap.end, situation.now):
+        return Rating.DOWN
+    if last is not None and last.start == gap.start:
+        return last.rating
+    # Checks have no history, so a new process cannot tell whether a paged group had recovered before its replacement.
+    known_from = situation.timeline.services.known_from
+    if verdict.state.is_paged and verdict.since < known_from and gap.start < steady_at(known_from):
+        return Rating.DOUBTFUL
+    return Rating.FORGIVEN
+
+
+def _unknown_since(verdict: Verdict, situation: Situation) -> float:
+    """Return since when a disconnected client or unreadable checks hide whether the group serves, or `OPEN`."""
+    timeline = situation.timeline
+    if verdict.state is GroupState.UNKNOWN:
+        return max(verdict.since, timeline.disconnected_at, timeline.present.start)
+    is_confirmed_by_other_checks = verdict.state.is_paged and situation.now <= timeline.services.known_until < OPEN
+    if is_confirmed_by_other_checks:
+        return OPEN
+    return min(unreadable_providers(timeline, situation.now).values(), default=OPEN)

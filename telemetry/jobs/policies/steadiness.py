@@ -1,0 +1,43 @@
+"""When a run is long enough to count. Pure."""
+
+from telemetry.jobs.policies.durations import RECOVERED_SECONDS, SERVED_SECONDS
+from telemetry.jobs.spans import Span
+from telemetry.jobs.timeline.model import ObservedAllocation, Timeline
+
+RUNNING_AGAIN = f"The group has been running again for less than {RECOVERED_SECONDS:.0f} s."
+
+
+def is_steady(seconds: float) -> bool:
+    """Return whether a run of this length ends an outage."""
+    return seconds >= RECOVERED_SECONDS
+
+
+def steady_at(start: float) -> float:
+    """Return when a run that began at *start* becomes steady."""
+    return start + RECOVERED_SECONDS
+
+
+def latest_steady_start(moment: float) -> float:
+    """Return the latest start of a run that is steady at *moment*."""
+    return moment - RECOVERED_SECONDS
+
+
+def serves_steadily(allocation: ObservedAllocation, now: float) -> bool:
+    """Return whether the allocation serves, and its present run is steady."""
+    return allocation.serves and is_steady(now - allocation.started_at)
+
+
+def has_come_up(allocation: ObservedAllocation, now: float) -> bool:
+    """Return whether the allocation serves, and has outlasted a failure at its start."""
+    return allocation.serves and now - allocation.started_at >= SERVED_SECONDS
+
+
+def has_served(timeline: Timeline, run: Span, now: float) -> bool:
+    """Return whether *run* shows that a new group, or a replacement, has started successfully.
+
+    A shorter run counts if Nomad marked an allocation healthy in it, as it does with a short `min_healthy_time`.
+    """
+    end = min(run.end, now)
+    if end - run.start >= SERVED_SECONDS:
+        return True
+    return any(run.start <= allocation.healthy_at <= end for allocation in timeline.allocations)

@@ -1,0 +1,188 @@
+"""What stopping some clients does to a task group. It compares what the group offers before and after. Pure."""
+
+from collections.abc import Collection, Iterable, Sequence
+from enum import Enum
+from typing import NamedTuple
+
+from telemetry.jobs.policies.page import GroupState, Verdict
+from telemetry.jobs.policies.steadiness import has_come_up, is_steady, serves_steadily
+from telemetry.jobs.timeline.model import ObservedAllocation, Reason, Timeline
+
+_TASKS = "/tasks"
+"""Stands for the running main tasks among the services that a group offers."""
+
+
+class Effect(Enum):
+    """What the stop does to a group. The value follows the job's name in an answer."""
+
+    NONE = "keeps serving"
+    ALREADY_DOWN = "does not serve now, so the stop takes nothing from it"
+    GOES_DOWN = "would have no serving allocation left"
+    UNPROVEN = "would be left with allocations that are not yet proven healthy"
+    STARTING = "is about to serve again on this client, and serves nowhere else"
+    MOVING = "is still moving to another client"
+    UNPLACED = "was drained from this client, and no other client has taken it"
+    NOT_UP = "was drained from this client, and its replacement is not healthy yet"
+    KILLED = "is a batch run that would be killed"
+    UNKNOWN = "depends on health checks that were not read"
+
+
+class Stop(NamedTuple):
+    """The clients to stop, by ID."""
+
+    clients: Collection[str]
+    draining: Collection[str] = ()
+    ineligible: Collection[str] = ()
+    """Both are parts of *clients*."""
+    keeps_tasks: bool = False
+    """Whether only the agents restart."""
+
+
+def effect_of(stop: Stop, timeline: Timeline, verdict: Verdict, *, reachable: Collection[str], now: float) -> Effect:
+    """Return the effect of *stop*. *reachable* are the allocations that users will surely still reach afterwards."""
+    leaving = [allocation for allocation in timeline.allocations if allocation.node in stop.clients]
+    has_never_worked = verdict.state is GroupState.STARTING and any(each.faults.failures for each in leaving)
+    if not has_never_worked and (move := _unfinished_move(stop, timeline, leaving, now)):
+        return move
+    leaving = [allocation for allocation in leaving if allocation.is_wanted]
+    if stop.keeps_tasks or not leaving:
+        return Effect.NONE
+
+    before = _offered_before(timeline, leaving, has_never_worked=has_never_worked)
+    if not before:
+        return _without_service(timeline, verdict, leaving, has_never_worked=has_never_worked)
+    staying = [each for each in timeline.serving if each.id in reachable and not each.is_migrated]
+    proven = [allocation for allocation in staying if _is_proven(timeline, allocation, leaving, now)]
+    if before <= _offered(timeline, proven):
+        return Effect.NONE if _is_known(timeline, leaving, proven) else Effect.UNKNOWN
+    if any(_is_unread(timeline, allocation) for allocation in proven):
+        return Effect.UNKNOWN
+    may_suffice = before <= _offered(timeline, staying) or any(_is_unread(timeline, each) for each in staying)
+    return Effect.UNPROVEN if may_suffice else Effect.GOES_DOWN
+
+
+def _is_unread(timeline: Timeline, allocation: ObservedAllocation) -> bool:
+    return allocation.id in timeline.services.unread
+
+
+def _passing(timeline: Timeline, allocation: ObservedAllocation) -> set[str]:
+    results = timeline.services.results.get(allocation.id, {})
+    return {service for service, is_passing in results.items() if is_passing}
+
+
+def _offered(timeline: Timeline, serving: Iterable[ObservedAllocation]) -> set[str]:
+    """Return what the allocations are known to offer."""
+    offered = set()
+    for allocation in serving:
+        if not _is_unread(timeline, allocation):
+            offered |= {_TASKS, *_passing(timeline, allocation)}
+    return offered
+
+
+def _offered_before(timeline: Timeline, leaving: Sequence[ObservedAllocation], *, has_never_worked: bool) -> set[str]:
+    """Return what the group offers on the clients to stop. A group that is down may still offer some services."""
+    serving = [allocation for allocation in leaving if allocation.serves]
+    offered = {service for allocation in serving for service in _passing(timeline, allocation)}
+    may_serve = timeline.present.reason in {Reason.RUNS, Reason.CHECKS_UNREADABLE, Reason.DISCONNECTED}
+    may_run_here = bool(serving) or any(allocation.is_disconnected for allocation in leaving)
+    if may_serve and may_run_here and not has_never_worked:
+        offered.add(_TASKS)
+    return offered
+
+
+def _is_known(timeline: Timeline, leaving: Sequence[ObservedAllocation], proven: Sequence[ObservedAllocation]) -> bool:
+    """Return whether the unread checks of the *leaving* allocations cannot matter, because the others pass them all."""
+    if not any(_is_unread(timeline, allocation) or allocation.is_disconnected for allocation in leaving):
+        return True
+    services = {service for passes in timeline.services.results.values() for service in passes}
+    return services <= _offered(timeline, proven)
+
+
+def _without_service(
+    timeline: Timeline, verdict: Verdict, leaving: Sequence[ObservedAllocation], *, has_never_worked: bool
+) -> Effect:
+    """Return the effect on a group that offers nothing on the clients to stop."""
+    if has_never_worked:
+        return Effect.ALREADY_DOWN
+    if timeline.present.reason is Reason.RUNS:
+        return Effect.NONE
+    if timeline.present.reason is Reason.CHECKS_UNREADABLE:
+        return Effect.UNKNOWN
+    is_restarting = verdict.state is GroupState.INTERRUPTED and any(allocation.is_pending for allocation in leaving)
+    if is_restarting or verdict.state is GroupState.REPLACING:
+        return Effect.STARTING
+    return Effect.ALREADY_DOWN
+
+
+def _is_proven(
+    timeline: Timeline, allocation: ObservedAllocation, leaving: Sequence[ObservedAllocation], now: float
+) -> bool:
+    """Return whether a serving allocation can be trusted in place of the *leaving* ones."""
+    dead_sidecars = set(allocation.tasks.dead_sidecars)
+    if any(each.serves and dead_sidecars.difference(each.tasks.dead_sidecars) for each in leaving):
+        return False
+    if allocation.was_healthy and allocation.healthy_at >= allocation.started_at:
+        return True
+    if not allocation.was_healthy and any(allocation.version > each.version for each in leaving):
+        return not _awaits_deployment(timeline, allocation) and serves_steadily(allocation, now)
+    if allocation.faults.failures:
+        return serves_steadily(allocation, now)
+    return bool(_passing(timeline, allocation)) or has_come_up(allocation, now)
+
+
+def _awaits_deployment(timeline: Timeline, allocation: ObservedAllocation) -> bool:
+    """Return whether the allocation's version needs a deployment, and has not had a successful one."""
+    if timeline.rollout.progress is not None and allocation.version == timeline.version.number:
+        return True
+    version = timeline.version_numbered(allocation.version)
+    return version is not None and version.spec.is_deployed and not version.is_stable and not timeline.is_system
+
+
+def _unfinished_move(
+    stop: Stop, timeline: Timeline, leaving: Sequence[ObservedAllocation], now: float
+) -> Effect | None:
+    """A replacement waits for the old allocation to end, and may fetch its data from the old client's agent."""
+    effects = {_move_of(stop, timeline, allocation, now) for allocation in leaving}
+    worst_first = (Effect.MOVING, Effect.UNPLACED, Effect.NOT_UP, Effect.UNKNOWN)
+    return next((effect for effect in worst_first if effect in effects), None)
+
+
+def _move_of(stop: Stop, timeline: Timeline, allocation: ObservedAllocation, now: float) -> Effect:
+    if timeline.is_system:
+        return Effect.NONE  # A drain stops a system job, and places it nowhere else.
+    if allocation.is_wanted:
+        return Effect.MOVING if allocation.is_migrated or allocation.node in stop.draining else Effect.NONE
+    in_slot = (each for each in timeline.allocations if each.slot == allocation.slot)
+    successors = [each for each in in_slot if each.created_index > allocation.created_index]
+    unstarted = [each for each in successors if each.is_pending and not each.tasks.have_started]
+    if allocation.is_stopping and (unstarted or allocation.is_migrated):
+        return Effect.MOVING
+    fetching = [each for each in unstarted if each.node != allocation.node and not each.tasks.are_set_up]
+    if fetching and timeline.spec.migrates_data:
+        return Effect.MOVING
+    was_drained = allocation.is_migrated and allocation.node in stop.ineligible and bool(allocation.ran)
+    if was_drained and not stop.keeps_tasks:
+        return _after_drain(timeline, successors, now)
+    return Effect.NONE
+
+
+def _after_drain(timeline: Timeline, successors: Sequence[ObservedAllocation], now: float) -> Effect:
+    """Until a successor works, making the client eligible again may be the only remedy."""
+    if any(_has_taken_over(timeline, successor, now) for successor in successors):
+        return Effect.NONE
+    if any(_is_unread(timeline, successor) for successor in successors):
+        return Effect.UNKNOWN
+    if any(successor.desired == "run" for successor in successors):
+        return Effect.NOT_UP
+    return Effect.UNPLACED if len(timeline.wanted) < timeline.spec.Count else Effect.NONE
+
+
+def _has_taken_over(timeline: Timeline, successor: ObservedAllocation, now: float) -> bool:
+    if successor.was_healthy:
+        return True
+    if not successor.serves:
+        return any(is_steady(min(run.end, now) - run.start) for run in successor.ran)
+    must_pass = bool(timeline.services.passed) or _is_unread(timeline, successor)
+    if must_pass and not _passing(timeline, successor):
+        return False
+    return _is_proven(timeline, successor, (), now)

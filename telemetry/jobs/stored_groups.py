@@ -1,0 +1,96 @@
+"""The state of a task group that outlasts a restart. Nomad collects old allocations, and keeps no history of checks."""
+
+from typing import NamedTuple
+
+import msgspec
+
+from telemetry.jobs.groups import Group, GroupKey
+from telemetry.jobs.observations.allocation import Barrier
+from telemetry.jobs.observations.catalog import Absence, Catalog
+from telemetry.jobs.observations.checks import Instance, Source
+from telemetry.jobs.policies.page import Verdict
+from telemetry.nomad.job_bodies import Deployment
+
+_CATALOG = "catalog"
+
+
+class FailingService(NamedTuple):
+    """Since when a service fails on an allocation."""
+
+    allocation: str
+    service: str
+    since: float
+
+
+class Unusable(NamedTuple):
+    """Why an allocation gets no traffic. *source* is the provider of a check, or "catalog"."""
+
+    allocation: str
+    source: str
+    why: str
+
+
+class StoredGroup(msgspec.Struct, frozen=True, omit_defaults=True):
+    """A group's saved state."""
+
+    key: GroupKey
+    index: int
+    """The Raft index of the job's version at the time of the verdict."""
+    verdict: Verdict
+    passed: tuple[str, ...] = ()
+    failing: tuple[FailingService, ...] = ()
+    unusable: tuple[Unusable, ...] = ()
+    floor: int = 0
+    """Stored because Nomad keeps only six job versions: it can forget a stop but keep an older failed allocation."""
+    failed: tuple[Deployment, float] | None = None
+    """The job's failed deployment, and when it failed."""
+    failed_on: tuple[str, ...] = ()
+    reported_at: float = 0.0
+
+
+def stored_group(key: GroupKey, group: Group, failed: tuple[Deployment, float] | None) -> StoredGroup:
+    """Return the state of *group* to keep."""
+    observed = group.observed
+    checks = observed.checks
+    failures = checks.failures_to_save(observed.allocations)
+    failing = [FailingService(instance.allocation, instance.service, since) for instance, since in failures.items()]
+    unusable = [Unusable(source.allocation, source.provider, why) for source, why in checks.unusable.items()]
+    unusable += (Unusable(allocation, _CATALOG, Barrier.CATALOG.value) for allocation in observed.catalog.absent)
+    return StoredGroup(
+        key=key,
+        index=group.judged_index,
+        verdict=group.verdict,
+        passed=tuple(sorted(checks.passed)),
+        failing=tuple(sorted(failing)),
+        unusable=tuple(unusable),
+        floor=group.floor,
+        failed=failed,
+        failed_on=tuple(sorted(observed.placement.failed_on)),
+        reported_at=group.reported_at,
+    )
+
+
+def restore_group(group: Group, stored: StoredGroup) -> None:
+    """Give a new *group* its saved state, unless the job has been recreated."""
+    if stored.index < group.floor:
+        return
+    group.verdict = stored.verdict
+    group.judged_index = stored.index
+    group.reported_at = stored.reported_at
+
+    observed = group.observed
+    for failure in stored.failing:
+        observed.checks.saved_failures[Instance(failure.allocation, failure.service)] = failure.since
+    absent = {}
+    for unusable in stored.unusable:
+        if unusable.source != _CATALOG:
+            observed.checks.unusable[Source(unusable.allocation, unusable.source)] = unusable.why
+        elif stored.verdict.state.is_paged:
+            absent[unusable.allocation] = Absence(stored.verdict.since, is_confirmed=True)
+        else:
+            absent[unusable.allocation] = Absence(since=None)
+    observed.catalog = Catalog(absent)
+    observed.record_passed(stored.passed)
+    observed.record_lifetime(observed.lifetime._replace(floor=stored.floor))
+    if stored.index == observed.versions.current.index:
+        observed.record_failed_clients(stored.failed_on, expected=None)

@@ -1,0 +1,156 @@
+"""`timeline_of` is the one place that decides when a task group served. Pure.
+
+A group serves while an allocation that users can reach runs all its main tasks, and each service that has ever passed
+its checks passes them on some allocation.
+"""
+
+from collections.abc import Collection, Sequence
+
+from telemetry.jobs.observations.allocation import Barrier, ObservedAllocation
+from telemetry.jobs.observations.group import Observations
+from telemetry.jobs.spans import OPEN, Span, overlap, union, without
+from telemetry.jobs.timeline.gaps import Gaps, labelled
+from telemetry.jobs.timeline.model import Blocked, Counts, Reason, Services, StatusSpan, Timeline
+from telemetry.jobs.timeline.services import check_outages, outages_despite_disconnection, services_of
+
+_NO_CLIENT = "no ready and eligible client matches its datacenters, node pool and constraints"
+
+
+def timeline_of(observed: Observations) -> Timeline:
+    """Return the timeline of a group. It depends only on the observations, and not on the present time."""
+    allocations = observed.counted()
+    failing_checks = check_outages(observed.checks, allocations)
+    services = services_of(observed, failing_checks)
+    reachable = union(run for allocation in allocations for run in allocation.served)
+    runs = without(reachable, failing_checks)
+    began_at = min(map(_recorded_from, allocations), default=observed.placement.first_failed_at)
+    disconnected_at = min((allocation.disconnected_at for allocation in allocations), default=OPEN)
+
+    spans = _spans(observed, allocations, runs, began_at)
+    spans = _with_disconnection(spans, observed, disconnected_at)
+    spans = _with_unreadable_checks(spans, services)
+
+    running = {allocation.id for allocation in allocations if allocation.runs}
+    unregistered = tuple(name for name in observed.catalog.absent if name in running)
+    unusable = {
+        source.allocation: why for source, why in observed.checks.unusable.items() if source.allocation in running
+    }
+    unusable |= dict.fromkeys(unregistered, Barrier.CATALOG.value)
+    counts = _counts(observed, unusable)
+    return Timeline(
+        spans=tuple(spans),
+        runs=tuple(runs),
+        began_at=began_at,
+        disconnected_at=disconnected_at,
+        has_served_unrecorded=_has_served_unrecorded(observed, allocations),
+        allocations=tuple(allocations),
+        counts=counts,
+        services=services,
+        unusable=unusable,
+        unregistered=unregistered,
+        is_in_catalog=observed.catalog.lists_an_allocation or not observed.spec.registrations,
+        blocked=_blocked(observed, counts),
+        kind=observed.kind,
+        version=observed.versions.current,
+        earlier_versions=observed.versions.earlier,
+        placement=observed.placement,
+        rollout=observed.rollout,
+        is_stopped_by_revert=observed.is_stopped_by_revert,
+        at_maximum_since=observed.at_maximum_since,
+    )
+
+
+def _spans(
+    observed: Observations, allocations: Sequence[ObservedAllocation], runs: Sequence[Span], began_at: float
+) -> list[StatusSpan]:
+    if not observed.spec.Count:
+        return [StatusSpan(-OPEN, OPEN, Reason.SCALED_TO_ZERO)]
+    if not allocations and began_at == OPEN:
+        return [StatusSpan(-OPEN, OPEN, Reason.NOT_PLACED)]
+    gaps = Gaps(allocations, observed.checks.broken_at)
+    first_run_at = runs[0].start if runs else OPEN
+    spans = labelled([Span(-OPEN, min(began_at, first_run_at))], Reason.NO_RECORD)
+    if began_at < first_run_at:
+        spans += gaps.after_unknown_end(Span(began_at, first_run_at))
+    spans += labelled(runs, Reason.RUNS)
+    for gap in without([Span(first_run_at, OPEN)], runs):
+        spans += gaps.after_run(gap)
+    return sorted(spans)
+
+
+def _with_disconnection(spans: list[StatusSpan], observed: Observations, disconnected_at: float) -> list[StatusSpan]:
+    """Mark failures as unknown while an allocation on a disconnected client may have served."""
+    if disconnected_at == OPEN:
+        return spans
+    unknown = without([Span(disconnected_at, OPEN)], outages_despite_disconnection(observed.checks, observed.counted()))
+    found = []
+    for span in spans:
+        period = [Span(span.start, span.end)]
+        if not span.is_failure and span.reason is not Reason.NO_RECORD:
+            found.append(span)
+        else:
+            found += labelled(without(period, unknown), span.reason)
+            found += labelled(overlap(period, unknown), Reason.DISCONNECTED)
+    return sorted(found)
+
+
+def _with_unreadable_checks(spans: list[StatusSpan], services: Services) -> list[StatusSpan]:
+    """Mark the present as unknown if it depends on checks that cannot be read."""
+    *past, present = spans
+    if not services.unreadable_since or present.reason not in {Reason.RUNS, Reason.CHECKS_FAIL}:
+        return spans
+    since = max(present.start, min(services.unreadable_since.values()))
+    known = labelled([Span(present.start, since)], present.reason)
+    return [*past, *known, StatusSpan(since, OPEN, Reason.CHECKS_UNREADABLE)]
+
+
+def _recorded_from(allocation: ObservedAllocation) -> float:
+    """An allocation may have served until its forgotten events, despite an older failure."""
+    if allocation.tasks.forgotten_until:
+        return max(allocation.failed_at, allocation.tasks.forgotten_until)
+    return allocation.created_at
+
+
+def _has_served_unrecorded(observed: Observations, allocations: Sequence[ObservedAllocation]) -> bool:
+    if any(each.tasks.forgotten_until and each.healthy_at < each.failed_at for each in allocations):
+        return True
+    # `Stable` proves nothing for a system job: Nomad sets it even if the job matches no client.
+    was_deployed = bool(observed.lifetime.was_stable) and observed.kind != "system"
+    return was_deployed and not any(allocation.was_healthy for allocation in allocations)
+
+
+def _counts(observed: Observations, unusable: Collection[str]) -> Counts:
+    allocations = observed.allocations.values()
+    slots = {allocation.slot for allocation in allocations if _holds_its_slot(allocation)}
+    placed_or_queued = len(slots | observed.placement.failed_on) + observed.placement.queued
+    asked = observed.spec.Count
+    if observed.kind == "system":
+        must_run_somewhere = asked > 0 and not observed.placement.is_elastic
+        asked = max(placed_or_queued, 1) if must_run_somewhere else placed_or_queued
+    paused = sum(allocation.is_paused for allocation in allocations)
+    serving = [allocation for allocation in allocations if allocation.serves]
+    return Counts(
+        placed_or_queued=placed_or_queued,
+        asked=max(0, asked - paused),
+        running=sum(allocation.runs for allocation in allocations),
+        serving=len(serving),
+        usable=sum(allocation.id not in unusable for allocation in serving),
+        pending=sum(allocation.is_pending for allocation in allocations),
+        disconnected=sum(allocation.is_disconnected for allocation in allocations),
+    )
+
+
+def _holds_its_slot(allocation: ObservedAllocation) -> bool:
+    """A failed allocation holds its slot until Nomad replaces or collects it."""
+    awaits_replacement = allocation.desired == "run" and allocation.client_status == "failed"
+    return allocation.is_wanted or (awaits_replacement and not allocation.end.is_collected)
+
+
+def _blocked(observed: Observations, counts: Counts) -> Blocked | None:
+    placement = observed.placement
+    # Nomad queues nothing for a system job that matches no client.
+    if observed.kind == "system" and counts.asked and not counts.placed_or_queued:
+        return Blocked(1, placement.failure or _NO_CLIENT)
+    if placement.queued and placement.failure:
+        return Blocked(placement.queued, placement.failure)
+    return None

@@ -1,0 +1,247 @@
+"""The timeline of a task group. Every part of it is immutable. Times are Unix seconds."""
+
+from bisect import bisect_right
+from collections.abc import Collection, Mapping
+from enum import Enum
+from typing import NamedTuple
+
+from telemetry.jobs.observations.allocation import Barrier, ObservedAllocation
+from telemetry.jobs.observations.group import Placement, Rollout
+from telemetry.jobs.observations.versions import Version
+from telemetry.jobs.spans import OPEN, Span
+from telemetry.nomad.job_bodies import TaskGroup
+
+__all__ = [
+    "CATALOG",
+    "Barrier",
+    "Blocked",
+    "Counts",
+    "ObservedAllocation",
+    "Reason",
+    "Services",
+    "Status",
+    "StatusSpan",
+    "Timeline",
+]
+
+CATALOG = "/catalog"
+"""Stands for Nomad's catalog among the names of services. No service has a slash in its name."""
+
+
+class Status(Enum):
+    """Whether a group serves."""
+
+    SERVING = "serving"
+    DOWN = "down"
+    STOPPED = "stopped on purpose"
+    UNKNOWN = "unknown"
+
+
+class Reason(Enum):
+    """Why a span has its status."""
+
+    RUNS = Status.SERVING, "an allocation serves"
+
+    TASK_FAILED = Status.DOWN, "a task failed"
+    TASK_ENDED = Status.DOWN, "a task was ended or restarted"
+    CHECKS_FAIL = Status.DOWN, "a service passes its checks on no allocation"
+    UNREACHABLE = Status.DOWN, "users cannot reach its allocations"
+    CLIENT_LOST = Status.DOWN, "its client was lost"
+    REVERTED = Status.DOWN, "a revert stopped the job"
+    NOT_PLACED = Status.DOWN, "no allocation is placed"
+    STARTING = Status.DOWN, "its allocations are starting"
+    START_FAILED = Status.DOWN, "an allocation failed while the group was starting"
+
+    UPDATE = Status.STOPPED, "Nomad stopped it for an update"
+    DRAIN = Status.STOPPED, "Nomad stopped it for a drain or on request"
+    SCALED_TO_ZERO = Status.STOPPED, "it is scaled to zero"
+
+    NO_RECORD = Status.UNKNOWN, "Nomad has no record of an allocation"
+    DISCONNECTED = Status.UNKNOWN, "its client is disconnected"
+    CHECKS_UNREADABLE = Status.UNKNOWN, "its checks cannot be read"
+
+    def __init__(self, status: Status, text: str) -> None:
+        self.status = status
+        self.text = text
+
+
+class StatusSpan(NamedTuple):
+    """A period with one status and reason."""
+
+    start: float
+    end: float
+    reason: Reason
+
+    @property
+    def status(self) -> Status:
+        """Whether the group served."""
+        return self.reason.status
+
+    @property
+    def is_failure(self) -> bool:
+        """Whether the group was down, and was not merely starting."""
+        return self.status is Status.DOWN and self.reason is not Reason.STARTING
+
+
+class Blocked(NamedTuple):
+    """How many allocations cannot be placed, and why."""
+
+    allocations: int
+    reason: str
+
+
+class Counts(NamedTuple):
+    """The present numbers of allocations."""
+
+    placed_or_queued: int
+    asked: int
+    """How many should run. Paused allocations are left out."""
+    running: int
+    serving: int
+    usable: int
+    """The serving allocations that pass each check that Nomad requires."""
+    pending: int
+    disconnected: int
+
+    @property
+    def shortfall(self) -> int:
+        """How many of the asked allocations are not usable, whatever the reason."""
+        return self.asked - self.usable
+
+
+class Services(NamedTuple):
+    """The present results of the checks, and how far they can be trusted."""
+
+    checked: frozenset[str] = frozenset()
+    """The services that have checks."""
+    is_watched: bool = False
+    """Whether there are checks, and their provider is read."""
+    passed: frozenset[str] = frozenset()
+    """The services that are known to have passed. Only these can cause an outage."""
+    results: Mapping[str, Mapping[str, bool]] = {}
+    """For each serving allocation with a result, whether each service passes. A service without a check passes."""
+    failing: Mapping[str, int] = {}
+    """The services that pass on no serving allocation, each with its number of failing allocations."""
+    is_failing_everywhere: bool = False
+    """Whether the last span rests on a failing check."""
+    asked: frozenset[str] = frozenset()
+    """The serving allocations whose checks were requested."""
+    unread: frozenset[str] = frozenset()
+    """The serving allocations without a current result from each of their providers."""
+    unreadable_since: Mapping[str, float] = {}
+    """The providers whose last read failed for every serving allocation."""
+    has_current_result: bool = False
+    known_from: float = 0.0
+    """The earliest time for which the results can prove that the group served."""
+    known_until: float = OPEN
+    """When the newest result expires."""
+    is_leaving_consul: bool = False
+    """Whether one read has missed an instance in Consul, and the next has yet to confirm that."""
+    has_left_consul: bool = False
+    """Whether Consul lacks a service of every serving allocation."""
+
+    @property
+    def broken(self) -> set[str]:
+        """The failing services that have passed before."""
+        return self.failing.keys() & self.passed
+
+    @property
+    def never_passed(self) -> dict[str, int]:
+        """The part of `failing` that was never seen to pass."""
+        return {service: count for service, count in self.failing.items() if service not in self.passed}
+
+    def all_pass(self, services: Collection[str]) -> bool:
+        """Return whether each of *services* passes on a serving allocation, or is no longer checked."""
+        if not services or not self.is_watched:
+            return True
+        if not self.results:
+            return False
+        for service in services:
+            results = [passes[service] for passes in self.results.values() if service in passes]
+            is_checked = bool(results) or service in self.checked
+            if is_checked and not any(results):
+                return False
+        return True
+
+
+class Timeline(NamedTuple):
+    """What is true of a group. `timeline_of` builds it."""
+
+    spans: tuple[StatusSpan, ...]
+    """They cover all time, in order and without gaps."""
+    runs: tuple[Span, ...]
+    """The periods in which the group served. While checks cannot be read, their last results count."""
+    began_at: float
+    """From when the allocations that Nomad still has can show an outage; `OPEN` if they cannot."""
+    disconnected_at: float
+    """Since when a wanted allocation is on a disconnected client; `OPEN` if none is."""
+    has_served_unrecorded: bool
+    """Whether Nomad shows that the group once served, although the timestamps are gone."""
+    allocations: tuple[ObservedAllocation, ...]
+    counts: Counts
+    services: Services
+    unusable: Mapping[str, str]
+    """The running allocations that fail a required check or are `unregistered`, each with a sentence for alerts."""
+    unregistered: Collection[str]
+    """The running allocations that the last read did not find in Nomad's catalog."""
+    is_in_catalog: bool
+    """Whether the last read found an allocation in Nomad's catalog, or the group registers nothing there."""
+    blocked: Blocked | None
+    kind: str
+    version: Version
+    earlier_versions: tuple[Version, ...]
+    placement: Placement
+    rollout: Rollout
+    is_stopped_by_revert: bool
+    at_maximum_since: float | None
+
+    @property
+    def present(self) -> StatusSpan:
+        """The span that goes on."""
+        return self.spans[-1]
+
+    @property
+    def spec(self) -> TaskGroup:
+        """The specification in the current job version."""
+        return self.version.spec
+
+    @property
+    def is_system(self) -> bool:
+        """Whether the group belongs to a system job."""
+        return self.kind == "system"
+
+    @property
+    def wanted(self) -> list[ObservedAllocation]:
+        """The allocations that Nomad wants to run."""
+        return [allocation for allocation in self.allocations if allocation.is_wanted]
+
+    @property
+    def serving(self) -> list[ObservedAllocation]:
+        """The allocations that run and have no barrier."""
+        return [allocation for allocation in self.allocations if allocation.serves]
+
+    @property
+    def broken_services(self) -> set[str]:
+        """The services that have passed and now fail everywhere, and `CATALOG` if it lacks an allocation."""
+        broken = self.services.broken
+        if any(allocation.reach.barrier is Barrier.CATALOG for allocation in self.allocations):
+            broken.add(CATALOG)
+        return broken
+
+    def proves(self, services: Collection[str]) -> bool:
+        """Return whether the group has been seen to serve each of *services*, which may include `CATALOG`."""
+        if CATALOG in services and not self.is_in_catalog:
+            return False
+        return self.services.all_pass([service for service in services if service != CATALOG])
+
+    def version_numbered(self, number: int | None) -> Version | None:
+        """Return a job version of the group, if it is known."""
+        return next((version for version in (self.version, *self.earlier_versions) if version.number == number), None)
+
+    def spans_from(self, moment: float) -> tuple[StatusSpan, ...]:
+        """Return the span that contains *moment*, and all later ones."""
+        return self.spans[bisect_right(self.spans, moment, key=lambda span: span.end) :]
+
+    def running_since(self, moment: float) -> float:
+        """Return the start of the run that contains *moment*, or `OPEN` if the group did not serve then."""
+        return next((run.start for run in reversed(self.runs) if run.start <= moment < run.end), OPEN)

@@ -1,0 +1,116 @@
+"""The sentences that say why a group does not serve. Alerts, series and `why` share them. Pure."""
+
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from telemetry.jobs.policies.page import GroupState, Verdict
+from telemetry.jobs.policies.steadiness import RUNNING_AGAIN
+from telemetry.jobs.timeline.model import Barrier, ObservedAllocation, Reason, Timeline
+from telemetry.judging.causes import Cause, CauseKind
+from telemetry.nomad.diagnosis import CLIENT_LOST
+from telemetry.nomad.job_bodies import TaskGroup
+
+LETTERS_MAX = 300
+NAMES_MAX = 3
+"""Maximum sidecars, and maximum services, that are named for one group."""
+
+
+class _Ending(NamedTuple):
+    """Something that ended a task or an allocation."""
+
+    at: float
+    sentence: str
+
+
+def cause_of(timeline: Timeline, verdict: Verdict, origin: Cause | None = None) -> str:
+    """Return in a sentence or two what broke, and what keeps the group from serving now."""
+    last_ending = _last_ending(timeline, verdict.since)
+    sentences = [_obstacle(timeline, verdict)]
+    if not timeline.counts.disconnected:
+        barriers = (allocation.reach.barrier for allocation in timeline.allocations if allocation.runs)
+        sentences += sorted({barrier.value for barrier in barriers if barrier})
+    names_lost_client = origin is not None and origin.kind is CauseKind.CLIENTS and not origin.through
+    if names_lost_client and last_ending == CLIENT_LOST:
+        return _joined(sentences)
+    return _joined([last_ending, *sentences]) or "No allocation runs."
+
+
+def wait_of(timeline: Timeline) -> str:
+    """Return what an allocation that does not start waits for, and on which client; "" if none waits."""
+    stopping = {allocation.slot: allocation for allocation in timeline.allocations if allocation.is_stopping}
+    waits = []
+    for allocation in timeline.allocations:
+        if not allocation.is_pending:
+            continue
+        is_first_start = not allocation.tasks.have_started
+        if is_first_start and allocation.slot in stopping:
+            waits.append(_on_client("The new allocation waits for the old one to stop.", stopping[allocation.slot]))
+        elif allocation.tasks.waiting:
+            waits.append(_on_client(allocation.tasks.waiting, allocation))
+        elif is_first_start and not allocation.faults.failures:
+            waits.append(_on_client("The allocation has not been set up.", allocation))
+    return min(waits, default="")
+
+
+def templates_of(spec: TaskGroup, task: str) -> str:
+    """Return the templates that can restart *task*. Nomad does not say which one did."""
+    templates = next((each.Templates for each in spec.Tasks or () if each.Name == task), None) or ()
+    paths = [template.DestPath for template in templates if template.ChangeMode == "restart"]
+    return " or ".join(paths)[:LETTERS_MAX]
+
+
+def _joined(sentences: list[str]) -> str:
+    return " ".join(filter(None, sentences))[:LETTERS_MAX]
+
+
+def _on_client(sentence: str, allocation: ObservedAllocation) -> str:
+    if not allocation.client:
+        return sentence
+    return f"{sentence.removesuffix('.')} on client {allocation.client:.80}."
+
+
+def _obstacle(timeline: Timeline, verdict: Verdict) -> str:
+    broken = ", ".join(sorted(timeline.services.broken)[:NAMES_MAX])
+    if timeline.is_stopped_by_revert:
+        return "The job is stopped, because Nomad reverted it to a stopped version."
+    if broken and timeline.services.has_left_consul:
+        return f"Consul has no instance of service {broken}."
+    if broken:
+        return f"The checks of service {broken} fail on every allocation."
+    if timeline.blocked:
+        return f"Nomad cannot place the group: {timeline.blocked.reason}."
+    if timeline.counts.disconnected:
+        return Barrier.DISCONNECTED.value
+    if not timeline.counts.serving:
+        return wait_of(timeline)
+    return "" if verdict.state is GroupState.STARTING else RUNNING_AGAIN
+
+
+def _last_ending(timeline: Timeline, since: float) -> str:
+    endings = [ending for allocation in timeline.allocations for ending in _endings(allocation, since)]
+    recent = [ending for ending in endings if ending.at >= since]
+    return max(recent).sentence if recent else ""
+
+
+def _endings(allocation: ObservedAllocation, down_since: float) -> Iterator[_Ending]:
+    faults = allocation.faults
+    has_failed = allocation.client_status == "failed"
+    # A dead sidecar is a cause only if it failed the allocation.
+    causes = [
+        failure for failure in faults.failures if has_failed or failure.task not in allocation.tasks.dead_sidecars
+    ]
+    if causes:
+        failure = causes[-1]
+        at = failure.seconds
+        if has_failed and allocation.ran:
+            # The main tasks end a moment after the sidecar that failed their allocation.
+            at = max(at, allocation.ran[-1].end)
+        yield _Ending(at, f"Task {failure.task} failed: {failure.reason}.")
+    for restart in faults.restarts:
+        if restart.is_of_main_task:
+            yield _Ending(restart.at, f"Task {restart.task} was {restart.reason}.")
+    if faults.ended_by:
+        yield _Ending(allocation.changed_at, faults.ended_by)
+    elif allocation.was_stopped_at(down_since):
+        reason = Reason.DRAIN if allocation.is_migrated else Reason.UPDATE
+        yield _Ending(down_since, f"{reason.text}.")
