@@ -13,7 +13,7 @@ from compose.serve.chronicle import KEPT_SECONDS, Chronicle
 from compose.serve.snapshots import EACH_JOB_MAX, Snapshot, kept, snapshot_of
 from compose.serve.witness import DUE_SECONDS, EACH_INCIDENT_MAX, RETRY_SECONDS, Turns
 from telemetry.explaining.evidence import Evidence
-from telemetry.judging.records import Record, Shared
+from telemetry.judging.records import CauseFacts, Record, Shared
 from telemetry.judging.stored import unpacked
 from tests.compose.why.bodies import allocation
 
@@ -94,7 +94,10 @@ def test_the_oldest_snapshots_go_first(monkeypatch, limit, value):
 
 def test_evidence_outlives_a_restart_and_goes_with_its_incident_and_logs_go_with_their_setting(tmp_path):
     file, record = tmp_path / "f", down("web")
-    failed, snapshot = about(record, problem="no answer"), about(record, cause="exit 1", stderr=("secret",))
+    failed, snapshot = (
+        about(record, problem="no answer"),
+        about(record, cause="exit 1", stderr=("secret",), facts=CauseFacts()),
+    )
     Chronicle(file).take([record], {}, 200.0, [failed, snapshot], keeps_logs=True)
 
     chronicle = Chronicle(file)

@@ -224,9 +224,11 @@ def test_an_allocation_that_waits_for_the_old_one_names_that_client():
     region.allocation(100.0, "running", name="a", job="a", desired="stop", NodeName="hung")
     region.allocation(100.0, "pending", name="new", job="a", created=100.0, NodeName="other")
 
-    cause = region.until(500)["a"].cause
+    page = region.until(500)["a"]
+    cause = page.cause
 
     assert cause.endswith("The new allocation waits for the old one to stop on client hung.")
+    assert not page.facts.has_logs
     assert "" == wait_of(Region({"a": ""}).workload._jobs["default", "a"].groups["g"].timeline)
 
 
