@@ -82,6 +82,7 @@ STEPS = (
         10,
         "quorum-proof AGENTS=nomad SEED={seed} ARGS='--states 10 --recoveries lost-3 --restarts'",
     ),
+    Step("faults", "stops", 5, "stop-proof SEED={seed} STATES=5"),
     Step("random", "random", 46, "needs-firewall drill-random SEED={seed} ARGS='--out {out}'"),
     Step("others", "oldest", 8, _drill(_BOTH_PAGES, tools="tools") + " VERSION=1.3.14"),
     Step("others", "victoriametrics", 10, _drill(_BOTH_PAGES, "--servers 3 --stack victoriametrics")),

@@ -59,6 +59,12 @@ quorum-proof: $(TESTS) tools needs-firewall ## `ok-to-stop` in 100 broken states
 	@program=$$(compose/fetch-nomad $(VERSION)) && for agent in $(AGENTS); do \
 		$(BIN)/python -m tests.integration.quorum.prove $$([ $$agent = outrider ] || echo --nomad "$$program") --seed $(SEED) $(ARGS) || exit 1; done
 
+# The states have the seeds SEED, SEED + 1 and so on. STATES=1 replays one of them.
+stop-proof: STATES := 40
+stop-proof: $(TESTS) needs-firewall ## `ok-to-stop` for a client, which is then switched off while its jobs get requests. SEED=7 STATES=1 ARGS="--lanes 2"
+	@nomad=$$(compose/fetch-nomad $(VERSION)) && consul=$$(compose/fetch-nomad 1.7.3 consul) && \
+		$(BIN)/python -m tests.integration.stops.prove "$$nomad" "$$consul" --seed $(SEED) --states $(STATES) $(ARGS)
+
 # --- Drills
 
 drill: tools ## Every fault on clusters of our agent, and which alerts arrive. ONLY=kill-leader
