@@ -50,24 +50,23 @@ def read_clients(api: ApiSettings, nodes: Sequence[Node], words: Sequence[str]) 
     with NomadApi(replace(api, timeout_seconds=LIST_SECONDS)) as session:
         for node in nodes:
             names = AgentNames((node.Name, node.Address))
-            if any(can_mean(word, names) for word in words if word not in names.hosts):
-                details = read(session, f"/v1/node/{quote(node.ID, safe='')}", _NodeDetails)
-                host_name = (details.Attributes or {}).get("unique.hostname", "")
-                names = names.joined(AgentNames((details.HTTPAddr, host_name)))
+            inexact_words = [word for word in words if word not in names.hosts]
+            if any(can_mean(word, names) for word in inexact_words):
+                names = names.joined(_read_host_names(session, node))
             clients.append(Client(node, names))
     return clients
 
 
+def _read_host_names(session: NomadApi, node: Node) -> AgentNames:
+    details = read(session, f"/v1/node/{quote(node.ID, safe='')}", _NodeDetails)
+    attributes = details.Attributes or {}
+    return AgentNames((details.HTTPAddr, attributes.get("unique.hostname", "")))
+
+
 def choose(words: Sequence[str], datacenters: Sequence[str], found: Survey, clients: Sequence[Client] = ()) -> Chosen:
     """Return the agents that *words* name, and those in *datacenters*. A server and a client of one name are one agent."""
-    agents = {name: server.names for name, server in found.found.items()}
-    zones: dict[str, set[str]] = {}
-    for name, server in found.found.items():
-        zones.setdefault(server.member.tag("dc"), set()).add(name)
-    for client in clients:
-        name = client.node.Name
-        agents[name] = agents.get(name, AgentNames()).joined(client.names)
-        zones.setdefault(client.node.Datacenter, set()).add(name)
+    agents = _names_by_agent(found, clients)
+    by_datacenter = _agents_by_datacenter(found, clients)
     chosen = Chosen()
     names: set[str] = set()
     for word in words:
@@ -79,16 +78,34 @@ def choose(words: Sequence[str], datacenters: Sequence[str], found: Survey, clie
         elif meant != {word}:
             chosen.notes.append(f"{word} was taken to mean {listed(meant)}")
         names |= meant
-    for zone in datacenters:
-        if zone not in zones:
-            known = listed(zones.keys() - {""})
+    for datacenter in datacenters:
+        if datacenter in by_datacenter:
+            names |= by_datacenter[datacenter]
+        else:
+            known = listed(by_datacenter.keys() - {""})
             chosen.unknown.append(
-                f"no agent is in datacenter {zone!r} in region {found.region}; the datacenters are {known}"
+                f"no agent is in datacenter {datacenter!r} in region {found.region}; the datacenters are {known}"
             )
-        names |= zones.get(zone, set())
     chosen.servers = names & found.found.keys()
     chosen.clients = {client.node.ID for client in clients if client.node.Name in names}
     return chosen
+
+
+def _names_by_agent(found: Survey, clients: Sequence[Client]) -> dict[str, AgentNames]:
+    agents = {name: server.names for name, server in found.found.items()}
+    for client in clients:
+        known = agents.get(client.node.Name, AgentNames())
+        agents[client.node.Name] = known.joined(client.names)
+    return agents
+
+
+def _agents_by_datacenter(found: Survey, clients: Sequence[Client]) -> dict[str, set[str]]:
+    agents: dict[str, set[str]] = {}
+    for name, server in found.found.items():
+        agents.setdefault(server.member.tag("dc"), set()).add(name)
+    for client in clients:
+        agents.setdefault(client.node.Datacenter, set()).add(client.node.Name)
+    return agents
 
 
 def _with_id(word: str, clients: Sequence[Client]) -> set[str]:

@@ -34,7 +34,7 @@ class Machine:
     @property
     def label(self) -> str:
         """Its name and address."""
-        return self.address if self.name == self.address else f"{self.name} ({self.address})"
+        return label_of(self.name, self.address)
 
     @property
     def state_folder(self) -> str:
@@ -53,6 +53,18 @@ class Machine:
             host = self.address.rpartition(":")[0].strip("[]")
             check = "ip -o address | " + _line(["grep", "-Fo", f" {host}/"])
         return f"   on {self.label}: " + " && ".join([check, *map(_line, commands)])
+
+    def back_up(self, stamp: str) -> str:
+        """Return a line that copies the server's state."""
+        return self.run(["cp", "-a", self.state_folder, f"{self.state_folder}.{stamp}"])
+
+    def list_key_files(self) -> str:
+        """Return a line that lists the keys of Nomad's variables."""
+        return self.run(["find", f"{self.folder}/keystore", "-name", "*.nks.json"])
+
+    def install_peers(self) -> str:
+        """Return a line that puts `peers.json` into the Raft folder."""
+        return self.run(["install", "-m", "644", FILE, f"{self.folder}/raft/{FILE}"])
 
     def retire(self, stamp: str) -> str:
         """Return a line that stops the agent and moves the server's state aside."""
@@ -83,11 +95,22 @@ class Plan:
     @property
     def peers(self) -> str:
         """The content of `peers.json`."""
-        entries = [{"id": each.raft_id, "address": each.address, "non_voter": False} for each in self.survivors]
+        entries = [
+            {"id": machine.raft_id, "address": machine.address, "non_voter": False} for machine in self.survivors
+        ]
         return json.dumps(entries, indent=2) + "\n"
 
     def lines(self, now: float) -> Iterator[str]:
         """Yield the text."""
+        yield from self._introduction()
+        stamp = f"{datetime.fromtimestamp(now, UTC):%Y%m%d-%H%M%S}"
+        steps = [*self._preparation(stamp), *self._recovery(), *self._afterwards(stamp)]
+        for number, step in enumerate(steps, 1):
+            yield ""
+            yield f"{number}. {step.text}"
+            yield from step.commands
+
+    def _introduction(self) -> Iterator[str]:
         yield "Recent writes can be lost: only what the surviving servers have in their logs is kept."
         if self.lost:
             yield "The lost hosts must never run Nomad with their old data, or they can form a second cluster. Keep them off:"
@@ -100,43 +123,36 @@ class Plan:
         yield "server's ID or address. If it does not, it has changed nothing: check the machine and the folder."
         if any(machine.folder == UNKNOWN_FOLDER for machine in (*self.survivors, *self.strangers, *self.lost)):
             yield "Replace DATA_DIR with `data_dir` from the server's configuration."
-        stamp = f"{datetime.fromtimestamp(now, UTC):%Y%m%d-%H%M%S}"
-        for number, step in enumerate((*self._recovery(stamp), *self._afterwards(stamp)), 1):
-            yield ""
-            yield f"{number}. {step.text}"
-            yield from step.commands
 
-    def _recovery(self, stamp: str) -> Iterator[_Step]:
+    def _preparation(self, stamp: str) -> Iterator[_Step]:
         survivors = self.survivors
         yield _Step(
             f"Check that each command prints an ID. If you gave a wrong ID, move {FILE} aside and make a new plan.",
-            [each.run() for each in survivors],
+            [machine.run() for machine in survivors],
         )
         if self.strangers:
             yield _Step(
                 "Stop the servers that Raft does not list, and move their state aside. Move only this folder: the rest"
                 " of `data_dir` can hold volumes.",
-                [each.retire(stamp) for each in self.strangers],
+                [machine.retire(stamp) for machine in self.strangers],
             )
-        yield _Step("Stop every surviving server.", [each.run(each.systemctl("stop")) for each in survivors])
-        yield _Step(
-            "Back up their data.",
-            [each.run(["cp", "-a", each.state_folder, f"{each.state_folder}.{stamp}"]) for each in survivors],
-        )
-        if keyed := [each for each in survivors if each.is_nomad and _has_key_files(each.version)]:
+        yield _Step("Stop every surviving server.", [machine.run(machine.systemctl("stop")) for machine in survivors])
+        yield _Step("Back up their data.", [machine.back_up(stamp) for machine in survivors])
+        if keyed := [machine for machine in survivors if _may_have_key_files(machine)]:
             yield _Step(
                 "Nomad 1.4 to 1.8 needs its key files to decrypt variables. If no server has any, restore them from a backup.",
-                [each.run(["find", f"{each.folder}/keystore", "-name", "*.nks.json"]) for each in keyed],
+                [machine.list_key_files() for machine in keyed],
             )
+
+    def _recovery(self) -> Iterator[_Step]:
+        survivors = self.survivors
         text = f"Copy {FILE} to every surviving server, and put it into the Raft folder."
         if survivors[0].is_nomad:
             text += " Keep peers.info there, or Nomad ignores peers.json."
-        yield _Step(
-            text, [each.run(["install", "-m", "644", FILE, f"{each.folder}/raft/{FILE}"]) for each in survivors]
-        )
+        yield _Step(text, [machine.install_peers() for machine in survivors])
         yield _Step(
             "Start them. Each one reads and deletes the file.",
-            [each.run(each.systemctl("start")) for each in survivors],
+            [machine.run(machine.systemctl("start")) for machine in survivors],
         )
         top = command(self.place, "outrider top")
         yield _Step("Check that the region has a leader. That takes a few seconds.", [f"   {top}"])
@@ -145,18 +161,25 @@ class Plan:
         if self.strangers:
             yield _Step(
                 "Start the servers that Raft did not list. They join as new servers.",
-                [each.start_empty(stamp) for each in self.strangers],
+                [machine.start_empty(stamp) for machine in self.strangers],
             )
         if self.lost:
             yield _Step(
                 "If a lost host comes back, move its server state aside before it can reach another server. Move only"
                 " this folder. The agent can then start as a new server.",
-                [each.retire(stamp) for each in self.lost],
+                [machine.retire(stamp) for machine in self.lost],
             )
         if len(self.survivors) + len(self.strangers) < self.expected:
             yield _Step(f"Start new servers, until the region has {self.expected} again.")
         settings = "`servers` on every client, `retry_join` on every server, and outrider.yaml"
         yield _Step(f"If addresses have changed, correct {settings}. Then run `outrider build --apply`.")
+
+
+def label_of(name: str, address: str) -> str:
+    """Return a server's name and address. A server without a known name has its address as its name."""
+    if name == address:
+        return address
+    return f"{name} ({address})"
 
 
 def _line(words: Sequence[str]) -> str:
@@ -168,5 +191,9 @@ def _program(machine: Machine) -> str:
     return f"{name} {machine.version}".strip()
 
 
-def _has_key_files(version: str) -> bool:
-    return not version or (is_older(version, "1.9") and not is_older(version, "1.4"))
+def _may_have_key_files(machine: Machine) -> bool:
+    if not machine.is_nomad:
+        return False
+    if not machine.version:
+        return True
+    return is_older(machine.version, "1.9") and not is_older(machine.version, "1.4")

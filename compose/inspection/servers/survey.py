@@ -4,44 +4,27 @@ Gossip has no HTTP addresses, so they are guessed. A guessed address gets the to
 configuration, and so holds every token anyway, and only after the address has answered as an agent.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from concurrent.futures import FIRST_COMPLETED, ThreadPoolExecutor, wait
-from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from typing import Any
 from urllib.parse import urlsplit
 
 from msgspec import to_builtins
 
-from telemetry.apis.nomad_api import ApiFailure, ApiSettings, ApiUnreachable, NomadApi
+from compose.inspection.servers.replies import Reply, ask, ask_guessed
+from compose.inspection.servers.roster import Roster, roster_of
+from telemetry.apis.nomad_api import ApiSettings
 from telemetry.judging.quorum import GONE, RUNNING, Quorum, Server, quorum_of
-from telemetry.nomad.answers import RAFT_HEADER, Answer, answer_of, ask_for_leader
-from telemetry.nomad.bodies import BodyError, Gossip, Health, Member, NotAServer, OwnView, autopilot, own_view, typed
-from telemetry.nomad.guessing import http_addresses
-from telemetry.nomad.reader import read
-from telemetry.shared.address import is_host_port, split_address
+from telemetry.nomad.answers import Answer
+from telemetry.nomad.bodies import Health, Member, autopilot
 from telemetry.shared.agent_names import AgentNames, can_mean, matching
 
 TIMEOUT_SECONDS = 1.0
 """A server that hangs delays the answer by this long."""
 ASKED_MAX = 64
+_GUESSES_FOR_A_PEER = 2
 RAFT_TAG = "raft"
 """Only Outrider's agent has this gossip tag. It holds the server's Raft address."""
-
-
-@dataclass(frozen=True, slots=True)
-class Reply:
-    """What the agent at one address said. *peers* has the RPC addresses of Raft, which need no token."""
-
-    api: ApiSettings
-    answer: Answer
-    error: ApiFailure | BodyError | None = None
-    peers: Sequence[str] = ()
-    own: OwnView | None = None
-    config: Mapping[str, Any] = field(default_factory=dict)
-    gossip: Gossip = field(default_factory=Gossip)
-    raft_address: str = ""
-    """Empty on Nomad, whose Raft uses the RPC port."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,22 +57,34 @@ class Survey:
     @property
     def replies(self) -> list[Reply]:
         """All replies."""
-        return [*(each.reply for each in self.found.values() if each.reply), *self.others]
+        from_servers = [found.reply for found in self.found.values() if found.reply]
+        return [*from_servers, *self.others]
 
     def quorum(self, health: Health | None = None) -> Quorum:
         """Return the verdict. Without autopilot's *health*, a server that could not be asked hides the tolerance."""
-        witnesses = {each.answer for each in self.others}
         quorum = quorum_of(
-            (each.server for each in self.found.values()),
-            expected=max((each.member.expect for each in self.found.values()), default=0),
-            voters=0
-            if any(each.own for each in self.replies)
-            else max((len(e.peers) for e in self.replies), default=0),
-            clients=next((each for each in RUNNING if each in witnesses), Answer.UNCLEAR),
+            (found.server for found in self.found.values()),
+            expected=max((found.member.expect for found in self.found.values()), default=0),
+            voters=self._voters_without_raft_state(),
+            clients=self._answer_of_others(),
             autopilot=autopilot(to_builtins(health)) if health else None,
         )
-        is_blind = health is None and quorum.having(Answer.UNCLEAR, Answer.DENIED)
-        return replace(quorum, tolerated=None) if is_blind else quorum
+        if health is None and quorum.having(Answer.UNCLEAR, Answer.DENIED):
+            return replace(quorum, tolerated=None)
+        return quorum
+
+    def _voters_without_raft_state(self) -> int:
+        """Return the length of the longest list of peers, or 0 if a server's Raft state says who votes."""
+        if any(reply.own for reply in self.replies):
+            return 0
+        return max((len(reply.peers) for reply in self.replies), default=0)
+
+    def _answer_of_others(self) -> Answer:
+        answers = {reply.answer for reply in self.others}
+        for answer in RUNNING:
+            if answer in answers:
+                return answer
+        return Answer.UNCLEAR
 
     def named(self, word: str) -> list[str]:
         """Return the servers that *word* can mean."""
@@ -97,7 +92,7 @@ class Survey:
             return [word]
         if self.is_in_another_region(word):
             return []
-        return matching(word, {name: each.names for name, each in self.found.items()})
+        return matching(word, {name: found.names for name, found in self.found.items()})
 
     def is_in_another_region(self, word: str) -> bool:
         """Return whether *word* is the gossip name of another region's server. Such a name looks like an FQDN."""
@@ -107,171 +102,150 @@ class Survey:
 
     def again(self) -> "Survey":
         """Read the Raft states once more. A server is behind if it lacks what was committed at this survey."""
-        views = {name: each.reply for name, each in self.found.items() if each.reply and each.server.own}
-        committed = max((each.own.commit_index for each in views.values() if each.own), default=0)
+        earlier = {name: found.reply for name, found in self.found.items() if found.reply and found.server.own}
+        committed = max((reply.own.commit_index for reply in earlier.values() if reply.own), default=0)
         with ThreadPoolExecutor(ASKED_MAX, thread_name_prefix="survey") as threads:
-            replies = dict(zip(views, threads.map(lambda each: _ask(each.api), views.values()), strict=True))
-        found = dict(self.found)
-        for name, reply in replies.items():
-            is_behind = reply.own is not None and min(reply.own.last_index, reply.own.applied_index) < committed
-            server = replace(found[name].server, answer=reply.answer, own=reply.own, is_behind=is_behind)
-            found[name] = replace(found[name], server=server, reply=reply)
-        return replace(self, found=found)
+            requests = {name: threads.submit(ask, reply.api) for name, reply in earlier.items()}
+        servers = dict(self.found)
+        for name, request in requests.items():
+            servers[name] = _refreshed(servers[name], request.result(), committed)
+        return replace(self, found=servers)
+
+
+def _refreshed(found: Found, reply: Reply, committed: int) -> Found:
+    own = reply.own
+    is_behind = own is not None and min(own.last_index, own.applied_index) < committed
+    server = replace(found.server, answer=reply.answer, own=own, is_behind=is_behind)
+    return replace(found, server=server, reply=reply)
 
 
 def survey(api: ApiSettings, given: Mapping[str, str]) -> Survey:
     """Ask the agents at the URLs in *given*, and every server that they know. The values are names from the settings."""
     api = replace(api, namespace="", timeout_seconds=TIMEOUT_SECONDS)
+    replies = _ask_all(api, given)
+    roster = roster_of(api.region, replies.values())
+    return _matched(roster, replies, given)
+
+
+class _Guesses:
+    """Chooses the guessed addresses to ask, and which of them get the token."""
+
+    def __init__(self, api: ApiSettings, given: Collection[str]) -> None:
+        self._api = replace(api, http_auth="")
+        self._asked = set(given)
+        self._asked_with_token = set(given)
+
+    def take_new(self, roster: Roster) -> Iterator[ApiSettings]:
+        """Yield the settings for each request that is due, and count it as asked."""
+        for member in roster.members:
+            is_peer = roster.is_peer(member)
+            limit = _GUESSES_FOR_A_PEER if is_peer else 1
+            # The first agent to answer may not know that the member is a peer. It is then asked again, with the token.
+            done = self._asked_with_token if is_peer else self._asked
+            for url in roster.urls(member)[:limit]:
+                if url in done or len(self._asked) >= ASKED_MAX:
+                    continue
+                self._asked.add(url)
+                if is_peer:
+                    self._asked_with_token.add(url)
+                    yield replace(self._api, address=url)
+                else:
+                    yield replace(self._api, address=url, token="")
+
+
+def _ask_all(api: ApiSettings, given: Collection[str]) -> dict[str, Reply]:
+    """Return the replies by URL. Each reply can name more servers, which are asked at once."""
     replies: dict[str, Reply] = {}
+    guesses = _Guesses(api, given)
     with ThreadPoolExecutor(ASKED_MAX, thread_name_prefix="survey") as threads:
-        waiting = {threads.submit(_ask, replace(api, address=url)) for url in given}
-        asked = dict.fromkeys(given, True)
+        waiting = {threads.submit(ask, replace(api, address=url)) for url in given}
         while waiting:
             done, waiting = wait(waiting, return_when=FIRST_COMPLETED)
-            replies |= {each.result().api.address: each.result() for each in done}
-            known = _Known(api.region, replies.values())
-            for member in known.members:
-                for url in known.urls(member)[: 2 if known.is_peer(member) else 1]:
-                    # The first agent to answer may not know that the member is a peer.
-                    if (url not in asked or known.is_peer(member) > asked[url]) and len(asked) < ASKED_MAX:
-                        asked[url] = known.is_peer(member)
-                        there = replace(api, address=url, token=api.token * asked[url], http_auth="")
-                        waiting.add(threads.submit(_ask_guessed, there, known.region))
-    return _matched(_Known(api.region, replies.values()), replies, given)
+            for request in done:
+                reply = request.result()
+                replies[reply.api.address] = reply
+            roster = roster_of(api.region, replies.values())
+            for guess in guesses.take_new(roster):
+                waiting.add(threads.submit(ask_guessed, guess, roster.region))
+    return replies
 
 
-def _ask(api: ApiSettings) -> Reply:
-    """Read as much as the agent shows. The reply keeps the first error."""
-
-    def state() -> dict[str, Any]:
-        body = typed(session.get("/v1/agent/self").value, dict[str, Any])
-        found = {"config": typed(body.get("config") or {}, dict[str, Any])}
-        with suppress(NotAServer):
-            return found | {"own": own_view(body)}
-        return found
-
-    def peers() -> dict[str, Any]:
-        answer = session.get("/v1/status/peers", stale=True)
-        address = answer.headers.get(RAFT_HEADER, "")
-        return {"peers": typed(answer.value or [], list[str]), "raft_address": address * is_host_port(address)}
-
-    reads: tuple[Callable[[], dict[str, Any]], ...] = (
-        peers,
-        state,
-        lambda: {"gossip": read(session, "/v1/agent/members", Gossip)},
-    )
-    with NomadApi(api) as session:
-        try:
-            reply = Reply(api, ask_for_leader(session))
-        except (ApiFailure, BodyError) as error:
-            return Reply(api, answer_of(error), error)
-        for each in reads:
-            try:
-                reply = replace(reply, **each())
-            except ApiUnreachable as error:
-                return replace(reply, error=reply.error or error)
-            except (ApiFailure, BodyError) as error:
-                reply = replace(reply, error=reply.error or error)
-    return reply
-
-
-def _ask_guessed(api: ApiSettings, region: str) -> Reply:
-    """A server's certificate may lack its IP address, but it has the name of the servers of its region."""
-    reply = Reply(api, Answer.UNCLEAR)
-    for name in dict.fromkeys((api.tls_server_name, f"server.{region}.nomad")):
-        try:
-            with NomadApi(replace(api, token="", tls_server_name=name)) as session:
-                ask_for_leader(session)
-        except (ApiFailure, BodyError) as error:
-            reply = Reply(api, answer_of(error), error)
-            if not isinstance(error, ApiUnreachable) or not error.is_about_tls:
-                break
-        else:
-            return _ask(replace(api, tls_server_name=name))
-    return reply
-
-
-class _Known:
-    """The servers that the *replies* name: gossip's members, and the Raft peers that gossip has forgotten."""
-
-    def __init__(self, region: str, replies: Iterable[Reply]) -> None:
-        # A later reply overrides an earlier one, so the leader's comes last.
-        answered = sorted(
-            (each for each in replies if each.answer in RUNNING),
-            key=lambda each: (each.answer is Answer.LEADER, each.own.leads if each.own else False, len(each.peers)),
-        )
-        regions = (each.gossip.ServerRegion or each.config.get("Region") for each in reversed(answered))
-        self.region = region or str(next(filter(None, regions), "global"))
-        self._best = next((each for each in reversed(answered) if each.config), answered[-1] if answered else None)
-        ours = [each for each in answered if each.config.get("Region", self.region) == self.region]
-        self.views = {each.own.member: each for each in ours if each.own}
-        members = {one.Name: one for each in answered for one in each.gossip.servers(self.region)}
-        for each in self.views.values():
-            # Only a server itself is sure of its ID and its address.
-            if each.own and (each.own.member not in members or members[each.own.member].raft_id != each.own.raft_id):
-                members[each.own.member] = _member(each.own.member, each.own.address, each.own.raft_id, self.region)
-            elif each.own and members[each.own.member].rpc_address != each.own.address:
-                members |= {one.Name: one for one in each.gossip.servers() if one.Name == each.own.member}
-        own = next((each.own for each in reversed(ours) if each.own and each.own.peers), None)
-        listed = dict.fromkeys(answered[-1].peers if answered else (), "")
-        self._peers = {each.address or each.raft_address: each.raft_id for each in own.peers} if own else listed
-        # A server that is starting has no name in gossip yet.
-        self.members = [each for each in members.values() if each.agent]
-        taken = {each.raft_id if own else each.rpc_address for each in self.members}
-        # A server that was wiped has a new ID at the address of its old one.
-        replaced = {each.rpc_address for each in self.members if each.raft_id not in self._peers.values()}
-        self.members += [
-            _member(address, address, raft_id, self.region)
-            for address, raft_id in self._peers.items()
-            if (raft_id or address) not in taken and address not in replaced and is_host_port(address)
-        ]
-
-    def is_peer(self, member: Member) -> bool:
-        """Return whether Raft lists the member's address or ID."""
-        return member.rpc_address in self._peers or member.raft_id in set(filter(None, self._peers.values()))
-
-    def urls(self, member: Member) -> list[str]:
-        """Return where the member's HTTP API may be, the most likely first."""
-        if self._best is None or not is_host_port(member.rpc_address):
-            return []
-        scheme = urlsplit(self._best.api.address).scheme
-        return [f"{scheme}://{each}" for each in http_addresses(member, self._best.config, "") if is_host_port(each)]
-
-    def raft_address(self, member: Member) -> str:
-        """Return the address at which Raft lists the member, or else the member's own."""
-        listed = (address for address, raft_id in self._peers.items() if raft_id and raft_id == member.raft_id)
-        return next(listed, member.rpc_address)
-
-
-def _member(name: str, address: str, raft_id: str, region: str) -> Member:
-    host, port = split_address(address) if is_host_port(address) else ("", 0)
-    return Member(name, {"id": raft_id, "port": str(port), "region": region}, host)
-
-
-def _matched(known: _Known, replies: Mapping[str, Reply], given: Mapping[str, str]) -> Survey:
-    """Return the survey. If no guessed address answers, the guesses are wrong, and their failures prove nothing."""
-    guesses = {each.Name: known.urls(each)[:1] for each in known.members}
-    is_proven = any(url in replies and replies[url].answer in RUNNING for urls in guesses.values() for url in urls)
-    found = {}
-    for member in known.members:
-        urls = [url for url, name in given.items() if name == member.agent or url in guesses[member.Name]]
-        urls += guesses[member.Name] * is_proven
-        reply = known.views.get(member.Name) or next(
-            _unclaimed(replies[each] for each in urls if each in replies), None
-        )
-        alias = next(filter(None, map(given.get, (reply.api.address, *urls))), "") if reply else ""
-        answer = reply.answer if reply else Answer.SILENT if member.Status in {"failed", "left"} else Answer.UNCLEAR
-        name = alias if alias and member.Name == member.rpc_address else member.agent
-        address = known.raft_address(member) if answer in GONE else member.rpc_address
-        own = reply.own if reply else None
-        server = Server(name, answer, own, member.Name, member.raft_id, address, is_unheard=answer in GONE)
-        if reply:
-            server = replace(server, peer_addresses=tuple(reply.peers), raft_address=reply.raft_address)
-        hosts = (*map(_host_of, guesses[member.Name]), *_given_hosts(member, replies, given))
-        found[name] = Found(server, member, reply, alias, hosts)
-    used = {each.reply.api.address for each in found.values() if each.reply}
+def _matched(roster: Roster, replies: Mapping[str, Reply], given: Mapping[str, str]) -> Survey:
+    """Return the survey, in which each server has its reply."""
+    trusts_guesses = _is_any_guess_right(roster, replies)
+    servers = {}
+    for member in roster.members:
+        found = _found(member, roster, replies, given, trusts_guesses=trusts_guesses)
+        servers[found.server.name] = found
+    used = {found.reply.api.address for found in servers.values() if found.reply}
     others = [replies[url] for url in given if url not in used]
-    return Survey(known.region, dict(sorted(found.items())), others)
+    return Survey(roster.region, dict(sorted(servers.items())), others)
+
+
+def _is_any_guess_right(roster: Roster, replies: Mapping[str, Reply]) -> bool:
+    """If no guessed address answers, the guesses are wrong, and their failures prove nothing."""
+    answering = {url for url, reply in replies.items() if reply.answer in RUNNING}
+    for member in roster.members:
+        urls = roster.urls(member)
+        if urls and urls[0] in answering:
+            return True
+    return False
+
+
+def _found(
+    member: Member, roster: Roster, replies: Mapping[str, Reply], given: Mapping[str, str], *, trusts_guesses: bool
+) -> Found:
+    best_guess = roster.urls(member)[:1]
+    urls = [url for url, name in given.items() if name == member.agent or url in best_guess]
+    if trusts_guesses:
+        urls += best_guess
+    reply = roster.own_replies.get(member.Name) or _anonymous_reply(urls, replies)
+    alias = _first_name([reply.api.address, *urls], given) if reply else ""
+    return Found(
+        server=_server(member, roster, reply, alias),
+        member=member,
+        reply=reply,
+        alias=alias,
+        hosts=(*map(_host_of, best_guess), *_given_hosts(member, replies, given)),
+    )
+
+
+def _anonymous_reply(urls: Sequence[str], replies: Mapping[str, Reply]) -> Reply | None:
+    """Return a reply from *urls* that is not known to come from another agent. A running agent is preferred."""
+    anonymous = [replies[url] for url in urls if url in replies and not replies[url].config]
+    for reply in anonymous:
+        if reply.answer in RUNNING:
+            return reply
+    return anonymous[0] if anonymous else None
+
+
+def _first_name(urls: Sequence[str], given: Mapping[str, str]) -> str:
+    for url in urls:
+        if name := given.get(url):
+            return name
+    return ""
+
+
+def _server(member: Member, roster: Roster, reply: Reply | None, alias: str) -> Server:
+    if reply:
+        answer = reply.answer
+    elif member.Status in {"failed", "left"}:
+        answer = Answer.SILENT
+    else:
+        answer = Answer.UNCLEAR
+    is_gone = answer in GONE
+    is_nameless = member.Name == member.rpc_address
+    server = Server(
+        name=alias if alias and is_nameless else member.agent,
+        answer=answer,
+        member=member.Name,
+        raft_id=member.raft_id,
+        address=roster.raft_address(member) if is_gone else member.rpc_address,
+        is_unheard=is_gone,
+    )
+    if reply is None:
+        return server
+    return replace(server, own=reply.own, peer_addresses=tuple(reply.peers), raft_address=reply.raft_address)
 
 
 def _given_hosts(member: Member, replies: Mapping[str, Reply], given: Mapping[str, str]) -> Iterator[str]:
@@ -289,8 +263,3 @@ def _given_hosts(member: Member, replies: Mapping[str, Reply], given: Mapping[st
 
 def _host_of(url: str) -> str:
     return urlsplit(url).netloc.rpartition("@")[2]
-
-
-def _unclaimed(replies: Iterable[Reply]) -> Iterator[Reply]:
-    """Yield the replies that do not come from another agent, those of a running one first."""
-    yield from sorted((each for each in replies if not each.config), key=lambda each: each.answer not in RUNNING)
