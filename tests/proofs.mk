@@ -37,7 +37,7 @@ properties: SEEDS := 1000
 properties: $(TESTS) ## The property tests with new examples, and the promises about job pages. SEED=7 SEEDS=200
 	@OUTRIDER_NEW_EXAMPLES=1 OUTRIDER_FIRST_SEED=$(SEED) OUTRIDER_PROMISE_SEEDS=$(SEEDS) $(BIN)/pytest --timeout 3600 $(FAST_WORKERS) \
 		$$(grep -rl --include='test_*.py' hypothesis tests) tests/telemetry/exporting/test_promises.py \
-		tests/telemetry/recovery/test_recovery.py tests/telemetry/recovery/test_down_time.py $(ARGS)
+		tests/telemetry/recovery/test_recovery.py tests/telemetry/recovery/test_down_time.py tests/telemetry/recovery/test_agreement.py $(ARGS)
 
 month: DAYS := 30
 month: $(TESTS) ## A simulated region lives for a month: no record is stuck, and state and memory level off. SEED=7 DAYS=10

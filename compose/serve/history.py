@@ -100,7 +100,10 @@ def _history(service: Service, query: Mapping[str, str], token: str) -> History:
         history.logs.clear()
         history.notes.append(note)
     workload = watched.exporter.board.workload
-    culprit = workload.culprit((namespace, job)) if workload else None
+    if workload is None:
+        return history
+    history.groups.extend(workload.stored_of((namespace, job)))
+    culprit = workload.culprit((namespace, job))
     if culprit is None:
         return history
     try:

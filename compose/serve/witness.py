@@ -21,6 +21,7 @@ from telemetry.exporting.state.settings import ExporterSettings
 from telemetry.history.keeper import Keeper
 from telemetry.history.records import History
 from telemetry.history.store import StoreError
+from telemetry.jobs.stored_groups import StoredGroup
 from telemetry.judging.alerts import JOB_DOWN
 from telemetry.judging.causes import Cause, sentence
 from telemetry.judging.records import CauseFacts, Record, Subject
@@ -103,6 +104,7 @@ class _OneNamespace(Reader):
 class _OwnHistory(HistorySource):
     keeper: Keeper
     culprit: Cause | None
+    groups: list[StoredGroup]
 
     def read(self, nomad: ApiSettings, region: str, namespace: str, job: str) -> History:  # noqa: ARG002
         """Return the history of a job. If it cannot be read, it is empty and has a note."""
@@ -110,7 +112,7 @@ class _OwnHistory(HistorySource):
             history = self.keeper.read(namespace, job)
         except StoreError:
             history = noted("The job history was not read. The log of `outrider serve` has the reason.")
-        return replace(history, culprit=sentence(self.culprit))
+        return replace(history, culprit=sentence(self.culprit), groups=self.groups)
 
 
 class Witness:
@@ -155,7 +157,8 @@ class Witness:
         job, opened = turn
         workload = self._exporter.board.workload
         culprit = workload.culprit((job[0], job[1])) if workload else None
-        history = _OwnHistory(url="", keeper=self._keeper, culprit=culprit)
+        groups = workload.stored_of((job[0], job[1])) if workload else []
+        history = _OwnHistory(url="", keeper=self._keeper, culprit=culprit, groups=groups)
         nomad = _OneNamespace(self._exporter.leader_first(settings), job[0])
         reader = Gatherer(nomad, history, self._clock.wall, lambda: last_read_of(self._exporter.board))
         try:

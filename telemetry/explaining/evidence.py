@@ -4,6 +4,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from telemetry.jobs.stored_groups import StoredGroup
 from telemetry.nomad.bodies import Node
 from telemetry.nomad.check_results import CheckResult
 from telemetry.nomad.job_bodies import Allocation, Deployment, Evaluation, Job, PlacementFailure, Registration
@@ -47,6 +48,8 @@ class Evidence:
     """The job's entries in Nomad's catalog; None if they were not read."""
     logs: Mapping[tuple[str, str], str] = field(default_factory=dict)
     """The stderr saved in the history, by allocation and task."""
+    remembered: tuple[StoredGroup, ...] = ()
+    """The state that `serve` keeps for the job's groups."""
     culprit: str = ""
     """The cause outside the job that `serve` names, as sentences."""
     notes: tuple[str, ...] = ()

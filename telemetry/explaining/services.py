@@ -40,7 +40,8 @@ def _failed_checks(group: GroupEvidence, allocation: Allocation) -> dict[str, st
         text = f'Check "{result.Check}" of service "{result.Service}" fails'
         answer = f"HTTP status {result.StatusCode}" if result.StatusCode else result.Output.strip()
         found.setdefault(result.Service, f"{text}: {answer.removesuffix('.')}." if answer else f"{text}.")
-    for service, is_passing in (group.evidence.consul or {}).get(allocation.ID, {}).items():
-        if not is_passing:
-            found[service] = f'Consul marks service "{service}" as critical on client "{allocation.NodeName}".'
+    in_nomad = {result.Service for result in group.evidence.checks.get(allocation.ID, ())}
+    for service, is_passing in group.timeline.services.results.get(allocation.ID, {}).items():
+        if not is_passing and service not in in_nomad:
+            found[service] = f'Consul has no passing instance of service "{service}" on client "{allocation.NodeName}".'
     return dict(sorted(found.items()))

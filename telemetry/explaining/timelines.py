@@ -4,6 +4,7 @@ from telemetry.explaining.evidence import Evidence
 from telemetry.jobs.deployments import Progress, rollout_of, versions_as_intended
 from telemetry.jobs.groups import Group
 from telemetry.jobs.owner import owner_of
+from telemetry.jobs.stored_groups import restore_group
 from telemetry.nomad.check_results import passes_of
 from telemetry.nomad.job_bodies import NANOSECONDS, TaskGroup
 
@@ -15,6 +16,9 @@ def group_of(evidence: Evidence, spec: TaskGroup) -> Group:
     job = versions[-1]
     group = Group.first_seen(job, spec, floor=job.CreateIndex)
     group.down_after_seconds = owner_of(job.Namespace, job.ID, job.Meta or {}).down_after_seconds
+    for stored in evidence.remembered:
+        if stored.key == (job.Namespace, job.ID, spec.Name):
+            restore_group(group, stored)
     group.record_versions(versions)
 
     observed = group.observed
@@ -28,11 +32,23 @@ def group_of(evidence: Evidence, spec: TaskGroup) -> Group:
             observed.record_collection(allocation.ID, allocation.ModifyTime / NANOSECONDS)
     if evidence.catalog is not None:
         observed.record_catalog(evidence.catalog, now, is_only_read=True)
-    in_nomad = {allocation: passes_of(results) for allocation, results in evidence.checks.items()}
+    in_nomad = {allocation: _unless_pending(passes_of(results)) for allocation, results in evidence.checks.items()}
     group.record_checks("nomad", {**in_nomad, **dict.fromkeys(evidence.unread_checks)}, now)
     if evidence.consul is not None:
-        group.record_checks("consul", {name: evidence.consul.get(name) or {} for name in observed.allocations}, now)
+        in_consul = {name: evidence.consul.get(name) or _known_absence(group, name) for name in observed.allocations}
+        group.record_checks("consul", in_consul, now)
 
     if job.Type in {"service", "system"}:
         group.evaluate(now)
     return group
+
+
+def _unless_pending(passes: dict[str, bool | None]) -> dict[str, bool | None] | None:
+    """A pending check keeps its last result, and a single read has none."""
+    return None if None in passes.values() else passes
+
+
+def _known_absence(group: Group, allocation: str) -> dict[str, bool]:
+    """One read cannot tell a missing instance from one in another Consul, so rely on the failures that `serve` has seen."""
+    failures = group.observed.checks.saved_failures
+    return {instance.service: False for instance in failures if instance.allocation == allocation}

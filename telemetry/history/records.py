@@ -5,6 +5,7 @@ import re
 import msgspec
 from msgspec.structs import replace
 
+from telemetry.jobs.stored_groups import StoredGroup
 from telemetry.nomad.job_bodies import Allocation, Evaluation, TaskState
 
 KEPT_SECONDS = 7 * 86_400.0
@@ -31,6 +32,8 @@ class History(msgspec.Struct, frozen=True, kw_only=True):
     notes: list[str]
     culprit: str = ""
     """The present cause of the job's failure, if it lies outside the job and its events do not show it."""
+    groups: list[StoredGroup] = []
+    """What `outrider serve` knows about the job's groups and Nomad has forgotten, such as when a check began to fail."""
 
 
 def family_of(job: str) -> str:

@@ -120,6 +120,11 @@ class JobTable:
                 found += job.saved
             return found
 
+    def stored_of(self, key: JobKey) -> list[StoredGroup]:
+        """Return the part of `stored` that belongs to one watched job."""
+        with self._lock:
+            return self._jobs[key].stored(key) if key in self._jobs else []
+
     def stored_runs(self) -> list[StoredRuns]:
         """Return the state of the batch jobs to keep across a restart."""
         with self._lock:

@@ -126,7 +126,7 @@ class Workloads:
             group = group_of(read, spec)
             reachable = health.reachable.difference(consul.in_maintenance)
             effect = effect_of(self._stop, group.timeline, group.verdict, reachable=reachable, now=self._now)
-            is_settled = effect is Effect.NONE and (self._stop.keeps_tasks or bool(reachable))
+            is_settled = self._stop.keeps_tasks or (effect is Effect.NONE and not group.timeline.services.failing)
             if is_settled or not unread:
                 break
         if effect is Effect.UNKNOWN and consul.problem:

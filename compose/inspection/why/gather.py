@@ -138,6 +138,7 @@ class Gatherer:
             deployment=deployment.result(),
             queued=queued,
             was_placed=any(each != GroupSummary() for each in (summary.Summary or {}).values()),
+            remembered=tuple(history.groups),
             culprit=history.culprit,
             logs={(each.allocation, each.task): each.text for each in history.logs},
         )

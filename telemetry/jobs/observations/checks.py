@@ -147,12 +147,12 @@ class Checks:
     ) -> None:
         for service in {*passes, *results.passes}:
             failures = results.failing.setdefault(service, [])
-            failed_at = self.saved_failures.pop(Instance(allocation.id, service), now)
+            saved_at = self.saved_failures.pop(Instance(allocation.id, service), None)
             is_failing = passes.get(service) is False
             if is_failing and not results.fails(service):
-                if is_starting and service not in results.passes:
-                    failed_at = allocation.started_at
-                failures.append(Span(failed_at, OPEN))
+                has_never_passed = is_starting and service not in results.passes
+                failed_at = allocation.started_at if has_never_passed else now
+                failures.append(Span(saved_at or failed_at, OPEN))
                 del failures[:-HISTORY_MAX]
                 if results.passes.get(service):
                     self.broken_at = (*self.broken_at[-HISTORY_MAX:], now)

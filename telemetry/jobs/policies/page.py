@@ -211,7 +211,9 @@ def _end_of_service(verdict: Verdict, timeline: Timeline, now: float) -> float |
     """Return the end of the last run that counts as service. A short run during an outage does not."""
     for run in reversed(timeline.runs):
         has_ended = verdict.served_from <= run.end <= now
-        if has_ended and (run.start <= verdict.served_from or is_steady(run.seconds)):
+        # After a restart, Nomad may have dropped the events that showed how long the replaced group had served.
+        was_replaced = verdict.state is GroupState.REPLACING and run.end == verdict.stopped_at
+        if has_ended and (run.start <= verdict.served_from or is_steady(run.seconds) or was_replaced):
             return run.end
     return None
 

@@ -18,6 +18,7 @@ class Effect(Enum):
     NONE = "keeps serving"
     ALREADY_DOWN = "does not serve now, so the stop takes nothing from it"
     GOES_DOWN = "would have no serving allocation left"
+    NEVER_PASSED = "runs nowhere else, and may have users although it fails its health checks"
     UNPROVEN = "would be left with allocations that are not yet proven healthy"
     STARTING = "is about to serve again on this client, and serves nowhere else"
     MOVING = "is still moving to another client"
@@ -41,7 +42,7 @@ class Stop(NamedTuple):
 def effect_of(stop: Stop, timeline: Timeline, verdict: Verdict, *, reachable: Collection[str], now: float) -> Effect:
     """Return the effect of *stop*. *reachable* are the allocations that users will surely still reach afterwards."""
     leaving = [allocation for allocation in timeline.allocations if allocation.node in stop.clients]
-    has_never_worked = verdict.state is GroupState.STARTING and any(each.faults.failures for each in leaving)
+    has_never_worked = _has_never_worked(timeline, verdict, leaving)
     if not has_never_worked and (move := _unfinished_move(stop, timeline, leaving, now)):
         return move
     leaving = [allocation for allocation in leaving if allocation.is_wanted]
@@ -58,7 +59,19 @@ def effect_of(stop: Stop, timeline: Timeline, verdict: Verdict, *, reachable: Co
     if any(_is_unread(timeline, allocation) for allocation in proven):
         return Effect.UNKNOWN
     may_suffice = before <= _offered(timeline, staying) or any(_is_unread(timeline, each) for each in staying)
-    return Effect.UNPROVEN if may_suffice else Effect.GOES_DOWN
+    if may_suffice:
+        return Effect.UNPROVEN
+    # A check that never passed may be wrong, so such a group counts as serving, and its loss would page.
+    return Effect.NEVER_PASSED if before == {_TASKS} and timeline.services.failing else Effect.GOES_DOWN
+
+
+def _has_never_worked(timeline: Timeline, verdict: Verdict, leaving: Sequence[ObservedAllocation]) -> bool:
+    """Return whether the group crashes at every start, or fails all checks in its first deployment."""
+    if verdict.state is GroupState.STARTING and any(allocation.faults.failures for allocation in leaving):
+        return True
+    services = timeline.services
+    fails_all_checks = bool(services.failing) and not services.passed and not services.unread
+    return fails_all_checks and timeline.version.number == 0 and timeline.rollout.progress is not None
 
 
 def _is_unread(timeline: Timeline, allocation: ObservedAllocation) -> bool:

@@ -19,6 +19,7 @@ class Allocation:
     def __init__(self, job, slot, client, *, previous=None, is_canary=False):
         self.job, self.slot, self.client, self.region = job, slot, client, job.region
         self.id, self.version, self.is_canary = job.region.uuid(), job.body["Version"], is_canary
+        self.has_check = job.has_check
         self.tasks = {
             name: {"State": "pending", "Failed": False, "Restarts": 0, "StartedAt": None, "FinishedAt": None}
             for name in job.tasks

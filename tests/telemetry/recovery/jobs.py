@@ -35,6 +35,8 @@ class Job:
     tasks: tuple[str, ...] = ("main",)
     provider: str = ""
     """Who checks and lists the group's service: "nomad", "consul", or "" for a group without a service."""
+    has_check: bool = True
+    migrates_data: bool = False
     meta: dict[str, str] = field(default_factory=dict)
     has_deployments: bool = True
     progress_seconds: float = 600.0
@@ -143,7 +145,8 @@ class Job:
         clients = self._clients()
         slots = [each.id for each in clients] if self.kind == "system" else range(self.count)
         keeps_old = self.deployment is not None and self.deployment.awaits_promotion
-        for each in self.live():
+        # One plan stops them all, so no client reports an end before the others are stopped.
+        for each in sorted(self.live(), key=lambda each: each.client.is_up):
             is_outdated = each.version != self.body["Version"] and not keeps_old
             if is_outdated or (self.kind != "system" and each.slot not in slots):
                 each.stop("alloc not needed due to job update")
@@ -268,7 +271,8 @@ class Job:
 
     def _group(self, canaries):
         service = {"Name": self.name, "Provider": self.provider, "Tags": ["live"], "CanaryTags": ["canary"]}
-        service["Checks"] = [{"Name": "alive", "Type": "http", "OnUpdate": "require_healthy"}]
+        if self.has_check:
+            service["Checks"] = [{"Name": "alive", "Type": "http", "OnUpdate": "require_healthy"}]
         update = {"MaxParallel": self.count * self.has_deployments, "HealthCheck": "checks", "Canary": canaries}
         update |= {
             "HealthyDeadline": int(self.progress_seconds * 5e8),
@@ -282,6 +286,7 @@ class Job:
             "Services": [service] if self.provider else None,
             "Update": update if self.kind == "service" else None,
             "Disconnect": {"LostAfter": int(7 * DAY * 1e9), "Replace": False} if self.disconnects else None,
+            "EphemeralDisk": {"Migrate": self.migrates_data},
             "Tasks": [
                 {"Name": name, "Driver": "docker", "Lifecycle": None if name == "main" else sidecar}
                 for name in self.tasks

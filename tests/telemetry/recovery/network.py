@@ -48,6 +48,7 @@ class Network:
         self.is_buffering = False
         """Whether a proxy holds back the event stream. Other requests pass."""
         self.hides_indexes = False
+        self.more_consul_checks = []
         self._lists = {}
         self._consul = 1, []
 
@@ -137,6 +138,10 @@ class Network:
                 return 200, [_plugin(*each) for each in region.plugins.items()]
             case ["volumes"]:
                 return 200, [_volume(*each) for each in region.plugins.items() if self.may_read("shop")]
+            case ["acl", "token", "self"]:
+                return 400, b"ACL support disabled"
+            case ["job", _, "plan"]:
+                return _DENIED
             case ["vars"]:
                 return 200, []
             case ["job", name, *part]:
@@ -180,8 +185,13 @@ class Network:
         if part == "services":
             is_listed = job.provider == "nomad" and job.is_registered
             return 200, [_registration(each) for each in job.live() if is_listed and each.runs]
+        if part == "summary":
+            return 200, job.stub()["JobSummary"]
+        deployments = [each.body for each in self.region.deployments.values() if each.job is job]
         return 200, {
             "": job.body,
+            "deployments": deployments,
+            "deployment": deployments[-1] if deployments else None,
             "versions": {"Versions": job.versions},
             "allocations": list(map(_stub, job.allocations())),
             "evaluations": [job.evaluation] if job.evaluation else [],
@@ -189,7 +199,8 @@ class Network:
 
     def _of_node(self, client, part):
         if part == "allocations":
-            return 200, [each.body for each in self.region.allocations_on(client) if self.may_read(each.job.namespace)]
+            own = (each for each in self.region.allocations.values() if each.client is client)
+            return 200, [each.body for each in own if self.may_read(each.job.namespace)]
         return (200, _node(client) | {"HTTPAddr": _address(client)}) if client else (404, b"node not found")
 
     def _own_view(self, server):
@@ -226,11 +237,12 @@ class Network:
             headers["X-Consul-Results-Filtered-By-ACLs"] = "true"
         else:
             running = (each for each in self.region.allocations.values() if each.job.provider == "consul" and each.runs)
-            checks += [_consul_check(each) for each in running if each.job.is_registered]
+            checks += [_consul_check(each) for each in running if each.job.is_registered and each.has_check]
+            checks += self.more_consul_checks
         if checks != self._consul[1]:
             self._consul = self._consul[0] + 1, checks
         headers["X-Consul-Index"] = str(self._consul[0])
-        services = {"consul": []} | {each["ServiceName"]: each["ServiceTags"] for each in checks[1:]}
+        services = {"consul": []} | {each["ServiceName"]: each.get("ServiceTags") for each in checks[1:]}
         return {"/v1/health/state/any": checks, "/v1/health/state/warning": [], "/v1/catalog/services": services}[path]
 
 
@@ -329,7 +341,7 @@ def _checks(allocation):
     if not allocation.client.is_up:
         return _NO_PATH
     result = {"Service": allocation.job.name, "Check": "alive", "Status": "success" if allocation.passes else "failure"}
-    return 200, {"c0ffee": result} if allocation.runs else {}
+    return 200, {"c0ffee": result} if allocation.runs and allocation.has_check else {}
 
 
 def _consul_check(allocation):

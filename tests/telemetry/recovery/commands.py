@@ -1,0 +1,40 @@
+"""`why` and `ok-to-stop`, with their own readers, in the simulated region."""
+
+from types import SimpleNamespace
+
+from msgspec.structs import replace
+
+from compose.inspection.consul import ConsulRead
+from compose.inspection.servers.leader import Leader
+from compose.inspection.servers.stopping import Question, of_clients
+from compose.inspection.why.gather import Gatherer
+from compose.inspection.why.history import noted
+from compose.inspection.why.job import explain
+from telemetry.apis.nomad_api import ApiSettings
+from telemetry.exporting.state.settings import ConsulSettings
+from telemetry.nomad.bodies import Node
+from telemetry.nomad.reader import Reader
+from tests.places import PLACE
+from tests.telemetry.recovery.network import CONSUL
+
+CONSUL_SETTINGS = ConsulSettings(server=CONSUL)
+
+
+def _api(region):
+    return ApiSettings(address=f"http://{region.leader.host}:4646", region="global")
+
+
+def why(job, consul=CONSUL_SETTINGS, serve=None):
+    """With *serve*, the command also gets that process's state of the job, as it does from /history."""
+    history = None
+    if serve is not None:
+        answer = replace(noted(), groups=serve.board.workload.stored_of(job.key))
+        history = SimpleNamespace(is_named=True, url="", read=lambda *_: answer)
+    reader = Gatherer(Reader(_api(job.region)), history, job.region.wall, ConsulRead(consul).health)
+    return explain(reader.evidence(*job.key), PLACE)
+
+
+def ok_to_stop(region, *clients, consul=CONSUL_SETTINGS, **options):
+    leader = Leader(_api(region))
+    nodes = leader.get("/v1/nodes", list[Node])
+    return of_clients(Question((), consul=consul, **options), leader, {each.id for each in clients}, nodes, region.now)

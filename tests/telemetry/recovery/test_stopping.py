@@ -1,0 +1,194 @@
+"""`ok-to-stop` about clients, in the simulated region."""
+
+import pytest
+
+from compose.inspection.servers.verdict import Code
+from telemetry.jobs.policies.stopping import Effect
+from tests.telemetry.recovery.allocations import MIGRATED, Allocation, Deployment
+from tests.telemetry.recovery.commands import ok_to_stop
+from tests.telemetry.recovery.jobs import Job, always, never
+from tests.telemetry.recovery.world import World
+
+PROVIDERS = ("", "nomad", "consul")
+
+
+class Pool:
+    """Three clients. The questions are about the first, which has a job's first allocation."""
+
+    def __init__(self, world):
+        self.region, self.network = world.region, world.network
+        self.first, self.second, self.third = (self.region.join(f"c{number}", "own") for number in (1, 2, 3))
+
+    def job(self, kind="service", **options):
+        job = Job(self.region, "web", kind, pool="own", **options).submit()
+        self.region.advance(60)
+        return job
+
+    def ask(self, **options):
+        """Return the exit code, and the effects that the answer names."""
+        self.verdict = ok_to_stop(self.region, self.first, **options)
+        text = " ".join((self.verdict.reason, *self.verdict.notes))
+        return self.verdict.code, *(each for each in Effect if each.value in text)
+
+    def drain(self, job):
+        job.live()[0].migrate()
+        self.region.change(self.first, is_eligible=False)
+
+
+YES = (Code.YES,)
+
+
+@pytest.fixture
+def pool():
+    world = World(1)
+    with world.network.installed():
+        yield Pool(world)
+
+
+@pytest.mark.parametrize("provider", PROVIDERS)
+@pytest.mark.parametrize(("count", "answer"), [(1, (Code.NO, Effect.GOES_DOWN)), (2, YES)])
+def test_a_job_needs_a_second_allocation_unless_only_the_agent_restarts(pool, provider, count, answer):
+    pool.job(count=count, provider=provider)
+
+    assert (answer, YES) == (pool.ask(), pool.ask(is_restart=True))
+
+
+@pytest.mark.parametrize("provider", ["nomad", "consul"])
+@pytest.mark.parametrize(
+    ("passing", "answer"),
+    [({0}, (Code.NO, Effect.GOES_DOWN)), ({1}, YES), ({0, 1}, YES), ((), (Code.YES, Effect.ALREADY_DOWN))],
+)
+def test_only_a_passing_allocation_counts_before_and_after(pool, provider, passing, answer):
+    job = pool.job(count=9, provider=provider)
+    job.passes = lambda allocation: allocation.slot in passing
+
+    assert answer == pool.ask()
+
+
+def test_checks_that_cannot_be_read_matter_only_if_the_answer_depends_on_them(pool):
+    job = pool.job(count=2, provider="consul")
+    assert (Code.UNKNOWN, Effect.UNKNOWN) == pool.ask(consul=None)
+    assert "`consul_checks`" in pool.verdict.reason
+
+    pool.network.deny("consul")
+    assert ((Code.UNKNOWN, Effect.UNKNOWN), YES) == (pool.ask(), pool.ask(ignores_consul=True))
+
+    job.scale(1)
+    assert (Code.NO, Effect.GOES_DOWN) == pool.ask()
+
+
+def test_an_allocation_in_maintenance_gets_no_traffic(pool):
+    pool.job(count=2, provider="consul")
+    mark = {"Node": "c2", "CheckID": "_node_maintenance", "Status": "critical", "ServiceName": ""}
+    pool.network.more_consul_checks = [mark]
+
+    assert (Code.NO, Effect.GOES_DOWN) == pool.ask()
+
+
+@pytest.mark.parametrize("provider", PROVIDERS)
+def test_an_allocation_on_a_dead_client_does_not_count_although_nomad_lists_it(pool, provider):
+    pool.job(count=2, provider=provider)
+    pool.region.kill_client(pool.second)
+
+    assert (Code.NO, Effect.GOES_DOWN) == pool.ask()
+    assert "client c2 does not answer" in pool.verdict.reason
+
+
+@pytest.mark.parametrize(("passes", "answer"), [(never, (Code.NO, Effect.UNPROVEN)), (always, YES)])
+@pytest.mark.parametrize("seconds", [40, 700])
+def test_a_new_version_counts_only_if_nomad_has_marked_it_healthy(pool, passes, answer, seconds):
+    job = pool.job(count=2)
+    job._register("JobRegistered", {"passes": passes})
+    job.deployment = Deployment(job, 0)
+    job.live()[1].stop("alloc is being updated due to job update")
+    Allocation(job, 1, pool.second)
+    pool.region.advance(seconds)
+
+    assert answer == pool.ask()
+
+
+@pytest.mark.parametrize(("task", "delay"), [("main", 2), ("proxy", 20)])
+def test_an_allocation_that_has_just_failed_does_not_count(pool, task, delay):
+    job = pool.job(count=2, tasks=("main", "proxy"))
+    job.live()[1].crash(task, delay=delay)
+    pool.region.advance(15)
+    assert (Code.NO, Effect.UNPROVEN) == pool.ask()
+
+    pool.region.advance(40)
+    assert YES == pool.ask()
+
+
+def test_a_job_that_never_worked_blocks_at_no_moment_of_its_crash_loop(pool):
+    pool.job("system", crashes=always, restarts=1_000)
+
+    for _ in range(20):
+        pool.region.advance(1)
+        assert (Code.YES, Effect.ALREADY_DOWN) == pool.ask()
+
+
+@pytest.mark.parametrize(("count", "answer"), [(1, (Code.NO, Effect.NEVER_PASSED)), (3, YES)])
+def test_a_check_that_never_passed_is_ignored_after_the_first_deployment(pool, count, answer):
+    pool.job(count=count, provider="nomad", passes=never)
+    assert (Code.YES, Effect.ALREADY_DOWN) == pool.ask()
+
+    pool.region.advance(600)
+    assert answer == pool.ask()
+
+
+def test_a_restarting_task_blocks_until_its_outage_would_page(pool):
+    pool.job().live()[0].crash(delay=100)
+    pool.region.advance(5)
+    assert (Code.NO, Effect.STARTING) == pool.ask()
+
+    pool.region.advance(30)
+    assert (Code.YES, Effect.ALREADY_DOWN) == pool.ask()
+
+
+@pytest.mark.parametrize("provider", PROVIDERS)
+def test_a_drain_is_over_when_the_replacement_serves(pool, provider):
+    job = pool.job(provider=provider, migrates_data=True)
+    [old] = job.live()
+    old.write("PlanResult", DesiredStatus="stop", DesiredDescription=MIGRATED, DesiredTransition={"Migrate": True})
+    job.waits_for = "a variable"
+    pool.region.change(pool.first, is_eligible=False)
+    moving = Code.NO, Effect.MOVING
+    assert {moving} == {pool.ask(), pool.ask(is_restart=True), pool.ask(accepted=["shop/web"])}
+
+    old.finish()
+    assert moving == pool.ask()
+
+    pool.region.advance(5)
+    assert (Code.NO, Effect.NOT_UP) == pool.ask()
+
+    job.live()[0].start()
+    pool.region.advance(11)
+    assert YES == pool.ask()
+
+
+@pytest.mark.parametrize("count", [1, 2])
+def test_a_drain_without_room_blocks_only_the_drained_client(pool, count):
+    job = pool.job(count=count)
+    job.has_room = False
+    pool.drain(job)
+    pool.region.advance(600)
+    assert (Code.NO, Effect.UNPLACED) == pool.ask()
+    assert Code.YES is ok_to_stop(pool.region, pool.third).code
+
+    job.scale(0)
+    assert YES == pool.ask()
+
+
+@pytest.mark.parametrize(("name", "code"), [("shop/web", Code.YES), ("web", Code.NO), ("shop/we", Code.NO)])
+def test_an_accepted_job_needs_its_namespace(pool, name, code):
+    pool.job()
+
+    assert (code, Effect.GOES_DOWN) == pool.ask(accepted=[name])
+    assert (code is Code.NO) == any("matches no job" in note for note in pool.verdict.notes)
+
+
+def test_a_batch_run_is_accepted_by_the_name_of_its_parent(pool):
+    pool.job("batch", is_parameterized=True).run()
+    pool.region.advance(5)
+
+    assert ((Code.NO, Effect.KILLED), YES) == (pool.ask(), pool.ask(is_restart=True))
+    assert (Code.YES, Effect.KILLED) == pool.ask(accepted=["shop/web"])
