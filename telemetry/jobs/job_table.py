@@ -35,6 +35,12 @@ def _version(stub: JobStub) -> tuple[str, str, int]:
     return stub.Namespace, stub.ID, stub.JobModifyIndex
 
 
+def _reason_to_skip(job: Job | JobStub, namespace_size: int) -> str:
+    if reason := skipped.past_limit(job):
+        return reason
+    return skipped.FULL if namespace_size > GROUPS_MAX else ""
+
+
 def subjects_of(events: Iterable[Event]) -> Iterator[str | JobKey]:
     """Yield the keys of the jobs, and the IDs of the allocations and deployments, that *events* are about."""
     for payload in (event.Payload for event in events):
@@ -93,7 +99,8 @@ class JobTable:
     ) -> None:
         """Apply the settings, at startup and after a reload."""
         with self._lock:
-            self._defaults, self._providers = defaults, {"nomad", "consul"} if has_consul else {"nomad"}
+            self._defaults = defaults
+            self._providers = {"nomad", "consul"} if has_consul else {"nomad"}
             self._elastic_pools = elastic_pools
             self._unrecorded.update(self._jobs)
             for key, known in self._jobs.items():
@@ -135,33 +142,33 @@ class JobTable:
 
     def indexed(self, index: int, stubs: Iterable[JobStub], now: float) -> None:
         """Record the job list and its Raft index, before `load`. If the index decreased, Nomad has lost data."""
-        has_lost_data = 0 < index < self.index
-        groups, runs = (self.stored(), self.stored_runs()) if has_lost_data else ([], [])
-        is_needed = has_lost_data or self._vanished or self._stored_runs
-        listed = {(stub.Namespace, stub.ID): stub for stub in stubs} if is_needed else {}
+        listed = {(stub.Namespace, stub.ID): stub for stub in stubs}
+        if 0 < index < self.index:
+            self._note_lost_data(listed, now)
+        stopped = {key for key, stub in listed.items() if stub.Stop}
+        expired_until = now - alerts.MEMORY_SECONDS
         with self._lock:
             self.index = index
-            if has_lost_data:
-                self._lost_data_at = now
-                lost = (each for each in runs if each.owner and each.key not in listed)
-                self._stored_runs = {each.key: replace(each, vanished_at=each.vanished_at or now) for each in lost}
-            for each in groups:
-                key = each.key[:2]
-                owner = self._jobs[key].owner if key in self._jobs else owner_of(*key, {}, self._defaults)
-                if key not in listed and owner.alerts and each.verdict.state is not GroupState.STARTING:
-                    self._vanished[each.key] = VanishedGroup(each.key, now, owner.labels)
-            self._stored = {} if groups else self._stored
-            stopped = {key for key, stub in listed.items() if stub.Stop}
-            self._vanished = {
-                key: each
-                for key, each in self._vanished.items()
-                if key[:2] not in stopped and now - each.since < alerts.MEMORY_SECONDS
-            }
-            self._stored_runs = {
-                key: each
-                for key, each in self._stored_runs.items()
-                if key not in stopped and not 0 < each.vanished_at <= now - alerts.MEMORY_SECONDS
-            }
+            for group in list(self._vanished.values()):
+                if group.key[:2] in stopped or group.since <= expired_until:
+                    del self._vanished[group.key]
+            for runs in list(self._stored_runs.values()):
+                if runs.key in stopped or 0 < runs.vanished_at <= expired_until:
+                    del self._stored_runs[runs.key]
+
+    def _note_lost_data(self, listed: Collection[JobKey], now: float) -> None:
+        """Remember the groups that had served, and the periodic jobs, that are no longer *listed*."""
+        groups = self.stored()
+        lost_runs = [runs for runs in self.stored_runs() if runs.owner and runs.key not in listed]
+        with self._lock:
+            self._lost_data_at = now
+            self._stored = {}
+            self._stored_runs = {runs.key: replace(runs, vanished_at=runs.vanished_at or now) for runs in lost_runs}
+            for group in groups:
+                job = group.key[:2]
+                owner = self._jobs[job].owner if job in self._jobs else owner_of(*job, {}, self._defaults)
+                if job not in listed and owner.alerts and group.verdict.state is not GroupState.STARTING:
+                    self._vanished[group.key] = VanishedGroup(group.key, now, owner.labels)
 
     def unreadable(self, key: JobKey, now: float) -> None:
         """Skip a job that cannot be read although other jobs can."""
@@ -186,7 +193,7 @@ class JobTable:
         key = (stub.Namespace, stub.ID)
         if key in self._jobs:
             return self._jobs[key].modified != stub.JobModifyIndex
-        if reason := skipped.past_limit(stub) or skipped.FULL * (self._sizes[key[0]] >= GROUPS_MAX):
+        if reason := _reason_to_skip(stub, self._sizes[stub.Namespace] + 1):
             self._skip(key, Skip(reason, stub.JobModifyIndex, now))
             return False
         if (skip := self._left_out.get(key)) and skip.reason in {skipped.FULL, skipped.UNREADABLE}:
@@ -211,58 +218,73 @@ class JobTable:
         def is_listed(namespace: str) -> bool:
             return namespaces is None or namespace in namespaces
 
-        news: set[str | JobKey] = set()
-        self._streamed, self.needs_lists = set(), False
+        streamed: set[str | JobKey] = set()
+        self._streamed = streamed
+        self.needs_lists = False
         listed = [stub for stub in stubs if is_listed(stub.Namespace)]
-        for job in jobs:
-            with self._lock:
-                self._register(job, now, is_followed=False)
-            if not job.Stop:
-                news.add((job.Namespace, job.ID))
-        with self._lock:
-            self._stopped = {_version(stub) for stub in listed if stub.Stop}
-            alive = {(stub.Namespace, stub.ID) for stub in listed if not stub.Stop}
-            # A stopped job stays in the table only if a revert stopped it.
-            alive.update(
-                each[:2] for each in self._stopped if (known := self._jobs.get(each[:2])) and known.modified >= each[2]
-            )
-            gone = [key for key in (*self._jobs, *self._left_out) if is_listed(key[0]) and key not in alive]
-            # Nomad sends no event when it garbage-collects a finished batch job with its children.
-            news.update(key for key in gone if key in self._jobs and self._jobs[key].runs is None)
-            for key in gone:
-                self._forget(key)
-            news -= self._left_out.keys()
-            for stub in sorted(listed, key=lambda each: len(each.ParentID)):
-                self._summarised(stub)
-        allocation_ids = set()
+        news: set[str | JobKey] = {*self._load_jobs(jobs, listed, is_listed, now)}
+
+        present_ids = set()
         for allocation in allocations:
-            allocation_ids.add(allocation.ID)
+            present_ids.add(allocation.ID)
             with self._lock:
                 if is_listed(allocation.Namespace) and self._allocated(allocation, now):
                     news.add(allocation.ID)
         ordered = sorted((each for each in deployments if is_listed(each.Namespace)), key=lambda each: each.CreateIndex)
+        present_ids.update(deployment.ID for deployment in ordered)
+        present_jobs = [(stub.Namespace, stub.ID) for stub in listed]
+
         with self._lock:
-            streamed, self._streamed = self._streamed, None
-            ids = {
-                *allocation_ids,
-                *(each.ID for each in ordered),
-                *(each for each in streamed if isinstance(each, str)),
-            }
-            keys = [(each.Namespace, each.ID) for each in listed] + [
-                each for each in streamed if isinstance(each, tuple)
-            ]
-            self._collect(is_listed, keys, ids, now)
-            news.update(each.ID for each in ordered if self._deployed(each, now))
-            self._stored = {
-                key: each for key, each in self._stored.items() if not is_listed(key[0]) or key[:2] in self._left_out
-            }
-            self._stored_runs = {
-                key: each
-                for key, each in self._stored_runs.items()
-                if each.vanished_at or not is_listed(key[0]) or key in self._left_out
-            }
+            self._streamed = None
+            for subject in streamed:
+                if isinstance(subject, str):
+                    present_ids.add(subject)
+                else:
+                    present_jobs.append(subject)
+            self._collect(is_listed, present_jobs, present_ids, now)
+            news.update(deployment.ID for deployment in ordered if self._deployed(deployment, now))
+            self._drop_unclaimed_state(is_listed)
             self._listed_at = now
         return news - streamed
+
+    def _load_jobs(
+        self, jobs: Iterable[Job], listed: Sequence[JobStub], is_listed: Callable[[str], bool], now: float
+    ) -> set[JobKey]:
+        """Add the *jobs*, and forget those that are stopped or not *listed*. Return the jobs that have changed."""
+        changed = set()
+        for job in jobs:
+            with self._lock:
+                self._register(job, now, is_followed=False)
+            if not job.Stop:
+                changed.add((job.Namespace, job.ID))
+        with self._lock:
+            self._stopped = {_version(stub) for stub in listed if stub.Stop}
+            wanted = {(stub.Namespace, stub.ID) for stub in listed if self._is_wanted(stub)}
+            gone = [key for key in (*self._jobs, *self._left_out) if is_listed(key[0]) and key not in wanted]
+            for key in gone:
+                # Nomad sends no event when it garbage-collects a finished batch job with its children.
+                if key in self._jobs and self._jobs[key].runs is None:
+                    changed.add(key)
+                self._forget(key)
+            for stub in sorted(listed, key=lambda each: len(each.ParentID)):
+                self._summarised(stub)
+            return changed - self._left_out.keys()
+
+    def _is_wanted(self, stub: JobStub) -> bool:
+        """A stopped job is in the table with its present version only if a revert stopped it."""
+        if not stub.Stop:
+            return True
+        known = self._jobs.get((stub.Namespace, stub.ID))
+        return known is not None and known.modified >= stub.JobModifyIndex
+
+    def _drop_unclaimed_state(self, is_listed: Callable[[str], bool]) -> None:
+        """Drop the saved state of the jobs that the lists would have shown."""
+
+        def is_unread(job: JobKey) -> bool:
+            return not is_listed(job[0]) or job in self._left_out
+
+        self._stored = {key: group for key, group in self._stored.items() if is_unread(key[:2])}
+        self._stored_runs = {key: runs for key, runs in self._stored_runs.items() if runs.vanished_at or is_unread(key)}
 
     def without_versions(self, now: float) -> list[JobKey]:
         """Return the jobs whose earlier versions are needed to judge them."""
@@ -360,7 +382,8 @@ class JobTable:
             job = as_intended(job, known.submitted)
         reason = "" if job.Stop else self._past_limit(job)
         if key in self._left_out and is_followed and not job.Stop and not reason:
-            self._left_out[key], self.needs_lists = Skip(self._left_out[key].reason, 0, -math.inf), True
+            self._left_out[key] = Skip(self._left_out[key].reason, 0, -math.inf)
+            self.needs_lists = True
             return
         if job.Stop or is_new:
             self._forget(key)
@@ -374,10 +397,11 @@ class JobTable:
     def _past_limit(self, job: Job) -> str:
         known = self._jobs.get((job.Namespace, job.ID))
         size = self._sizes[job.Namespace] - (known.size if known else 0) + skipped.size_of(job)
-        return skipped.past_limit(job) or skipped.FULL * (size > GROUPS_MAX)
+        return _reason_to_skip(job, size)
 
     def _watch(self, job: Job, now: float, *, is_followed: bool) -> None:
-        key, runs = (job.Namespace, job.ID), None if job.Type in _SERVICES else Runs()
+        key = (job.Namespace, job.ID)
+        runs = None if job.Type in _SERVICES else Runs()
         known = self._jobs.get(key) or Known(job.JobModifyIndex, Owner(), job.Type, runs=runs)
         self._forget(key)
         known.register(job, now, is_followed=is_followed)

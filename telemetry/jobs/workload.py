@@ -235,40 +235,40 @@ class Workload(JobTable):
             return math.inf
         with self._lock:
             self._first_judged_at = min(self._first_judged_at, now)
-            moment, register = self._moment(now, signs or Signs()), self._register_of(sight)
+            moment = self._moment(now, signs or Signs())
+            register = self._register_of(sight)
             self._take_signs(moment.signs)
             self._restless.update(follow_pages(register, moment, self.ledger))
+
             seen = {key: self._jobs[key] for key in self._restless if sight is None or key[0] in sight.watched}
             for key, known in seen.items():
                 self._evaluate(key, known, moment)
             self._troubles = {key: samples for key, samples in self._troubles.items() if key in self._restless}
-            upstream = upstream_causes(self._jobs, seen.keys() & self._restless, moment.signs, now)
-            moment = self._last = replace(moment, upstream=upstream)
-            troubled = [
-                JobCase(key, job, moment) for key, job in seen.items() if key in self._restless and job.owner.alerts
-            ]
-            is_warm = now - self._first_judged_at >= self._warm_up_seconds
-            lost = vanished_findings(self._vanished.values(), now)
-            down = judge_pages(troubled, register, moment, self.ledger, is_complete=is_warm, lost=lost)
-            lost = vanished_schedules(self._stored_runs.values(), now)
-            judge_warnings(
-                troubled,
-                register,
-                moment,
-                self.ledger,
-                down=down,
-                lost=lost,
-                is_complete=is_warm or not self.ledger.awaits_peer,
-            )
-            self._ends = {}
-            namespaces = sight.watched - {key[0] for key in self._left_out} if sight and is_warm else ()
-            self._pages = list(
-                page_samples({key: self._jobs[key] for key in self._restless}, namespaces, self.ledger, now)
-            )
+
+            troubled = {key: known for key, known in seen.items() if key in self._restless}
+            self._last = replace(moment, upstream=upstream_causes(self._jobs, troubled, moment.signs, now))
+            self._judge_alerts(troubled, register, self._last, sight)
             self._record(seen, sight, now)
-            verdicts = (group.verdict for known in seen.values() for group in known.groups.values())
-            due = (each.due_at for each in verdicts if each.state is GroupState.INTERRUPTED and each.due_at > now)
-            return min(due, default=math.inf)
+            return _next_page_at(troubled.values(), now)
+
+    def _judge_alerts(
+        self, troubled: Mapping[JobKey, Known], register: Register, moment: Moment, sight: Sight | None
+    ) -> None:
+        now = moment.now
+        cases = [JobCase(key, job, moment) for key, job in troubled.items() if job.owner.alerts]
+        is_warm = now - self._first_judged_at >= self._warm_up_seconds
+        lost_groups = vanished_findings(self._vanished.values(), now)
+        down = judge_pages(cases, register, moment, self.ledger, is_complete=is_warm, lost=lost_groups)
+        lost_schedules = vanished_schedules(self._stored_runs.values(), now)
+        is_complete = is_warm or not self.ledger.awaits_peer
+        judge_warnings(cases, register, moment, self.ledger, down=down, lost=lost_schedules, is_complete=is_complete)
+        self._ends = {}
+
+        fully_seen = frozenset[str]()
+        if sight is not None and is_warm:
+            fully_seen = sight.watched - {namespace for namespace, _ in self._left_out}
+        restless = {key: self._jobs[key] for key in self._restless}
+        self._pages = list(page_samples(restless, fully_seen, self.ledger, now))
 
     def _record(self, seen: Iterable[JobKey], sight: Sight | None, now: float) -> None:
         """Pass the jobs that were judged, and those that have changed otherwise, to the history."""
@@ -431,6 +431,12 @@ class Workload(JobTable):
                     yield *key, service.Name, NO_CONSUL
                 elif job in self._restless and service.provider in unreadable_providers(group.timeline, now):
                     yield *key, service.Name, UNREADABLE
+
+
+def _next_page_at(jobs: Iterable[Known], now: float) -> float:
+    verdicts = (group.verdict for job in jobs for group in job.groups.values())
+    due = (verdict.due_at for verdict in verdicts if verdict.state is GroupState.INTERRUPTED)
+    return min((at for at in due if at > now), default=math.inf)
 
 
 def _allocations_of(job: Known) -> Iterator[ObservedAllocation]:

@@ -101,58 +101,75 @@ class Gatherer:
     def _evidence(self, namespace: str, name: str, threads: ThreadPoolExecutor) -> Evidence:
         # Query Nomad first, so that a token that it rejects is not sent anywhere else.
         found = self._of_job(namespace, name, "versions", JobVersions, diffs="true") or JobVersions()
-        asked, stale = threads.submit(self._kept, namespace, name), threads.submit(self._staleness)
-        job = found.Versions[0] if found.Versions else None
-        is_parent = job is None or job.Periodic is not None or job.ParameterizedJob is not None
-        notes: list[str] = []
-        run, later_runs = self._run(namespace, name, asked.result(), notes) if is_parent else ("", 0)
-        subject = run or name
-        live = threads.submit(self._of_job, namespace, subject, "allocations", list[Allocation])
-        evaluations = threads.submit(self._of_job, namespace, subject, "evaluations", list[Evaluation])
-        deployment = threads.submit(self._of_job, namespace, subject, "deployment", Deployment)
-        summary = self._of_job(namespace, subject, "summary", Summaries) or Summaries()
-        queued = {group: each.Queued for group, each in (summary.Summary or {}).items()}
-        is_waiting = job is not None and not job.Stop and any(queued.values())
-        plan = threads.submit(self._plan, namespace, subject) if is_waiting else None
-        history = asked.result()
-        allocations = {each.ID: each for each in live.result() or ()}
-        kept = [each for each in history.allocations if each.JobID == subject]
-        if job is None and not kept and not history.evaluations:
-            raise CannotExplain(self._no_such_job(namespace, name, history))
-        collected = frozenset(each.ID for each in kept) - allocations.keys()
-        allocations |= {each.ID: merged(each, allocations.get(each.ID, each)) for each in kept}
+        history = threads.submit(self._kept, namespace, name)
+        staleness = threads.submit(self._staleness)
+        versions = tuple(found.Versions or ())
         evidence = Evidence(
-            namespace=namespace,
-            name=name,
-            now=self.now(),
-            versions=tuple(found.Versions or ()),
-            diffs=tuple(found.Diffs or ()),
-            run=run,
-            later_runs=later_runs,
-            allocations=tuple(allocations.values()),
-            collected=collected,
-            evaluations=(
-                *(each for each in history.evaluations if each.JobID == subject),
-                *(evaluations.result() or ()),
-            ),
-            deployment=deployment.result(),
-            queued=queued,
-            was_placed=any(each != GroupSummary() for each in (summary.Summary or {}).values()),
-            remembered=tuple(history.groups),
-            culprit=history.culprit,
-            logs={(each.allocation, each.task): each.text for each in history.logs},
+            namespace=namespace, name=name, now=self.now(), versions=versions, diffs=tuple(found.Diffs or ())
         )
+        job = evidence.job
+        notes: list[str] = []
+        if job is None or job.Periodic is not None or job.ParameterizedJob is not None:
+            run, later_runs = self._run(namespace, name, history.result(), notes)
+            evidence = replace(evidence, run=run, later_runs=later_runs)
+
+        evidence, summary = self._with_present_state(evidence, threads)
+        is_waiting = job is not None and not job.Stop and any(evidence.queued.values())
+        plan = threads.submit(self._plan, namespace, evidence.run or name) if is_waiting else None
+        evidence = replace(self._with_history(evidence, history.result()), now=self.now())
         nodes = threads.submit(self._nodes, evidence, notes)
-        evidence = self._with_consul(self._with_checks(evidence, threads, notes), notes)
+        evidence = self._with_checks(evidence, threads, notes)
+        evidence = self._with_consul(evidence, notes)
         if self._history is None and _has_lost_evidence(summary, evidence):
             notes.append(
                 "Nomad's garbage collector has removed failed allocations of this job. `outrider serve` still has their events. "
                 f"To read the events of the removed allocations, {self._to_read_history}."
             )
-        planned, problem = plan.result() if plan else ({}, "")
-        notes += _about_old_reason(evidence, planned, problem) if plan else ()
-        evidence = replace(evidence, nodes=nodes.result(), planned=planned, catalog=self._catalog(evidence, notes))
-        return replace(evidence, notes=tuple(dict.fromkeys((*stale.result(), *notes, *history.notes))))
+        if plan is not None:
+            planned, problem = plan.result()
+            notes += _about_old_reason(evidence, planned, problem)
+            evidence = replace(evidence, planned=planned)
+        evidence = replace(evidence, nodes=nodes.result(), catalog=self._catalog(evidence, notes))
+        return replace(evidence, notes=tuple(dict.fromkeys((*staleness.result(), *notes, *history.result().notes))))
+
+    def _with_present_state(self, evidence: Evidence, threads: ThreadPoolExecutor) -> tuple[Evidence, Summaries]:
+        """Add what Nomad has about the job, or about its chosen run."""
+        namespace = evidence.namespace
+        subject = evidence.run or evidence.name
+        allocations = threads.submit(self._of_job, namespace, subject, "allocations", list[Allocation])
+        evaluations = threads.submit(self._of_job, namespace, subject, "evaluations", list[Evaluation])
+        deployment = threads.submit(self._of_job, namespace, subject, "deployment", Deployment)
+        summary = self._of_job(namespace, subject, "summary", Summaries) or Summaries()
+        groups = summary.Summary or {}
+        evidence = replace(
+            evidence,
+            allocations=tuple(allocations.result() or ()),
+            evaluations=tuple(evaluations.result() or ()),
+            deployment=deployment.result(),
+            queued={name: group.Queued for name, group in groups.items()},
+            was_placed=any(group != GroupSummary() for group in groups.values()),
+        )
+        return evidence, summary
+
+    def _with_history(self, evidence: Evidence, history: History) -> Evidence:
+        subject = evidence.run or evidence.name
+        kept = [allocation for allocation in history.allocations if allocation.JobID == subject]
+        if evidence.job is None and not kept and not history.evaluations:
+            raise CannotExplain(self._no_such_job(evidence.namespace, evidence.name, history))
+        allocations = {allocation.ID: allocation for allocation in evidence.allocations}
+        collected = frozenset(allocation.ID for allocation in kept if allocation.ID not in allocations)
+        for allocation in kept:
+            allocations[allocation.ID] = merged(allocation, allocations.get(allocation.ID, allocation))
+        kept_evaluations = (evaluation for evaluation in history.evaluations if evaluation.JobID == subject)
+        return replace(
+            evidence,
+            allocations=tuple(allocations.values()),
+            collected=collected,
+            evaluations=(*kept_evaluations, *evidence.evaluations),
+            remembered=tuple(history.groups),
+            culprit=history.culprit,
+            logs={(log.allocation, log.task): log.text for log in history.logs},
+        )
 
     def _staleness(self) -> list[str]:
         notes: list[str] = []

@@ -26,18 +26,27 @@ def upstream_causes(
     }
     needs = {key: [_service(key[0], *each) for each in group.spec.upstreams] for key, group in failing.items()}
     providers = _providers(jobs, failing, {service for each in needs.values() for service in each})
-    own = {key: origin_of(key[:2], group, signs) for key, group in failing.items()} if providers else {}
+    if not providers:
+        return {}
+    own_causes = {key: origin_of(key[:2], group, signs) for key, group in failing.items()}
     upstream = {}
-    for key in (key for key, origin in own.items() if origin is None):
-        found = (providers[each] for each in needs[key] if each in providers)
-        earlier = [each for each in found if each[:2] != key[:2] and _could_break(failing[each], failing[key])]
-        if earlier:
-            upstream[key] = min(earlier, key=lambda each: (failing[each].verdict.since, each))
+    for key in failing:
+        needed = [providers[service] for service in needs[key] if service in providers]
+        if own_causes[key] is None and (provider := _first_to_break(key, needed, failing)):
+            upstream[key] = provider
     causes = {}
     for key, root in _roots(upstream):
-        cause = own[root] or Cause(CauseKind.JOB, root[1], failing[root].verdict.since, namespace=root[0])
-        causes[key], causes[root] = cause._replace(through=upstream[key][:2]), cause
+        namespace, job, _ = root
+        causes[root] = own_causes[root] or Cause(CauseKind.JOB, job, failing[root].verdict.since, namespace=namespace)
+        causes[key] = causes[root]._replace(through=upstream[key][:2])
     return causes
+
+
+def _first_to_break(user: GroupKey, needed: Iterable[GroupKey], failing: Mapping[GroupKey, Group]) -> GroupKey | None:
+    """Return the *needed* group of another job that can have broken *user*, and that broke first."""
+    of_other_jobs = (provider for provider in needed if provider[:2] != user[:2])
+    suspects = [provider for provider in of_other_jobs if _could_break(failing[provider], failing[user])]
+    return min(suspects, key=lambda provider: (failing[provider].verdict.since, provider), default=None)
 
 
 def _is_failing(group: Group, now: float) -> bool:

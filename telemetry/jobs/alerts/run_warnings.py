@@ -41,8 +41,10 @@ def _failed(case: JobCase, record: Record | None) -> Finding | None:
         return _failure(case, text, run, case.moment.now // 60 * 60)
     is_flapping = runs.is_scheduled and runs.is_flapping
     if runs.last_failed or (runs.is_dispatched and runs.failed) or (is_flapping and record):
-        run, note = runs.last_failure, f"{FLAPPING} This alert ends after {STEADY_RUNS} successful runs in a row. "
-        text = f"{note * is_flapping}Run {run.job} failed in group {run.group}: {run.reason}. Nomad will not retry it."
+        run = runs.last_failure
+        text = f"Run {run.job} failed in group {run.group}: {run.reason}. Nomad will not retry it."
+        if is_flapping:
+            text = f"{FLAPPING} This alert ends after {STEADY_RUNS} successful runs in a row. {text}"
         return _failure(case, text, run, runs.failed_at)
     return _until_success(case, record)
 

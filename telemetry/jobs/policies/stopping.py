@@ -52,7 +52,18 @@ def effect_of(stop: Stop, timeline: Timeline, verdict: Verdict, *, reachable: Co
     before = _offered_before(timeline, leaving, has_never_worked=has_never_worked)
     if not before:
         return _without_service(timeline, verdict, leaving, has_never_worked=has_never_worked)
-    staying = [each for each in timeline.serving if each.id in reachable and not each.is_migrated]
+    staying = [each for each in timeline.serving if each.id in reachable and not _is_about_to_stop(timeline, each)]
+    return _compared(timeline, before, leaving, staying, now)
+
+
+def _compared(
+    timeline: Timeline,
+    before: set[str],
+    leaving: Sequence[ObservedAllocation],
+    staying: Sequence[ObservedAllocation],
+    now: float,
+) -> Effect:
+    """Return whether the *staying* allocations offer everything that the *leaving* ones offered *before*."""
     proven = [allocation for allocation in staying if _is_proven(timeline, allocation, leaving, now)]
     if before <= _offered(timeline, proven):
         return Effect.NONE if _is_known(timeline, leaving, proven) else Effect.UNKNOWN
@@ -72,6 +83,17 @@ def _has_never_worked(timeline: Timeline, verdict: Verdict, leaving: Sequence[Ob
     services = timeline.services
     fails_all_checks = bool(services.failing) and not services.passed and not services.unread
     return fails_all_checks and timeline.version.number == 0 and timeline.rollout.progress is not None
+
+
+def _is_about_to_stop(timeline: Timeline, allocation: ObservedAllocation) -> bool:
+    """A rolling update takes its next step as soon as all its new allocations are healthy."""
+    if allocation.is_migrated:
+        return True
+    is_rolling = timeline.rollout.progress is not None and timeline.rollout.canary_index is None
+    if not is_rolling or allocation.version == timeline.version.number:
+        return False
+    new = [each for each in timeline.wanted if each.version == timeline.version.number]
+    return bool(new) and all(each.was_healthy for each in new)
 
 
 def _is_unread(timeline: Timeline, allocation: ObservedAllocation) -> bool:
@@ -154,7 +176,6 @@ def _awaits_deployment(timeline: Timeline, allocation: ObservedAllocation) -> bo
 def _unfinished_move(
     stop: Stop, timeline: Timeline, leaving: Sequence[ObservedAllocation], now: float
 ) -> Effect | None:
-    """A replacement waits for the old allocation to end, and may fetch its data from the old client's agent."""
     effects = {_move_of(stop, timeline, allocation, now) for allocation in leaving}
     worst_first = (Effect.MOVING, Effect.UNPLACED, Effect.NOT_UP, Effect.UNKNOWN)
     return next((effect for effect in worst_first if effect in effects), None)
@@ -167,16 +188,29 @@ def _move_of(stop: Stop, timeline: Timeline, allocation: ObservedAllocation, now
         return Effect.MOVING if allocation.is_migrated or allocation.node in stop.draining else Effect.NONE
     in_slot = (each for each in timeline.allocations if each.slot == allocation.slot)
     successors = [each for each in in_slot if each.created_index > allocation.created_index]
-    unstarted = [each for each in successors if each.is_pending and not each.tasks.have_started]
-    if allocation.is_stopping and (unstarted or allocation.is_migrated):
+    if _is_awaited(timeline, allocation, successors):
         return Effect.MOVING
-    fetching = [each for each in unstarted if each.node != allocation.node and not each.tasks.are_set_up]
-    if fetching and timeline.spec.migrates_data:
-        return Effect.MOVING
-    was_drained = allocation.is_migrated and allocation.node in stop.ineligible and bool(allocation.ran)
-    if was_drained and not stop.keeps_tasks:
+    was_drained = allocation.is_migrated and allocation.node in stop.ineligible
+    if was_drained and _worked_until_its_stop(allocation) and not stop.keeps_tasks:
         return _after_drain(timeline, successors, now)
     return Effect.NONE
+
+
+def _is_awaited(timeline: Timeline, stopped: ObservedAllocation, successors: Sequence[ObservedAllocation]) -> bool:
+    """A replacement waits for the old allocation to end, and may then fetch its data from the old client's agent."""
+    unstarted = [each for each in successors if each.is_pending and not each.tasks.have_started]
+    if stopped.is_stopping:
+        return stopped.is_migrated or bool(unstarted)
+    if not timeline.spec.migrates_data:
+        return False
+    return any(each.node != stopped.node and not each.tasks.are_set_up for each in unstarted)
+
+
+def _worked_until_its_stop(allocation: ObservedAllocation) -> bool:
+    """A drain takes nothing from an allocation that keeps crashing."""
+    if not allocation.ran:
+        return False
+    return not allocation.faults.failures or is_steady(allocation.ran[-1].seconds)
 
 
 def _after_drain(timeline: Timeline, successors: Sequence[ObservedAllocation], now: float) -> Effect:

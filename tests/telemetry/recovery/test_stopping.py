@@ -178,6 +178,30 @@ def test_a_drain_without_room_blocks_only_the_drained_client(pool, count):
     assert YES == pool.ask()
 
 
+def test_a_drain_does_not_wait_for_a_job_that_was_crashing_before(pool):
+    job = pool.job(restarts=1_000)
+    job.crashes = always
+    job.live()[0].crash()
+    pool.region.advance(60)
+    pool.drain(job)
+    pool.region.advance(5)
+
+    assert YES == pool.ask()
+
+
+def test_an_allocation_that_a_rolling_update_replaces_next_does_not_count(pool):
+    job = pool.job(count=2)
+    job._register("JobRegistered", {})
+    job.deployment = Deployment(job, 0)
+    job.live()[0].stop("alloc is being updated due to job update")
+    Allocation(job, 0, pool.first)
+    pool.region.advance(5)
+    assert YES == pool.ask()
+
+    pool.region.advance(10)
+    assert (Code.NO, Effect.GOES_DOWN) == pool.ask()
+
+
 @pytest.mark.parametrize(("name", "code"), [("shop/web", Code.YES), ("web", Code.NO), ("shop/we", Code.NO)])
 def test_an_accepted_job_needs_its_namespace(pool, name, code):
     pool.job()
