@@ -60,12 +60,13 @@ class Gaps:
 
 
 def _is_new(allocation: ObservedAllocation, moment: float, freed_slots: set[str]) -> bool:
-    """Return whether the allocation was still to start at *moment*, or takes over one of the *freed_slots*."""
+    """Return whether the allocation was still to start at *moment*, or was starting in one of the *freed_slots*."""
     if allocation.failed_at < moment:
         return False
     if not allocation.ran or allocation.ran[0].start >= moment:
         return True
-    return allocation.slot in freed_slots and allocation.ran[-1].end > moment
+    is_starting = not allocation.is_canary and allocation.healthy_at > moment
+    return is_starting and allocation.slot in freed_slots and allocation.ran[-1].end > moment
 
 
 def _time_placed(allocation: ObservedAllocation) -> Span:

@@ -80,6 +80,29 @@ def test_a_check_that_is_added_in_place_can_page(world, provider):
     assert world.records({"alert": "NomadJobDown"})
 
 
+def test_a_canary_that_waits_for_its_promotion_is_no_replacement(world):
+    job = submitted(world, provider="nomad")
+    job.submit(canaries=1)
+    world.run(60)
+    drain_without_room(job)
+    world.run(45)
+
+    assert world.records({"alert": "NomadJobDown"})
+
+
+def test_a_restart_does_not_turn_a_failed_check_of_a_replacement_into_a_slow_start(world):
+    job = submitted(world, provider="consul", has_deployments=False)
+    job.submit()
+    world.run(15)
+    job.passes = never
+    world.run(10)
+    world.first.stop()
+    world.first.start()
+    world.run(40)
+
+    assert world.records({"alert": "NomadJobDown"})
+
+
 @pytest.mark.parametrize(("rounds", "is_loop"), [(1, False), (3, True)])
 def test_tasks_that_end_together_are_one_failure(world, rounds, is_loop):
     job = submitted(world, tasks=("main", "a", "b", "c"), restarts=1_000)
