@@ -41,6 +41,18 @@ class _Policy(msgspec.Struct, frozen=True):
     Rules: str = ""
 
 
+class _Acl(msgspec.Struct, frozen=True):
+    Enabled: bool = True
+
+
+class _Config(msgspec.Struct, frozen=True):
+    ACL: _Acl = _Acl()
+
+
+class _Agent(msgspec.Struct, frozen=True):
+    config: _Config = _Config()
+
+
 def require_every_namespace(leader: Leader, threads: Executor) -> None:
     """Raise Unseen unless the token reads the jobs of every namespace."""
     names = {ANY_NAMESPACE, *(namespace.Name for namespace in leader.get("/v1/namespaces", list[Namespace]))}
@@ -58,7 +70,7 @@ def _rules(leader: Leader) -> Iterator[str]:
     try:
         token = leader.get("/v1/acl/token/self", _Holder)
     except ApiError as error:
-        if "ACL support disabled" not in error.body:
+        if not _are_acls_disabled(leader, error):
             raise
         return
     roles = (leader.get(f"/v1/acl/role/{quote(each.ID, safe='')}", _Holder) for each in token.Roles or ())
@@ -69,6 +81,14 @@ def _rules(leader: Leader) -> Iterator[str]:
         except ApiError as error:
             if error.status != HTTPStatus.NOT_FOUND:  # A token may name a policy that does not exist.
                 raise
+
+
+def _are_acls_disabled(leader: Leader, error: ApiError) -> bool:
+    """Return whether reading the token failed with *error* because the cluster has no ACLs."""
+    if error.status == HTTPStatus.NOT_FOUND:
+        # The first release of Outrider's agent has no ACL routes. A proxy can hide them too, so ask the agent.
+        return not leader.get("/v1/agent/self", _Agent).config.ACL.Enabled
+    return "ACL support disabled" in error.body
 
 
 def _reads(leader: Leader, namespace: str) -> bool:

@@ -1,0 +1,56 @@
+"""`ok-to-stop` with the answers of earlier releases of Outrider's agent. `make upgrade` runs the releases themselves."""
+
+import pytest
+
+from tests.compose.servers.fakes import Fake, FakeRegion
+
+CLIENT = {"ID": "1", "Name": "c1", "Status": "ready", "SchedulingEligibility": "eligible"}
+
+
+@pytest.fixture(autouse=True)
+def _without_settings(monkeypatch, tmp_path):
+    monkeypatch.chdir(tmp_path)
+
+
+class MixedRegion(FakeRegion):
+    """Only the servers in *raft_ports* report Raft addresses."""
+
+    def __init__(self, raft_ports, **third):
+        self._raft_ports = raft_ports
+        super().__init__(Fake("s1"), Fake("s2"), Fake("s3", **third))
+
+    def bodies(self, own):
+        bodies = super().bodies(own)
+        if port := self._raft_ports.get(own.name):
+            addresses = (f"{server.raft_id}={server.name}:{port}" for server in self.servers)
+            bodies["/v1/agent/self"]["stats"]["raft"]["raft_addresses"] = " ".join(addresses)
+        return bodies
+
+
+class RegionWithoutAclRoutes(FakeRegion):
+    def __init__(self, config):
+        self._config = config
+        super().__init__(Fake("s1"))
+        self.nodes = [CLIENT]
+
+    def bodies(self, own):
+        bodies = super().bodies(own)
+        bodies["/v1/agent/self"]["config"] |= self._config
+        return bodies | {"/v1/node/1/allocations": [], "/v1/namespaces": [], "/v1/allocations": []}
+
+
+@pytest.mark.parametrize(
+    ("raft_ports", "unlisted", "code"),
+    [({"s1": 1}, (), 0), ({"s3": 1}, (), 0), ({"s1": 1}, ("s2",), 1), ({"s1": 1, "s3": 2}, (), 1)],
+)
+def test_raft_addresses_are_compared_only_if_both_servers_report_them(raft_ports, unlisted, code):
+    with MixedRegion(raft_ports, unlisted=unlisted) as region:
+        assert code == region.run("ok-to-stop", "s2")[0]
+
+
+@pytest.mark.parametrize(
+    ("config", "code"), [({"ACL": {"Enabled": False}}, 0), ({"ACL": {"Enabled": True}}, 2), ({}, 2)]
+)
+def test_a_missing_acl_route_is_accepted_only_if_acls_are_disabled(config, code):
+    with RegionWithoutAclRoutes(config) as region:
+        assert code == region.run("ok-to-stop", "--restart", "c1")[0]
