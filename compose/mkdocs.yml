@@ -22,6 +22,7 @@ nav:
       - Incidents: on-call/incidents.md
       - The web pages: on-call/web.md
       - The quorum: on-call/quorum.md
+      - Restart or reboot: on-call/restart.md
       - When an alert ends: on-call/ends.md
       - Find the cause: on-call/why.md
       - Report on the past: on-call/report.md
