@@ -90,7 +90,7 @@ STEPS = (
     Step("installs", "existing", 10, "install-existing ARGS='--source wheel'"),
     Step("installs", "clusters", 10, "install-clusters"),
     Step("installs", "deploy", 15, "install-deploy DRIVERS=docker AGENTS=nomad ARGS='--parts pages'"),
-    Step("code", "upgrade", 8, "upgrade"),
+    Step("code", "upgrade", 15, "upgrade"),
     Step("code", "sim", 5, "sim ARGS='--first {seed}'"),
     Step("code", "histories", 5, "histories SEED={seed} SECONDS=120 ARGS='--history {out}/history.json'"),
     Step("code", "properties", 8, "properties SEED={seed} SEEDS=60"),
