@@ -22,8 +22,8 @@ def of_jobs(outcomes: Sequence[Outcome], accepted: Collection[str], *, keeps_tas
         notes += _about_unused(accepted, blocking, outcomes)
         is_certain = any(outcome.effect is not Effect.UNKNOWN for outcome in blocking)
         return Verdict(Code.NO if is_certain else Code.UNKNOWN, "; ".join(_sentences(blocking)), notes)
-    if keeps_tasks:
-        return Verdict(Code.YES, "the tasks keep running while the agent restarts", notes)
+    if keeps_tasks and not allowed:
+        return Verdict(Code.YES, "the jobs keep running while the agent restarts", notes)
     if allowed:
         return Verdict(Code.YES, "only accepted jobs are harmed", notes)
     return Verdict(Code.YES, "every job that serves keeps a serving allocation, and no batch run is killed", notes)

@@ -9,7 +9,7 @@ from compose.inspection.servers.choosing import choose, read_clients
 from compose.inspection.servers.job_verdict import of_jobs
 from compose.inspection.servers.leader import Leader
 from compose.inspection.servers.permissions import Unseen, require_every_namespace
-from compose.inspection.servers.survey import Survey, survey
+from compose.inspection.servers.survey import RAFT_TAG, Survey, survey
 from compose.inspection.servers.verdict import Code, Verdict
 from compose.inspection.servers.workloads import Workloads, stop_of
 from telemetry.apis.nomad_api import ApiFailure, ApiSettings
@@ -90,7 +90,8 @@ def decide(
             verdict = judged(chosen.servers)
         if verdict.code is not Code.YES or not chosen.clients:
             return replace(verdict, notes=chosen.notes)
-        about_jobs = of_clients(question, leader, chosen.clients, nodes, clock.wall())
+        fragile = fragile_clients(first, chosen.servers, nodes)
+        about_jobs = of_clients(question, leader, chosen.clients, nodes, clock.wall(), fragile=fragile)
     except ApiFailure as error:
         return Verdict(Code.UNKNOWN, explained(leader.api.address, error, api))
     except Unseen as error:
@@ -100,15 +101,37 @@ def decide(
     return replace(about_jobs, notes=[*chosen.notes, *about_jobs.notes])
 
 
+def fragile_clients(found: Survey, servers: Collection[str], nodes: Sequence[Node]) -> set[str]:
+    """Return the IDs of the clients that run in the same agent as one of the *servers*, on Nomad with ACLs.
+
+    Such a client registers its services again while its server starts. Nomad 1.11 sometimes answers "Permission denied",
+    and the client then fails the allocation.
+    """
+    names = set()
+    for name in servers:
+        server = found.found[name]
+        is_nomad = not server.member.tag(RAFT_TAG)
+        acl = server.reply.config.get("ACL") if server.reply else None
+        is_without_acls = isinstance(acl, dict) and acl.get("Enabled") is False
+        if is_nomad and not is_without_acls:
+            names.add(name)
+    return {node.ID for node in nodes if node.Name in names}
+
+
 def of_clients(
-    question: Question, leader: Leader, clients: Collection[str], nodes: Sequence[Node], now: float
+    question: Question,
+    leader: Leader,
+    clients: Collection[str],
+    nodes: Sequence[Node],
+    now: float,
+    *,
+    fragile: Collection[str] = (),
 ) -> Verdict:
     """Return whether the jobs allow stopping the *clients*. Raises ApiFailure and Unseen."""
     stop = stop_of(clients, nodes, keeps_tasks=question.is_restart)
-    # Checks do not matter for tasks that keep running.
-    consul = None if question.ignores_consul or question.is_restart else ConsulRead(question.consul)
+    consul = None if question.ignores_consul else ConsulRead(question.consul)
     with ThreadPoolExecutor(THREADS, thread_name_prefix="jobs") as threads:
-        outcomes = Workloads(leader, consul, stop, nodes, now).outcomes(threads)
+        outcomes = Workloads(leader, consul, stop, nodes, now, fragile=fragile).outcomes(threads)
         verdict = of_jobs(outcomes, question.accepted, keeps_tasks=question.is_restart)
         if verdict.code is Code.YES:
             require_every_namespace(leader, threads)

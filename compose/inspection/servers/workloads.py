@@ -21,6 +21,8 @@ from telemetry.nomad.check_results import CheckResult
 from telemetry.nomad.job_bodies import Allocation, Deployment, Job, JobVersions, Registration, TaskGroup
 from telemetry.nomad.refusals import is_refusal
 
+_RESTART_FAILS = "restarting a Nomad server with ACLs can fail its allocations that have Nomad services"
+
 
 class Outcome(NamedTuple):
     """What the stop does to one group of a job. *details* say which clients or checks could not be read."""
@@ -52,15 +54,26 @@ def stop_of(clients: Collection[str], nodes: Sequence[Node], *, keeps_tasks: boo
 
 
 class Workloads:
-    """Answers one question. Without *consul*, every check in Consul is taken to pass."""
+    """Answers one question. Without *consul*, every check in Consul is taken to pass.
+
+    A restart of the *fragile* clients can fail their allocations that have Nomad services.
+    """
 
     def __init__(
-        self, leader: Leader, consul: ConsulRead | None, stop: Stop, nodes: Sequence[Node], now: float
+        self,
+        leader: Leader,
+        consul: ConsulRead | None,
+        stop: Stop,
+        nodes: Sequence[Node],
+        now: float,
+        *,
+        fragile: Collection[str],
     ) -> None:
         self._leader = leader
         self._consul = consul
         self._stop = stop
         self._now = now
+        self._fragile = fragile
         self._staying = {node.ID for node in nodes if node.Status == "ready" and not node.Drain} - set(stop.clients)
 
     def outcomes(self, threads: Executor) -> list[Outcome]:
@@ -88,12 +101,20 @@ class Workloads:
         if job.Stop:
             return []
         if job.Type.endswith("batch"):
+            if any(self._may_fail_on_restart(spec, leaving) for spec in job.TaskGroups or ()):
+                return [Outcome(key, Effect.KILLED, [_RESTART_FAILS])]
             return [Outcome(key, Effect.KILLED)] if is_wanted and not self._stop.keeps_tasks else []
 
         names = {allocation.TaskGroup for allocation in leaving}
         specs = [spec for spec in job.TaskGroups or () if spec.Name in names and spec.Count]
         evidence = self._evidence(key, versions, needs_catalog=any(spec.registrations for spec in specs))
         return [self._of_group(evidence, spec) for spec in specs]
+
+    def _may_fail_on_restart(self, spec: TaskGroup, allocations: Sequence[Allocation]) -> bool:
+        if not self._stop.keeps_tasks or not spec.registrations:
+            return False
+        own = (allocation for allocation in allocations if allocation.TaskGroup == spec.Name)
+        return any(allocation.is_wanted and allocation.NodeID in self._fragile for allocation in own)
 
     def _evidence(self, key: JobKey, versions: Sequence[Job], *, needs_catalog: bool) -> Evidence:
         deployments = self._leader.of_job(key, "deployments", list[Deployment])
@@ -112,7 +133,9 @@ class Workloads:
         key = evidence.namespace, evidence.name
         own = [allocation for allocation in evidence.allocations if allocation.TaskGroup == spec.Name]
         running = [allocation for allocation in own if allocation.is_wanted and allocation.ClientStatus == "running"]
-        consul = self._in_consul(spec, running)
+        may_fail = self._may_fail_on_restart(spec, own)
+        stop = self._stop._replace(keeps_tasks=False) if may_fail else self._stop
+        consul = self._in_consul(spec, running, stop)
         unread = [allocation for allocation in running if allocation.NodeID not in self._stop.clients]
         unread.sort(key=lambda allocation: allocation.CreateIndex)
         batch = [allocation for allocation in running if allocation.NodeID in self._stop.clients]
@@ -125,19 +148,21 @@ class Workloads:
             read = replace(evidence, checks=health.checks, unread_checks=health.unread_checks, consul=consul.results)
             group = group_of(read, spec)
             reachable = health.reachable.difference(consul.in_maintenance)
-            effect = effect_of(self._stop, group.timeline, group.verdict, reachable=reachable, now=self._now)
-            is_settled = self._stop.keeps_tasks or (effect is Effect.NONE and not group.timeline.services.failing)
+            effect = effect_of(stop, group.timeline, group.verdict, reachable=reachable, now=self._now)
+            is_settled = stop.keeps_tasks or (effect is Effect.NONE and not group.timeline.services.failing)
             if is_settled or not unread:
                 break
         if effect is Effect.UNKNOWN and consul.problem:
             health.problems.add(f"{consul.problem}, or add --ignore-consul")
+        if may_fail:
+            health.problems.add(_RESTART_FAILS)
         return Outcome(key, effect, health.problems)
 
-    def _in_consul(self, spec: TaskGroup, running: Sequence[Allocation]) -> ConsulHealth:
+    def _in_consul(self, spec: TaskGroup, running: Sequence[Allocation], stop: Stop) -> ConsulHealth:
         services = [service.Name for service in spec.checked_services if service.provider == "consul"]
         if not services:
             return ConsulHealth({})
-        if self._consul is None:
+        if self._consul is None or stop.keeps_tasks:  # Checks do not matter for tasks that keep running.
             return ConsulHealth({allocation.ID: dict.fromkeys(services, True) for allocation in running})
         health = self._consul.health()
         absent = [allocation.NodeName for allocation in running if allocation.ID not in health.results]

@@ -34,7 +34,14 @@ def why(job, consul=CONSUL_SETTINGS, serve=None):
     return explain(reader.evidence(*job.key), PLACE)
 
 
-def ok_to_stop(region, *clients, consul=CONSUL_SETTINGS, **options):
+def ok_to_stop(region, *clients, consul=CONSUL_SETTINGS, fragile=(), **options):
     leader = Leader(_api(region))
     nodes = leader.get("/v1/nodes", list[Node])
-    return of_clients(Question((), consul=consul, **options), leader, {each.id for each in clients}, nodes, region.now)
+    return of_clients(
+        Question((), consul=consul, **options),
+        leader,
+        {each.id for each in clients},
+        nodes,
+        region.now,
+        fragile=fragile,
+    )

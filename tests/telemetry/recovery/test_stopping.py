@@ -216,3 +216,12 @@ def test_a_batch_run_is_accepted_by_the_name_of_its_parent(pool):
 
     assert ((Code.NO, Effect.KILLED), YES) == (pool.ask(), pool.ask(is_restart=True))
     assert (Code.YES, Effect.KILLED) == pool.ask(accepted=["shop/web"])
+
+
+@pytest.mark.parametrize(
+    ("provider", "count", "answer"), [("nomad", 1, (Code.NO, Effect.GOES_DOWN)), ("nomad", 2, YES), ("consul", 1, YES)]
+)
+def test_a_nomad_service_on_a_fragile_client_needs_a_second_allocation_for_a_restart(pool, provider, count, answer):
+    pool.job(count=count, provider=provider)
+
+    assert answer == pool.ask(is_restart=True, fragile={pool.first.id})

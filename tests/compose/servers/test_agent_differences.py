@@ -1,7 +1,11 @@
-"""`ok-to-stop` with the answers of earlier releases of Outrider's agent. `make upgrade` runs the releases themselves."""
+"""`ok-to-stop` where Nomad and the releases of Outrider's agent differ. `make upgrade` runs the releases themselves."""
 
 import pytest
 
+from compose.inspection.servers.stopping import fragile_clients
+from compose.inspection.servers.survey import survey
+from telemetry.apis.nomad_api import ApiSettings
+from telemetry.nomad.bodies import Node, typed
 from tests.compose.servers.fakes import Fake, FakeRegion
 
 CLIENT = {"ID": "1", "Name": "c1", "Status": "ready", "SchedulingEligibility": "eligible"}
@@ -54,3 +58,16 @@ def test_raft_addresses_are_compared_only_if_both_servers_report_them(raft_ports
 def test_a_missing_acl_route_is_accepted_only_if_acls_are_disabled(config, code):
     with RegionWithoutAclRoutes(config) as region:
         assert code == region.run("ok-to-stop", "--restart", "c1")[0]
+
+
+@pytest.mark.parametrize(
+    ("has_acls", "tags", "ids"), [(True, {}, {"2"}), (False, {}, set()), (True, {"raft": "127.0.0.1:1"}, set())]
+)
+def test_only_the_client_of_a_nomad_server_with_acls_is_fragile(has_acls, tags, ids):
+    nodes = typed([CLIENT, CLIENT | {"ID": "2", "Name": "s1"}], list[Node])
+    with RegionWithoutAclRoutes({"ACL": {"Enabled": has_acls}}) as region:
+        (server,) = region.servers
+        server.tags = tags
+        found = survey(ApiSettings(address=server.url), {server.url: ""})
+
+    assert ids == fragile_clients(found, {"s1"}, nodes)
