@@ -5,6 +5,7 @@ Today's commands run on a copy, two minutes after the recording by their clock. 
 
 import json
 import shutil
+import sqlite3
 import subprocess
 import sys
 import time
@@ -128,3 +129,24 @@ def test_the_stored_clients_stay_targets_while_nomad_cannot_list_them(release, t
         _, answer = wait_until(lambda: running.watcher.get("/targets?role=client"), 10, "the list")
 
     assert [AGENT_HOST] == [target.partition(":")[0] for group in answer.json() for target in group["targets"]]
+
+
+def test_every_stored_job_run_and_outage_outlasts_the_first_write(tmp_path):
+    def rows(folder):
+        queries = (
+            "SELECT max(stop) FROM seen",
+            "SELECT id, namespace, job, first_seen FROM jobs",
+            "SELECT job, launched_at, result FROM runs",
+            "SELECT job, task_group, kind, start FROM stretches",
+        )
+        with closing(sqlite3.connect(folder / "serve/history@production@global.sqlite")) as database:
+            return [set(database.execute(query)) for query in queries]
+
+    release = next(path for path in RELEASES if path.name == "2e06d74f")
+    last_write, *stored = rows(shutil.copytree(release, tmp_path / "before"))
+    with restarted(release, "serve", tmp_path / "after"):
+        wait_until(lambda: rows(tmp_path / "after")[0] != last_write, 60, "a write")
+
+    _, *kept = rows(tmp_path / "after")
+    assert all(stored)
+    assert stored == [before & after for before, after in zip(stored, kept, strict=True)]

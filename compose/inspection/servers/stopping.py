@@ -3,6 +3,7 @@
 from collections.abc import Callable, Collection, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
+from functools import partial
 
 from compose.inspection.consul import ConsulRead
 from compose.inspection.servers.choosing import choose, read_clients
@@ -61,44 +62,58 @@ def decide(
         return Verdict(Code.UNKNOWN, unread(first) or "no agent knows a server")
     leader = Leader(max(led, key=lambda reply: bool(reply.own and reply.own.leads)).api)
 
-    def judged(servers: set[str]) -> Verdict:
-        """Judge a second read. A follower counts if it has heard from the leader after the question came."""
-        is_hopeless = of_servers(first, servers, SLOW_SECONDS).code is not Code.YES
-        pause(max(0.0, began + SETTLE_SECONDS - clock.monotonic()))
-        while True:
-            seconds = clock.monotonic() - began
-            verdict = of_servers(first.again(), servers, seconds)
-            if verdict.code is Code.YES or is_hopeless or seconds >= SLOW_SECONDS:
-                return verdict
-            pause(SETTLE_SECONDS)
+    judge_servers = partial(_of_second_read, first, began=began, clock=clock, pause=pause)
 
     # The servers come first, because a list of clients can hang while they have a problem.
-    chosen = choose(question.names, question.datacenters, first)
-    servers = chosen.servers
-    verdict = judged(servers) if servers else Verdict(Code.YES, "")
+    early = choose(question.names, question.datacenters, first)
+    verdict = judge_servers(early.servers)
     if verdict.code is not Code.YES:
-        return replace(verdict, notes=chosen.notes)
-    if quorum.newest and any(quorum.servers[each].address == quorum.newest.leader_address for each in quorum.gone):
+        return replace(verdict, notes=early.notes)
+    if _is_leader_gone(quorum):
         return Verdict(Code.UNKNOWN, "the leader does not answer")
     try:
         nodes = leader.get("/v1/nodes", list[Node])
-        clients = read_clients(leader.api, nodes, question.names)
-        chosen = choose(question.names, question.datacenters, first, clients)
+        chosen = choose(question.names, question.datacenters, first, read_clients(leader.api, nodes, question.names))
         if chosen.unknown:
             raise UnknownName(chosen.unknown[0])
-        if chosen.servers != servers:
-            verdict = judged(chosen.servers)
-        if verdict.code is not Code.YES or not chosen.clients:
-            return replace(verdict, notes=chosen.notes)
-        fragile = fragile_clients(first, chosen.servers, nodes)
-        about_jobs = of_clients(question, leader, chosen.clients, nodes, clock.wall(), fragile=fragile)
+        if chosen.servers != early.servers:
+            verdict = judge_servers(chosen.servers)
+        if verdict.code is Code.YES and chosen.clients:
+            fragile = fragile_clients(first, chosen.servers, nodes)
+            about_jobs = of_clients(question, leader, chosen.clients, nodes, clock.wall(), fragile=fragile)
+            verdict = _after_yes(verdict, about_jobs)
     except ApiFailure as error:
         return Verdict(Code.UNKNOWN, explained(leader.api.address, error, api))
     except Unseen as error:
         return Verdict(Code.UNKNOWN, str(error))
-    if about_jobs.code is Code.YES and verdict.reason:
-        about_jobs = replace(about_jobs, reason=f"{verdict.reason}; {about_jobs.reason}")
-    return replace(about_jobs, notes=[*chosen.notes, *about_jobs.notes])
+    return replace(verdict, notes=[*chosen.notes, *verdict.notes])
+
+
+def _of_second_read(
+    first: Survey, servers: Collection[str], *, began: float, clock: Clock, pause: Callable[[float], object]
+) -> Verdict:
+    """Judge the stop of *servers*. A follower counts if it has heard from the leader after the question *began*."""
+    if not servers:
+        return Verdict(Code.YES, "")
+    is_hopeless = of_servers(first, servers, SLOW_SECONDS).code is not Code.YES
+    pause(max(0.0, began + SETTLE_SECONDS - clock.monotonic()))
+    while True:
+        seconds = clock.monotonic() - began
+        verdict = of_servers(first.again(), servers, seconds)
+        if verdict.code is Code.YES or is_hopeless or seconds >= SLOW_SECONDS:
+            return verdict
+        pause(SETTLE_SECONDS)
+
+
+def _is_leader_gone(quorum: Quorum) -> bool:
+    gone = {quorum.servers[name].address for name in quorum.gone}
+    return quorum.newest is not None and quorum.newest.leader_address in gone
+
+
+def _after_yes(about_servers: Verdict, about_jobs: Verdict) -> Verdict:
+    if about_jobs.code is Code.YES and about_servers.reason:
+        return replace(about_jobs, reason=f"{about_servers.reason}; {about_jobs.reason}")
+    return about_jobs
 
 
 def fragile_clients(found: Survey, servers: Collection[str], nodes: Sequence[Node]) -> set[str]:

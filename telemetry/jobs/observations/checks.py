@@ -64,6 +64,8 @@ class Checks:
     """The services of a group that have checks, and their results."""
 
     services: tuple[Service, ...] = ()
+    providers: tuple[str, ...] = ()
+    """Those of *services*. They are stored, because the readers ask every group for them each second."""
     is_watched: bool = True
     """False if all checks run in a Consul that is not read."""
     results: dict[Source, Results] = field(default_factory=dict)
@@ -88,10 +90,11 @@ class Checks:
             self.results.clear()
         self.unusable.clear()
         self.services = services
+        self.providers = tuple({service.provider for service in services})
 
     def uses(self, provider: str) -> bool:
         """Return whether *provider* runs checks of the group."""
-        return any(service.provider == provider for service in self.services)
+        return provider in self.providers
 
     def keep_only(self, allocations: Container[str]) -> None:
         """Forget the results of all other allocations."""

@@ -124,7 +124,7 @@ class Observations:
         """Begin a new lifetime, because the group was absent, stopped or at count zero at Raft *index*."""
         self.record_lifetime(Lifetime(floor=index, was_stable=False))
         self.record_placement(self.placement._replace(first_failed_at=OPEN))
-        self.checks = Checks(self.checks.services, is_watched=self.checks.is_watched)
+        self.checks = Checks(self.checks.services, self.checks.providers, is_watched=self.checks.is_watched)
 
     # The scheduler.
 

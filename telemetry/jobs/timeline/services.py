@@ -7,7 +7,7 @@ allocation whose checks were not read counts as passing.
 from collections.abc import Sequence
 
 from telemetry.jobs.observations.allocation import ObservedAllocation
-from telemetry.jobs.observations.checks import PROVIDERS, Checks, Results, Source
+from telemetry.jobs.observations.checks import Checks, Results, Source
 from telemetry.jobs.observations.delays import RESULT_SECONDS
 from telemetry.jobs.observations.group import Observations
 from telemetry.jobs.spans import OPEN, Span, union, without
@@ -57,7 +57,6 @@ def services_of(observed: Observations, outages: Sequence[Span]) -> Services:
     all_results = [results for own in by_allocation.values() for results in own]
     read_at = (min(results.asked_at, results.unreadable_since) for results in all_results if results.passes)
     absent = [results for results in all_results if results.absent_since != OPEN]
-    providers = sum(map(checks.uses, PROVIDERS))
     return Services(
         checked=frozenset(service.Name for service in checks.services),
         is_watched=checks.is_watched,
@@ -66,7 +65,9 @@ def services_of(observed: Observations, outages: Sequence[Span]) -> Services:
         failing=checks.failing_everywhere(observed.allocations),
         is_failing_everywhere=bool(outages) and outages[-1].end == OPEN,
         asked=frozenset(name for name, own in by_allocation.items() if own),
-        unread=frozenset(name for name, own in by_allocation.items() if sum(map(_is_current, own)) < providers),
+        unread=frozenset(
+            name for name, own in by_allocation.items() if sum(map(_is_current, own)) < len(checks.providers)
+        ),
         unreadable_since=_unreadable_since(checks, serving),
         has_current_result=any(map(_is_current, all_results)),
         known_from=checks.first_read_at if checks.is_watched and checks.passed else 0.0,
@@ -93,10 +94,10 @@ def _merged(of_providers: Sequence[Results]) -> dict[str, bool]:
 
 def _unreadable_since(checks: Checks, serving: Sequence[ObservedAllocation]) -> dict[str, float]:
     found = {}
-    for provider in PROVIDERS:
+    for provider in checks.providers:
         asked = (checks.results.get(Source(allocation.id, provider)) for allocation in serving)
         since = max((results.unreadable_since for results in asked if results is not None), default=OPEN)
-        if since != OPEN and checks.uses(provider):
+        if since != OPEN:
             found[provider] = since
     return found
 

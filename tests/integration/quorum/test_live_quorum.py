@@ -51,12 +51,12 @@ def test_a_client_may_be_stopped_if_no_job_needs_it(start):
 
         lab.put("/v1/namespace/secret", {"Name": "secret"})
         run(lab, "web", "12")
-        assert 0 == ask("client-1", through="client-1")[0]
+        assert 0 == ask("--wait", "30s", "client-1", through="client-1")[0]
         assert (1, "No: default/web would have no serving allocation left.") == ask("client-1", "client-2")
         assert 1 == ask("--datacenter", "dc1")[0]
 
         run(lab, "backup", "3", "batch", "secret")
-        assert (1, "No: these batch runs would be killed: secret/backup.") == ask("client-3")
+        assert (1, "No: secret/backup is a batch run that would be killed.") == ask("client-3")
         narrow = POLICY.read_text().replace('namespace "*"', 'namespace "default"')
         for name, rules in {
             "narrow": narrow,
@@ -68,12 +68,14 @@ def test_a_client_may_be_stopped_if_no_job_needs_it(start):
         check = {"Name": "open", "Type": "tcp", "Interval": 10**9, "Timeout": 10**9}
         service = {"Name": "shop", "Provider": "nomad", "PortLabel": "http", "Checks": [check]}
         run(lab, "shop", "13", Networks=[{"DynamicPorts": [{"Label": "http"}]}], Services=[service])
-        assert (1, "No: default/shop would have no serving allocation left.") == ask("client-1")
+        never_worked = "default/shop does not serve now"
+        until(lambda: never_worked in lab.outrider("ok-to-stop", "client-1").stderr, 30, "the results of the checks")
+        assert 0 == ask("client-1")[0]
 
         assert 0 == ask("client-2")[0]
         lab.cluster.pause("client-1")
         assert ask("client-2")[1].endswith(
-            "web would have no serving allocation left; these clients do not answer: client-1."
+            "web would have no serving allocation left (client client-1 does not answer)."
         )
         lab.cluster.resume("client-1")
 
