@@ -88,7 +88,7 @@ def ok_to_stop_command(*, names: tuple[str, ...], datacenters: tuple[str, ...], 
     """Say whether these servers and clients may be stopped together.
 
     A server may be stopped if the others keep the quorum. A client may be stopped if every job that serves keeps
-    serving, its drain has moved every job, and no batch run is killed. The command takes no lock, so ask and stop from
+    serving, no job is still moving off it, and no batch run is killed. The command takes no lock, so ask and stop from
     one place at a time.
 
     The exit code is 0 for yes, 1 for no, and 2 if the command cannot tell.

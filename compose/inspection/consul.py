@@ -23,6 +23,11 @@ class ConsulHealth(NamedTuple):
     """The allocations to which Consul sends no traffic, although their checks may pass."""
     problem: str = ""
 
+    @property
+    def is_unread(self) -> bool:
+        """Whether a missing result says nothing about the allocation."""
+        return bool(self.problem) and not self.results
+
 
 def no_consul() -> ConsulHealth:
     """Return the answer for settings that name no Consul."""

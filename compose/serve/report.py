@@ -171,7 +171,9 @@ def _assembled(place: Key, watched: Watched, choice: _Choice) -> Report:
     _expect_rights(choice, everything, has_anything=bool(jobs or chosen))
     notes = [*_notes(choice, everything, jobs, failed), *(each.text for each in keeper.troubles())]
     if since < kept.start:
-        notes.insert(0, f"The history begins at {date_of(kept.start)} UTC. The time before that counts as unknown.")
+        notes.insert(
+            0, f"The history begins at {date_of(kept.start)} UTC. The time before that counts as neither up nor down."
+        )
     ended = [one.opened_at for each in incidents for one in each.records if one.ended_at]
     if len(ended) >= chronicle.KEPT_MAX and since < min(ended):
         notes.append(f"Outrider keeps {chronicle.KEPT_MAX:,} alerts. Those before {date_of(min(ended))} UTC are gone.")

@@ -43,7 +43,8 @@ class Evidence:
     unread_checks: Collection[str] = ()
     """The allocations whose checks could not be read."""
     consul: Mapping[str, Mapping[str, bool]] | None = None
-    """Whether each service passes in Consul, by allocation. Empty if Consul cannot be read; None if it is not needed."""
+    """Whether each service passes in Consul, by allocation. None if Consul is not needed."""
+    is_consul_unread: bool = False
     catalog: tuple[Registration, ...] | None = None
     """The job's entries in Nomad's catalog; None if they were not read."""
     logs: Mapping[tuple[str, str], str] = field(default_factory=dict)
@@ -58,6 +59,13 @@ class Evidence:
     def job(self) -> Job | None:
         """The current version."""
         return self.versions[0] if self.versions else None
+
+    def checked_services(self, group: str, provider: str) -> set[str]:
+        """Return the group's services that *provider* checks in the current version, or in one that still runs."""
+        in_use = {allocation.JobVersion for allocation in self.allocations if allocation.is_wanted}
+        jobs = [job for job in self.versions if job is self.job or job.Version in in_use]
+        specs = [spec for job in jobs for spec in job.TaskGroups or () if spec.Name == group]
+        return {service.Name for spec in specs for service in spec.checked_services if service.provider == provider}
 
     def before(self, bad: Job) -> Job:
         """Return the version to revert to: the last stable one before *bad*, or else the one just before it."""

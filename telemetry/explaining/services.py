@@ -43,5 +43,7 @@ def _failed_checks(group: GroupEvidence, allocation: Allocation) -> dict[str, st
     in_nomad = {result.Service for result in group.evidence.checks.get(allocation.ID, ())}
     for service, is_passing in group.timeline.services.results.get(allocation.ID, {}).items():
         if not is_passing and service not in in_nomad:
-            found[service] = f'Consul has no passing instance of service "{service}" on client "{allocation.NodeName}".'
+            where = "any client" if service in group.timeline.services.failing else f'client "{allocation.NodeName}"'
+            source = ", according to `outrider serve`" if group.evidence.is_consul_unread else ""
+            found[service] = f'Consul has no passing instance of service "{service}" on {where}{source}.'
     return dict(sorted(found.items()))

@@ -30,12 +30,18 @@ def group_of(evidence: Evidence, spec: TaskGroup) -> Group:
         observed.record_allocation(allocation, now)
         if allocation.ID in evidence.collected:
             observed.record_collection(allocation.ID, allocation.ModifyTime / NANOSECONDS)
+    observed.specify_checks()
     if evidence.catalog is not None:
         observed.record_catalog(evidence.catalog, now, is_only_read=True)
     in_nomad = {allocation: _unless_pending(passes_of(results)) for allocation, results in evidence.checks.items()}
     group.record_checks("nomad", {**in_nomad, **dict.fromkeys(evidence.unread_checks)}, now)
-    if evidence.consul is not None:
-        in_consul = {name: evidence.consul.get(name) or _known_absence(group, name) for name in observed.allocations}
+    if evidence.is_consul_unread:
+        remembered = {name: _failures_seen_by_serve(group, name) or None for name in observed.allocations}
+        group.record_checks("consul", remembered, now)
+    elif evidence.consul is not None:
+        in_consul = {
+            name: evidence.consul.get(name) or _failures_seen_by_serve(group, name) for name in observed.allocations
+        }
         group.record_checks("consul", in_consul, now)
 
     if job.Type in {"service", "system"}:
@@ -48,7 +54,7 @@ def _unless_pending(passes: dict[str, bool | None]) -> dict[str, bool | None] | 
     return None if None in passes.values() else passes
 
 
-def _known_absence(group: Group, allocation: str) -> dict[str, bool]:
-    """One read cannot tell a missing instance from one in another Consul, so rely on the failures that `serve` has seen."""
+def _failures_seen_by_serve(group: Group, allocation: str) -> dict[str, bool]:
+    """They stand in for a missing result, because one read cannot tell a lost instance from one in another Consul."""
     failures = group.observed.checks.saved_failures
     return {instance.service: False for instance in failures if instance.allocation == allocation}

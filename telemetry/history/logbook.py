@@ -137,7 +137,7 @@ class Logbook:
         else:
             update = of_ended_job(job.current, now)
             row = self._note_runs(key, job, found, judged)
-        if update.settled or update.current != job.current:
+        if update.settled or update.current.stretches() != job.current.stretches():
             erased = [stretch._replace(end=stretch.start) for stretch in job.current.stretches()]
             self._changes.put(key, [*erased, *update.settled, *update.current.stretches()])
         if row != job.row:

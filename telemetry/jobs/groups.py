@@ -40,7 +40,7 @@ class Group:
     reported_at: float = 0.0
     """The last out-of-memory kill or failed deployment that an alert has reported."""
     followed_at: float = 0.0
-    """When the page opened that `follow` was last called for."""
+    """The opening time of the last page that the group knows of."""
     _watched_from: float = 0.0
     _timeline: Timeline | None = None
     _timeline_revision: int = 0

@@ -295,9 +295,12 @@ class JobTable:
     def versions(self, key: JobKey, versions: Sequence[Job]) -> bool:
         """Apply a job's version history, and return whether any task roles changed."""
         with self._lock:
+            if key not in self._jobs:
+                return False
             has_changed = False
-            for group in self._jobs[key].groups.values() if key in self._jobs else ():
+            for group in self._jobs[key].groups.values():
                 has_changed |= group.record_versions(versions_as_intended(versions))
+            self._watch_checks(key)
             return has_changed
 
     def take(self, items: Iterable[Allocation | Evaluation], now: float) -> None:
@@ -422,10 +425,14 @@ class JobTable:
                 vanished.hand_over(group)
             if group.spec.registrations:
                 self._registering.add(key)
-            if group.spec.checked_services:
+        self._watch_checks(key)
+        self._touch(key)
+
+    def _watch_checks(self, key: JobKey) -> None:
+        for name, group in self._jobs[key].groups.items():
+            if group.observed.checks.services:
                 group.observed.record_providers(self._providers)
                 self._checked[*key, name] = group
-        self._touch(key)
 
     def _skip(self, key: JobKey, skip: Skip) -> None:
         """Stop watching a job. Its verdicts and open alerts stay as they are."""

@@ -18,6 +18,7 @@ def of_jobs(outcomes: Sequence[Outcome], accepted: Collection[str], *, keeps_tas
     blocking = [outcome for outcome in harmful if not _is_accepted(outcome, accepted)]
     notes = [f"Accepted: {sentence}" for sentence in _sentences(allowed)]
     notes += _sentences(outcome for outcome in outcomes if outcome.effect is Effect.ALREADY_DOWN)
+    notes += sorted({note for outcome in harmful for note in outcome.notes})
     if blocking:
         notes += _about_unused(accepted, blocking, outcomes)
         is_certain = any(outcome.effect is not Effect.UNKNOWN for outcome in blocking)
@@ -25,8 +26,8 @@ def of_jobs(outcomes: Sequence[Outcome], accepted: Collection[str], *, keeps_tas
     if keeps_tasks and not allowed:
         return Verdict(Code.YES, "the jobs keep running while the agent restarts", notes)
     if allowed:
-        return Verdict(Code.YES, "only accepted jobs are harmed", notes)
-    return Verdict(Code.YES, "every job that serves keeps a serving allocation, and no batch run is killed", notes)
+        return Verdict(Code.YES, "only jobs named in --accept are affected", notes)
+    return Verdict(Code.YES, "every working job keeps a serving allocation, and no batch run is killed", notes)
 
 
 def _is_accepted(outcome: Outcome, accepted: Collection[str]) -> bool:

@@ -21,15 +21,16 @@ from telemetry.nomad.check_results import CheckResult
 from telemetry.nomad.job_bodies import Allocation, Deployment, Job, JobVersions, Registration, TaskGroup
 from telemetry.nomad.refusals import is_refusal
 
-_RESTART_FAILS = "restarting a Nomad server with ACLs can fail its allocations that have Nomad services"
+_RESTART_FAILS = "With ACLs, restarting an agent that is also a server can fail its allocations that use Nomad services"
 
 
 class Outcome(NamedTuple):
-    """What the stop does to one group of a job. *details* say which clients or checks could not be read."""
+    """What the stop does to one group of a job. *details* say why its other allocations do not count."""
 
     job: JobKey
     effect: Effect
     details: Collection[str] = ()
+    notes: Collection[str] = ()
 
 
 @dataclass(slots=True)
@@ -102,7 +103,7 @@ class Workloads:
             return []
         if job.Type.endswith("batch"):
             if any(self._may_fail_on_restart(spec, leaving) for spec in job.TaskGroups or ()):
-                return [Outcome(key, Effect.KILLED, [_RESTART_FAILS])]
+                return [Outcome(key, Effect.KILLED, notes=[_RESTART_FAILS])]
             return [Outcome(key, Effect.KILLED)] if is_wanted and not self._stop.keeps_tasks else []
 
         names = {allocation.TaskGroup for allocation in leaving}
@@ -135,7 +136,8 @@ class Workloads:
         running = [allocation for allocation in own if allocation.is_wanted and allocation.ClientStatus == "running"]
         may_fail = self._may_fail_on_restart(spec, own)
         stop = self._stop._replace(keeps_tasks=False) if may_fail else self._stop
-        consul = self._in_consul(spec, running, stop)
+        consul = self._in_consul(evidence.checked_services(spec.Name, "consul"), running, stop)
+        has_checks = bool(evidence.checked_services(spec.Name, "nomad"))
         unread = [allocation for allocation in running if allocation.NodeID not in self._stop.clients]
         unread.sort(key=lambda allocation: allocation.CreateIndex)
         batch = [allocation for allocation in running if allocation.NodeID in self._stop.clients]
@@ -144,22 +146,31 @@ class Workloads:
             size = min(len(unread), len(batch) + 1)
             batch += [unread.pop() for _ in range(size)]
             for allocation in batch:
-                self._read_health(allocation, spec, health)
-            read = replace(evidence, checks=health.checks, unread_checks=health.unread_checks, consul=consul.results)
+                self._read_health(allocation, health, has_checks=has_checks)
+            read = replace(
+                evidence,
+                checks=health.checks,
+                unread_checks=health.unread_checks,
+                consul=consul.results,
+                is_consul_unread=consul.is_unread,
+            )
             group = group_of(read, spec)
             reachable = health.reachable.difference(consul.in_maintenance)
             effect = effect_of(stop, group.timeline, group.verdict, reachable=reachable, now=self._now)
             is_settled = stop.keeps_tasks or (effect is Effect.NONE and not group.timeline.services.failing)
             if is_settled or not unread:
                 break
+        notes = [_RESTART_FAILS] if may_fail else []
         if effect is Effect.UNKNOWN and consul.problem:
-            health.problems.add(f"{consul.problem}, or add --ignore-consul")
-        if may_fail:
-            health.problems.add(_RESTART_FAILS)
-        return Outcome(key, effect, health.problems)
+            health.problems.add(consul.problem)
+            notes.append("To assume that Consul's checks pass, add --ignore-consul")
+        if effect is Effect.GOES_DOWN:
+            failing = (each for each in running if each.ID in group.timeline.unusable and each.NodeID in self._staying)
+            if clients := {allocation.NodeName for allocation in failing}:
+                health.problems.add(f"it is unhealthy on {listed(clients)}")
+        return Outcome(key, effect, health.problems, notes)
 
-    def _in_consul(self, spec: TaskGroup, running: Sequence[Allocation], stop: Stop) -> ConsulHealth:
-        services = [service.Name for service in spec.checked_services if service.provider == "consul"]
+    def _in_consul(self, services: Collection[str], running: Sequence[Allocation], stop: Stop) -> ConsulHealth:
         if not services:
             return ConsulHealth({})
         if self._consul is None or stop.keeps_tasks:  # Checks do not matter for tasks that keep running.
@@ -172,10 +183,9 @@ class Workloads:
             )
         return health
 
-    def _read_health(self, allocation: Allocation, spec: TaskGroup, health: _Health) -> None:
+    def _read_health(self, allocation: Allocation, health: _Health, *, has_checks: bool) -> None:
         if allocation.ID in health.checks or allocation.ID in health.unread_checks:
             return
-        has_checks = any(service.provider == "nomad" for service in spec.checked_services)
         is_staying = allocation.NodeID in self._staying
         if not has_checks and not is_staying:
             return

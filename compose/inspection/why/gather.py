@@ -271,7 +271,7 @@ class Gatherer:
             notes.append(
                 "Consul lists no health check of this job. Look in Consul whether its services are registered."
             )
-        return replace(evidence, consul=results)
+        return replace(evidence, consul=results, is_consul_unread=health.is_unread)
 
     def _no_such_job(self, namespace: str, name: str, history: History) -> str:
         params = {"namespace": "*", "prefix": name, "per_page": "5"}
@@ -329,7 +329,7 @@ def _checked_allocations(evidence: Evidence, provider: str) -> list[list[Allocat
     return [
         [allocation for allocation in running if allocation.TaskGroup == group.Name]
         for group in (evidence.job and evidence.job.TaskGroups) or ()
-        if any(service.provider == provider for service in group.checked_services)
+        if evidence.checked_services(group.Name, provider)
     ]
 
 

@@ -11,6 +11,7 @@ from telemetry.jobs.groups import Group, GroupKey
 from telemetry.jobs.jobs import JobKey, Known
 from telemetry.jobs.policies.durations import ENDED_SECONDS, WELL_SECONDS
 from telemetry.jobs.policies.page import GroupState, may_open_page, with_recovery
+from telemetry.jobs.timeline.model import CATALOG, Timeline
 from telemetry.jobs.wording import cause_of
 from telemetry.judging.alerts import JOB_DOWN
 from telemetry.judging.causes import Cause
@@ -95,9 +96,14 @@ def _follow(record: Record, register: Register, moment: Moment) -> Judgement | N
         return case.found(basis=_basis({*record.basis.names, *timeline.broken_services}), shares=False)
     knows_the_page = case.group.followed_at == record.opened_at
     has_recovered = knows_the_page and state in {GroupState.SERVING, GroupState.REPLACING}
-    if has_recovered and timeline.proves(record.basis.names):
+    if has_recovered and timeline.proves(record.basis.names) and not _fails_under_another_name(record, timeline):
         return Clear(record.subject)
     return None
+
+
+def _fails_under_another_name(record: Record, timeline: Timeline) -> bool:
+    """A renamed service has never passed, so it causes no outage. That is no recovery."""
+    return bool(set(record.basis.names) - {CATALOG}) and timeline.services.all_fail
 
 
 def _basis(services: set[str]) -> Basis:

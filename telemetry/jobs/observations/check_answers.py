@@ -3,10 +3,10 @@
 *serving_from* is a time at which the group is known to have served, or 0. Each function returns whether anything changed.
 """
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 
 from telemetry.jobs.observations.allocation import ObservedAllocation
-from telemetry.jobs.observations.checks import Instance, Passes, Source
+from telemetry.jobs.observations.checks import Instance, Passes, Results, Source
 from telemetry.jobs.observations.delays import READ_SECONDS, STARTUP_SECONDS
 from telemetry.jobs.observations.group import Observations
 from telemetry.jobs.spans import OPEN
@@ -59,20 +59,35 @@ def record_consul(
 def _record_one(observed: Observations, source: Source, passes: Passes | None, now: float, serving_from: float) -> bool:
     allocation = observed.allocations[source.allocation]
     results = observed.checks.results_from(source)
-    version = observed.versions.find(allocation.version)
-    expects_results = True
-    if version is observed.versions.current or version is None:
-        results.unchecked = ()
-    elif passes is not None:
-        # An update in place is noticed late, so an earlier result proves a check whatever the version says.
-        seen = {*passes, *results.passes}
-        results.unchecked = {service.Name for service in version.spec.main_services if not service.Checks} - seen
-        providers = {service.provider for service in version.spec.checked_services}
-        expects_results = bool(seen) or source.provider in providers
-    if expects_results and not passes:
+    if not passes and _expects_results(observed, allocation, source.provider, results):
         passes = None
+    if passes is not None:
+        results.unchecked = _unchecked(observed, allocation, source.provider, passes, results)
     is_starting = _is_starting(observed, allocation, now, serving_from)
     return observed.checks.record(results, allocation, passes, now, is_starting=is_starting)
+
+
+def _expects_results(observed: Observations, allocation: ObservedAllocation, provider: str, last: Results) -> bool:
+    """An update in place is noticed late, so the allocation may run either its own version or the current one."""
+    if all(service.provider != provider for service in observed.spec.checked_services):
+        return False
+    version = observed.versions.find(allocation.version)
+    if version is None or last.passes:
+        return True
+    return any(service.provider == provider for service in version.spec.checked_services)
+
+
+def _unchecked(
+    observed: Observations, allocation: ObservedAllocation, provider: str, passes: Passes, last: Results
+) -> Collection[str]:
+    """Return the services that have checks only in other versions than the allocation's."""
+    if not observed.versions.earlier:
+        return ()
+    checked = {service.Name for service in observed.checks.services if service.provider == provider}
+    removed = checked - {service.Name for service in observed.spec.checked_services}
+    version = observed.versions.find(allocation.version) or observed.versions.current
+    added = checked & {service.Name for service in version.spec.main_services if not service.Checks}
+    return (removed | (added - last.passes.keys())) - passes.keys()
 
 
 def _is_starting(observed: Observations, allocation: ObservedAllocation, now: float, serving_from: float) -> bool:
@@ -97,7 +112,7 @@ def _has_passed_current_checks(observed: Observations, allocation: ObservedAlloc
         and observed.versions.current.health_services - version.health_services
     ):
         return False
-    return observed.checks.tightened_at < allocation.healthy_at < OPEN
+    return observed.checks.last_added_at < allocation.healthy_at < OPEN
 
 
 def _note_unusable(observed: Observations, source: Source, passes: Passes) -> bool:

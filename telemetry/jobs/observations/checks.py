@@ -54,6 +54,13 @@ class Results:
         spans = self.failing.get(service)
         return spans[-1].end == OPEN if spans else False
 
+    def keep_services(self, services: Container[str]) -> None:
+        """Drop the last results of all other services. Their failures end with the last read."""
+        for service in self.passes:
+            if service not in services and self.fails(service):
+                self.failing[service][-1] = Span(self.failing[service][-1].start, self.asked_at)
+        self.passes = {service: is_passing for service, is_passing in self.passes.items() if service in services}
+
     def forget_failures(self, service: str, until: float) -> None:
         """Forget that *service* failed before *until*."""
         self.failing[service] = without(self.failing.get(service, ()), [Span(-OPEN, until)])
@@ -66,8 +73,7 @@ class Checks:
     services: tuple[Service, ...] = ()
     providers: tuple[str, ...] = ()
     """Those of *services*. They are stored, because the readers ask every group for them each second."""
-    is_watched: bool = True
-    """False if all checks run in a Consul that is not read."""
+    read_providers: Collection[str] = PROVIDERS
     results: dict[Source, Results] = field(default_factory=dict)
     passed: frozenset[str] = frozenset()
     """The services that are known to have passed. Only these can cause an outage."""
@@ -78,19 +84,26 @@ class Checks:
     first_read_at: float = OPEN
     broken_at: tuple[float, ...] = ()
     """The recent times at which a service went from passing to failing on one allocation."""
-    tightened_at: float = 0.0
+    last_added_at: float = 0.0
     """Allocations marked healthy up to this time were not tested against the current checks."""
 
+    @property
+    def is_watched(self) -> bool:
+        """False if all checks run in a Consul that is not read."""
+        return any(provider in self.read_providers for provider in self.providers)
+
     def specify(self, services: tuple[Service, ...]) -> None:
-        """Set the services with checks of the current job version."""
+        """Set the services that have checks in the current job version, or in the version of a wanted allocation."""
         if services == self.services:
             return
-        removed = {service.Name for service in self.services} - {service.Name for service in services}
-        if removed:
-            self.results.clear()
-        self.unusable.clear()
+        names = {service.Name for service in services}
+        if any(service.Name not in names for service in self.services):
+            for results in self.results.values():
+                results.keep_services(names)
         self.services = services
         self.providers = tuple({service.provider for service in services})
+        self.results = {source: each for source, each in self.results.items() if source.provider in self.providers}
+        self.unusable.clear()
 
     def uses(self, provider: str) -> bool:
         """Return whether *provider* runs checks of the group."""
@@ -104,7 +117,7 @@ class Checks:
     def keep_providers(self, providers: Collection[str]) -> None:
         """Forget the results of providers that are not read."""
         self.results = {source: each for source, each in self.results.items() if source.provider in providers}
-        self.is_watched = any(map(self.uses, providers))
+        self.read_providers = providers
 
     def of(self, allocation: str) -> list[Results]:
         """Return the results of an allocation from each provider that was asked."""

@@ -13,7 +13,7 @@ from telemetry.jobs.observations import updates
 from telemetry.jobs.observations.allocation import Barrier, ObservedAllocation
 from telemetry.jobs.observations.catalog import UNREAD_CATALOG, Catalog, catalog_after
 from telemetry.jobs.observations.checks import Checks
-from telemetry.jobs.observations.versions import Lifetime, Version, Versions
+from telemetry.jobs.observations.versions import Lifetime, Version, Versions, checked_in_any, checks_added_at
 from telemetry.jobs.spans import OPEN
 from telemetry.judging.causes import Signs
 from telemetry.nomad.job_bodies import (
@@ -91,7 +91,7 @@ class Observations:
         spec = version.spec
         if version.health_services - self.versions.current.health_services:
             healthy = (each.healthy_at for each in self.allocations.values() if each.was_healthy)
-            self.checks.tightened_at = max(healthy, default=0.0)
+            self.checks.last_added_at = max(healthy, default=0.0)
         if spec.registrations != self.spec.registrations:
             self.catalog = self.catalog._replace(absent={})
         if version.index != self.versions.current.index:
@@ -104,7 +104,7 @@ class Observations:
         self.is_stopped_by_revert = job.is_stopped_by_revert
         self.versions.keep_only({each.version for each in self.allocations.values()})
         self.versions.add(version)
-        self.checks.specify(spec.checked_services)
+        self.specify_checks()
         self.revision += 1
 
     def record_earlier_versions(self, jobs: Sequence[Job]) -> bool:
@@ -112,6 +112,8 @@ class Observations:
         numbers = sorted({each.version for each in self.allocations.values()})
         roles = list(map(self.versions.roles, numbers))
         self.versions.add_earlier(jobs)
+        self.specify_checks()
+        self.checks.last_added_at = max(self.checks.last_added_at, checks_added_at(self.spec.Name, jobs))
         self.revision += 1
         return roles != list(map(self.versions.roles, numbers))
 
@@ -124,7 +126,7 @@ class Observations:
         """Begin a new lifetime, because the group was absent, stopped or at count zero at Raft *index*."""
         self.record_lifetime(Lifetime(floor=index, was_stable=False))
         self.record_placement(self.placement._replace(first_failed_at=OPEN))
-        self.checks = Checks(self.checks.services, self.checks.providers, is_watched=self.checks.is_watched)
+        self.checks = Checks(self.checks.services, self.checks.providers, self.checks.read_providers)
 
     # The scheduler.
 
@@ -223,6 +225,8 @@ class Observations:
             if known.is_paused and self.checks.of(known.id):
                 self.checks.keep_only(self.allocations.keys() - {known.id})
                 self.revision += 1
+        if self.versions.earlier:
+            self.specify_checks()
         if self.kind == "system":
             self.record_failed_clients(self._newly_failed_clients(), signs.expected)
 
@@ -233,6 +237,15 @@ class Observations:
         self.checks.keep_only(self.allocations)
         self.versions.keep_only({each.version for each in self.allocations.values()})
         self.revision += 1
+
+    def specify_checks(self) -> None:
+        """A check that the current version has removed counts for as long as an allocation runs with it."""
+        in_use = {allocation.version for allocation in self.allocations.values() if allocation.is_wanted}
+        earlier = [version.spec for version in reversed(self.versions.earlier) if version.number in in_use]
+        services = checked_in_any([self.spec, *earlier]) if earlier else self.spec.checked_services
+        if services != self.checks.services:
+            self.checks.specify(services)
+            self.revision += 1
 
     def _put(self, allocation: ObservedAllocation) -> None:
         if self.allocations.get(allocation.id) is not allocation:

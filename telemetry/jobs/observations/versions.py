@@ -1,10 +1,10 @@
 """The job versions of one task group. Pure."""
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from telemetry.nomad.job_bodies import NANOSECONDS, Job, Role, Strategy, TaskGroup
+from telemetry.nomad.job_bodies import NANOSECONDS, Job, Role, Service, Strategy, TaskGroup
 
 HEALTHY_DEADLINE_SECONDS = 300.0
 """Nomad's default."""
@@ -55,6 +55,28 @@ class Lifetime(NamedTuple):
 def version_in(job: Job, spec: TaskGroup) -> Version:
     """Return the version of the group *spec* of *job*."""
     return Version(spec, job.Version, job.JobModifyIndex, job.Stable)
+
+
+def checked_in_any(specs: Iterable[TaskGroup]) -> tuple[Service, ...]:
+    """Return the services that have checks in one of *specs*. The first specification of a service wins."""
+    found: dict[tuple[str, str], Service] = {}
+    for spec in specs:
+        for service in spec.checked_services:
+            found.setdefault((service.Name, service.provider), service)
+    return tuple(found.values())
+
+
+def checks_added_at(group: str, jobs: Sequence[Job]) -> float:
+    """Return when a version last added a check that decides health, or 0. *jobs* are the versions, oldest first."""
+    added_at = 0.0
+    before = None
+    for job in jobs:
+        spec = spec_in(job, group)
+        services = Version(spec).health_services if spec else set()
+        if before is not None and services - before:
+            added_at = job.SubmitTime / NANOSECONDS
+        before = services
+    return added_at
 
 
 def spec_in(job: Job, group: str) -> TaskGroup | None:

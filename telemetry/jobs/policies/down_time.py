@@ -4,6 +4,7 @@ A gap begins when the service stopped, and ends with the start of the next stead
 replaced the group on purpose and the replacement succeeded within its grace period.
 """
 
+from collections.abc import Iterator
 from enum import Enum
 from typing import NamedTuple
 
@@ -21,7 +22,7 @@ class Rating(Enum):
     DOWN = "down"
     FORGIVEN = "a replacement that has not failed"
     DOUBTFUL = "a replacement of a group that may have been down already"
-    UNKNOWN = "a disconnected client, or checks that cannot be read"
+    UNKNOWN = "a disconnected client, or checks that cannot be read or have never passed"
 
 
 class Gap(NamedTuple):
@@ -30,8 +31,10 @@ class Gap(NamedTuple):
     rating: Rating
     start: float
     end: float = OPEN
-    floor: float = 0.0
+    settled_at: float = 0.0
     """The time before this is settled, so a late report cannot move *start* there."""
+    paged_until: float = 0.0
+    """The group was last seen down at this time, with an open page."""
 
 
 class Account(NamedTuple):
@@ -47,10 +50,10 @@ def account_of(last: Gap | None, verdict: Verdict, situation: Situation) -> Acco
     if last is not None and last.rating is Rating.UNKNOWN:
         if unknown_since != OPEN:
             return Account(last)
-        after = _known_gaps(None, verdict, situation, floor=situation.now)
+        after = _known_gaps(None, verdict, situation, settled_at=situation.now)
         return Account(after.current, (last._replace(end=situation.now),))
     if unknown_since == OPEN:
-        return _known_gaps(last, verdict, situation, floor=last.floor if last else 0.0)
+        return _known_gaps(last, verdict, situation, settled_at=last.settled_at if last else 0.0)
     unknown = Gap(Rating.UNKNOWN, unknown_since)
     if last is None:
         return Account(unknown)
@@ -64,15 +67,16 @@ def abandoned(gap: Gap, now: float) -> Gap:
     return gap._replace(end=min(gap.end, now))
 
 
-def _known_gaps(last: Gap | None, verdict: Verdict, situation: Situation, *, floor: float) -> Account:
+def _known_gaps(last: Gap | None, verdict: Verdict, situation: Situation, *, settled_at: float) -> Account:
     """There can be several gaps, because the group may have recovered and failed again while it was not watched."""
     timeline = situation.timeline
     start = last.start if last else OPEN
-    if verdict.state is not GroupState.SERVING:
-        start = max(floor, min(start, verdict.stopped_at))
+    has_paged = last is not None and last.paged_until > 0
+    if verdict.state is not GroupState.SERVING and not has_paged:
+        start = max(settled_at, min(start, verdict.stopped_at))
     settled = []
     end = OPEN
-    for run in timeline.runs:
+    for run in _runs_after(last, timeline):
         if run.start <= start:
             start = max(start, run.end)  # A client has reported that the run went on.
             continue
@@ -83,12 +87,24 @@ def _known_gaps(last: Gap | None, verdict: Verdict, situation: Situation, *, flo
         is_successful_replacement = rating is not Rating.DOWN and has_served(timeline, run, situation.now)
         if is_successful_replacement or _is_recovery(run, verdict, timeline):
             settled.append(Gap(rating, start, run.start))
-            floor = run.start
+            settled_at = run.start
             start = run.end
     if start == OPEN:
         return Account(None, tuple(settled))
     rating = _rating(Span(start, end), last, verdict, situation)
-    return Account(Gap(rating, start, end, floor), tuple(settled))
+    paged_until = last.paged_until if last and not settled else 0.0
+    if verdict.state is GroupState.DOWN and rating is Rating.DOWN and end == OPEN:
+        paged_until = situation.now
+    return Account(Gap(rating, start, end, settled_at, paged_until), tuple(settled))
+
+
+def _runs_after(last: Gap | None, timeline: Timeline) -> Iterator[Span]:
+    """Yield the runs. The timeline can forget old results of checks, and that must not erase an outage that has paged."""
+    for run in timeline.runs:
+        if last is None or not last.paged_until or run.start > last.start:
+            yield run
+        elif run.end > last.paged_until:
+            yield Span(last.paged_until, run.end)
 
 
 def _is_recovery(run: Span, verdict: Verdict, timeline: Timeline) -> bool:
@@ -125,10 +141,13 @@ def _rating(gap: Span, last: Gap | None, verdict: Verdict, situation: Situation)
 
 
 def _unknown_since(verdict: Verdict, situation: Situation) -> float:
-    """Return since when a disconnected client or unreadable checks hide whether the group serves, or `OPEN`."""
+    """Return since when it is unknown whether the group serves, or `OPEN`."""
     timeline = situation.timeline
     if verdict.state is GroupState.UNKNOWN:
         return max(verdict.since, timeline.disconnected_at, timeline.present.start)
+    if verdict.state is GroupState.SERVING and timeline.services.all_fail and not timeline.services.broken:
+        # Either the job or its checks have never worked. A later version may have added the checks.
+        return situation.now if timeline.version.number else verdict.served_from or situation.now
     is_confirmed_by_other_checks = verdict.state.is_paged and situation.now <= timeline.services.known_until < OPEN
     if is_confirmed_by_other_checks:
         return OPEN

@@ -3,11 +3,11 @@
 The thresholds that an operator can set under `rules` are in `telemetry/judging/alerts.py`.
 """
 
-from telemetry.nomad.job_bodies import STEADY_SECONDS
+from telemetry.nomad.job_bodies import STEADY_SECONDS as DEFAULT_MIN_HEALTHY_TIME
 
 # Whether a group works. All policies share these two, through `steadiness`.
 
-SERVED_SECONDS = STEADY_SECONDS
+SERVED_SECONDS = DEFAULT_MIN_HEALTHY_TIME
 """A new group or a replacement has succeeded once it ran this long: Nomad's default `min_healthy_time`."""
 RECOVERED_SECONDS = 30.0
 """A run this long is steady, and ends an outage. A task that runs for only seconds has not recovered."""

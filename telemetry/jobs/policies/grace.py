@@ -32,7 +32,7 @@ def grace_after(timeline: Timeline, stopped_at: float, down_after_seconds: float
             break
         if run.end > now or is_steady(run.seconds):
             return Grace(stopped_at, since, until=steady_at(run.start))
-        # The replacement started in time and has ended, so the next gap needs its own excuse.
+        # The replacement started in time and has ended, so the next gap has its own grace period or none.
         if has_served(timeline, run, now):
             stopped_at = run.end
         since = run.end

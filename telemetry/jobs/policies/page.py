@@ -81,7 +81,7 @@ def advance(verdict: Verdict, situation: Situation) -> Verdict:
     timeline = situation.timeline
     can_begin_to_page = verdict.state is not GroupState.STARTING and not verdict.state.is_paged
     if can_begin_to_page and _awaits_first_results(timeline):
-        return verdict  # A replacement that counted as serving would lose its grace, and page at the first result.
+        return verdict  # Unread checks count as passing, which would end the grace period of a slow start.
     situation = _as_far_as_known(verdict, situation)
     if not verdict.since:
         verdict = replace(verdict, since=min(situation.now, timeline.began_at))
@@ -92,7 +92,7 @@ def advance(verdict: Verdict, situation: Situation) -> Verdict:
         elif state.is_paged:
             verdict = _while_paged(verdict, situation)
         else:
-            verdict = _before_the_page(verdict, situation)
+            verdict = _while_unpaged(verdict, situation)
         if verdict.state is state:
             break
     return verdict
@@ -108,7 +108,7 @@ def may_open_page(verdict: Verdict, situation: Situation) -> bool:
         return False
     if not any(run.start > verdict.since and is_steady(run.seconds) for run in situation.timeline.runs):
         return True
-    second = _before_the_page(replace(verdict, state=GroupState.INTERRUPTED), _as_far_as_known(verdict, situation))
+    second = _while_unpaged(replace(verdict, state=GroupState.INTERRUPTED), _as_far_as_known(verdict, situation))
     return second.state is GroupState.DOWN
 
 
@@ -144,7 +144,7 @@ def _while_starting(verdict: Verdict, situation: Situation) -> Verdict:
     return verdict
 
 
-def _before_the_page(verdict: Verdict, situation: Situation) -> Verdict:
+def _while_unpaged(verdict: Verdict, situation: Situation) -> Verdict:
     timeline = situation.timeline
     now = situation.now
     running_since = timeline.running_since(now)
@@ -153,8 +153,8 @@ def _before_the_page(verdict: Verdict, situation: Situation) -> Verdict:
     if is_steady(now - running_since):
         return replace(verdict, state=GroupState.SERVING, served_from=running_since)
 
-    outage = _dated(verdict, situation)
-    unknown_since = _unknown_since(timeline)
+    outage = _with_outage_times(verdict, situation)
+    unknown_since = _disconnected_since(timeline)
     surely_down_until = min(now, running_since, unknown_since)
     if outage.due_at <= surely_down_until:
         return replace(outage, state=GroupState.DOWN)
@@ -183,7 +183,7 @@ def _still_serves(verdict: Verdict, timeline: Timeline, now: float) -> bool:
     return not was_interrupted or is_steady(now - running_since)
 
 
-def _dated(verdict: Verdict, situation: Situation) -> Verdict:
+def _with_outage_times(verdict: Verdict, situation: Situation) -> Verdict:
     """Return *verdict* with the times of the present outage.
 
     They are computed again until the page opens, because a client can report the end of a task late.
@@ -198,7 +198,7 @@ def _dated(verdict: Verdict, situation: Situation) -> Verdict:
         else:
             return verdict
     grace = grace_after(timeline, stopped_at, situation.down_after_seconds, situation.now)
-    counted_from = max(grace.until, _unknown_until(timeline, grace.since))
+    counted_from = max(grace.until, _disconnected_until(timeline, grace.since))
     return replace(
         verdict,
         since=grace.since,
@@ -218,16 +218,16 @@ def _end_of_service(verdict: Verdict, timeline: Timeline, now: float) -> float |
     return None
 
 
-def _unknown_since(timeline: Timeline) -> float:
+def _disconnected_since(timeline: Timeline) -> float:
     """Return since when a disconnected client may have been serving in every gap, or `OPEN`."""
     failures = (span.end for span in timeline.spans_from(timeline.disconnected_at) if span.is_failure)
     return max(failures, default=timeline.disconnected_at)
 
 
-def _unknown_until(timeline: Timeline, since: float) -> float:
+def _disconnected_until(timeline: Timeline, since: float) -> float:
     """Return when an outage became certain that began at *since* with a disconnection; otherwise *since*."""
     until = since
-    still_unknown_from = _unknown_since(timeline)
+    still_unknown_from = _disconnected_since(timeline)
     for span in timeline.spans_from(since):
         is_over = span.reason is Reason.DISCONNECTED and span.start < still_unknown_from
         if is_over and (span.start <= since or is_steady(span.end - span.start)):
@@ -248,4 +248,4 @@ def _awaits_first_results(timeline: Timeline) -> bool:
     services = timeline.services
     if services.all_pass(services.passed):
         return False
-    return any(each.started_at < services.known_from and each.id not in services.asked for each in timeline.serving)
+    return any(each.started_at < services.known_from and each.id not in services.requested for each in timeline.serving)

@@ -1,13 +1,16 @@
 """What stopping some clients does to a task group. It compares what the group offers before and after. Pure."""
 
+import re
 from collections.abc import Collection, Iterable, Sequence
 from enum import Enum
+from fnmatch import fnmatchcase
 from typing import NamedTuple
 
 from telemetry.jobs.policies.page import GroupState, Verdict
 from telemetry.jobs.policies.steadiness import has_come_up, is_steady, serves_steadily
-from telemetry.jobs.timeline.model import ObservedAllocation, Reason, Timeline
+from telemetry.jobs.timeline.model import ObservedAllocation, Reason, Status, Timeline
 
+_VARIABLE = re.compile(r"\$\{[^}]*\}")
 _TASKS = "/tasks"
 """Stands for the running main tasks among the services that a group offers."""
 
@@ -16,12 +19,13 @@ class Effect(Enum):
     """What the stop does to a group. The value follows the job's name in an answer."""
 
     NONE = "keeps serving"
-    ALREADY_DOWN = "does not serve now, so the stop takes nothing from it"
+    ALREADY_DOWN = "does not serve now, so it does not block the stop"
     GOES_DOWN = "would have no serving allocation left"
-    NEVER_PASSED = "runs nowhere else, and may have users although it fails its health checks"
+    NEVER_PASSED = "runs only here; its health checks have never passed, so they may be wrong"
     UNPROVEN = "would be left with allocations that are not yet proven healthy"
-    STARTING = "is about to serve again on this client, and serves nowhere else"
+    STARTING = "is starting again on this client, and has no other allocation to rely on"
     MOVING = "is still moving to another client"
+    NOT_DRAINED = "has not been drained yet; Nomad moves it only while its other allocations are healthy"
     UNPLACED = "was drained from this client, and no other client has taken it"
     NOT_UP = "was drained from this client, and its replacement is not healthy yet"
     KILLED = "is a batch run that would be killed"
@@ -49,11 +53,15 @@ def effect_of(stop: Stop, timeline: Timeline, verdict: Verdict, *, reachable: Co
     if stop.keeps_tasks or not leaving:
         return Effect.NONE
 
-    before = _offered_before(timeline, leaving, has_never_worked=has_never_worked)
-    if not before:
-        return _without_service(timeline, verdict, leaving, has_never_worked=has_never_worked)
+    before = {service for allocation in leaving for service in _passing(timeline, allocation)}
+    if has_never_worked and not before:
+        return Effect.ALREADY_DOWN
+    if any(_may_have_users(timeline, allocation) for allocation in leaving):
+        before.add(_TASKS)
     staying = [each for each in timeline.serving if each.id in reachable and not _is_about_to_stop(timeline, each)]
-    return _compared(timeline, before, leaving, staying, now)
+    if before:
+        return _compared(timeline, before, leaving, staying, now)
+    return _without_service(timeline, verdict, leaving, staying, now)
 
 
 def _compared(
@@ -73,7 +81,7 @@ def _compared(
     if may_suffice:
         return Effect.UNPROVEN
     # A check that never passed may be wrong, so such a group counts as serving, and its loss would page.
-    return Effect.NEVER_PASSED if before == {_TASKS} and timeline.services.failing else Effect.GOES_DOWN
+    return Effect.NEVER_PASSED if before == {_TASKS} and timeline.services.never_passed else Effect.GOES_DOWN
 
 
 def _has_never_worked(timeline: Timeline, verdict: Verdict, leaving: Sequence[ObservedAllocation]) -> bool:
@@ -102,7 +110,16 @@ def _is_unread(timeline: Timeline, allocation: ObservedAllocation) -> bool:
 
 def _passing(timeline: Timeline, allocation: ObservedAllocation) -> set[str]:
     results = timeline.services.results.get(allocation.id, {})
-    return {service for service, is_passing in results.items() if is_passing}
+    return {_comparable(timeline, service) for service, is_passing in results.items() if is_passing}
+
+
+def _comparable(timeline: Timeline, service: str) -> str:
+    """Return one name for all services that are named after their client, because no other client can offer such a name."""
+    if service not in timeline.services.checked:
+        for name in sorted(timeline.services.checked):
+            if ".unique." in name and fnmatchcase(service, _VARIABLE.sub("*", name)):
+                return name
+    return service
 
 
 def _offered(timeline: Timeline, serving: Iterable[ObservedAllocation]) -> set[str]:
@@ -114,39 +131,47 @@ def _offered(timeline: Timeline, serving: Iterable[ObservedAllocation]) -> set[s
     return offered
 
 
-def _offered_before(timeline: Timeline, leaving: Sequence[ObservedAllocation], *, has_never_worked: bool) -> set[str]:
-    """Return what the group offers on the clients to stop. A group that is down may still offer some services."""
-    serving = [allocation for allocation in leaving if allocation.serves]
-    offered = {service for allocation in serving for service in _passing(timeline, allocation)}
-    may_serve = timeline.present.reason in {Reason.RUNS, Reason.CHECKS_UNREADABLE, Reason.DISCONNECTED}
-    may_run_here = bool(serving) or any(allocation.is_disconnected for allocation in leaving)
-    if may_serve and may_run_here and not has_never_worked:
-        offered.add(_TASKS)
-    return offered
+def _may_have_users(timeline: Timeline, allocation: ObservedAllocation) -> bool:
+    """A group is down if one service fails. Its other services may still have users, even those without a check."""
+    if allocation.is_disconnected or allocation.is_paused:
+        return True
+    services = (timeline.version_numbered(allocation.version) or timeline.version).spec.main_services
+    if allocation.id in timeline.unregistered:
+        return len(services) > 1
+    group_may_serve = timeline.present.status in {Status.SERVING, Status.UNKNOWN}
+    return allocation.serves and (group_may_serve or any(not service.Checks for service in services))
 
 
 def _is_known(timeline: Timeline, leaving: Sequence[ObservedAllocation], proven: Sequence[ObservedAllocation]) -> bool:
     """Return whether the unread checks of the *leaving* allocations cannot matter, because the others pass them all."""
     if not any(_is_unread(timeline, allocation) or allocation.is_disconnected for allocation in leaving):
         return True
-    services = {service for passes in timeline.services.results.values() for service in passes}
+    services = {_comparable(timeline, service) for passes in timeline.services.results.values() for service in passes}
     return services <= _offered(timeline, proven)
 
 
 def _without_service(
-    timeline: Timeline, verdict: Verdict, leaving: Sequence[ObservedAllocation], *, has_never_worked: bool
+    timeline: Timeline,
+    verdict: Verdict,
+    leaving: Sequence[ObservedAllocation],
+    staying: Sequence[ObservedAllocation],
+    now: float,
 ) -> Effect:
-    """Return the effect on a group that offers nothing on the clients to stop."""
-    if has_never_worked:
-        return Effect.ALREADY_DOWN
-    if timeline.present.reason is Reason.RUNS:
-        return Effect.NONE
-    if timeline.present.reason is Reason.CHECKS_UNREADABLE:
-        return Effect.UNKNOWN
-    is_restarting = verdict.state is GroupState.INTERRUPTED and any(allocation.is_pending for allocation in leaving)
-    if is_restarting or verdict.state is GroupState.REPLACING:
+    """Return the effect on a group that offers nothing on the clients to stop, but may soon do so again."""
+    is_starting_here = any(_is_starting(allocation, now) for allocation in leaving)
+    if timeline.present.reason in {Reason.RUNS, Reason.CHECKS_UNREADABLE}:
+        usable = [allocation for allocation in staying if allocation.id not in timeline.unusable]
+        if not is_starting_here or _offered(timeline, usable):
+            return Effect.NONE
+        return Effect.UNKNOWN if usable else Effect.STARTING
+    if verdict.state is GroupState.REPLACING or (is_starting_here and verdict.state is GroupState.INTERRUPTED):
         return Effect.STARTING
     return Effect.ALREADY_DOWN
+
+
+def _is_starting(allocation: ObservedAllocation, now: float) -> bool:
+    has_just_restarted = len(allocation.ran) > 1 and allocation.serves and not serves_steadily(allocation, now)
+    return allocation.is_pending or has_just_restarted
 
 
 def _is_proven(
@@ -177,7 +202,7 @@ def _unfinished_move(
     stop: Stop, timeline: Timeline, leaving: Sequence[ObservedAllocation], now: float
 ) -> Effect | None:
     effects = {_move_of(stop, timeline, allocation, now) for allocation in leaving}
-    worst_first = (Effect.MOVING, Effect.UNPLACED, Effect.NOT_UP, Effect.UNKNOWN)
+    worst_first = (Effect.MOVING, Effect.NOT_DRAINED, Effect.UNPLACED, Effect.NOT_UP, Effect.UNKNOWN)
     return next((effect for effect in worst_first if effect in effects), None)
 
 
@@ -185,7 +210,9 @@ def _move_of(stop: Stop, timeline: Timeline, allocation: ObservedAllocation, now
     if timeline.is_system:
         return Effect.NONE  # A drain stops a system job, and places it nowhere else.
     if allocation.is_wanted:
-        return Effect.MOVING if allocation.is_migrated or allocation.node in stop.draining else Effect.NONE
+        if allocation.is_migrated:
+            return Effect.MOVING
+        return Effect.NOT_DRAINED if allocation.node in stop.draining else Effect.NONE
     in_slot = (each for each in timeline.allocations if each.slot == allocation.slot)
     successors = [each for each in in_slot if each.created_index > allocation.created_index]
     if _is_awaited(timeline, allocation, successors):

@@ -105,7 +105,7 @@ def _with_unreadable_checks(spans: list[StatusSpan], services: Services) -> list
 
 
 def _recorded_from(allocation: ObservedAllocation) -> float:
-    """An allocation may have served until its forgotten events, despite an older failure."""
+    """If Nomad has dropped events, the allocation may have served until the oldest event that is left."""
     if allocation.tasks.forgotten_until:
         return max(allocation.failed_at, allocation.tasks.forgotten_until)
     return allocation.created_at

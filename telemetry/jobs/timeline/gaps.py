@@ -30,7 +30,7 @@ class Gaps:
         # Nomad reschedules only an allocation that has failed.
         if any(each.is_rescheduled and not each.end.has_vanished for each in self._allocations):
             return labelled([gap], Reason.TASK_FAILED)
-        return self._while_starting(gap, Reason.STARTING, self._served_until[gap.start])
+        return self._until_failure(gap, Reason.STARTING, self._served_until[gap.start])
 
     def after_run(self, gap: Span) -> list[StatusSpan]:
         """Explain a gap by what ended the run before it."""
@@ -41,9 +41,9 @@ class Gaps:
         if not stopped:
             return labelled([gap], _failure_reason(ended, gap))
         is_migrated = any(allocation.is_migrated for allocation in stopped)
-        return self._while_starting(gap, Reason.DRAIN if is_migrated else Reason.UPDATE, stopped)
+        return self._until_failure(gap, Reason.DRAIN if is_migrated else Reason.UPDATE, stopped)
 
-    def _while_starting(self, gap: Span, reason: Reason, stopped: Sequence[ObservedAllocation]) -> list[StatusSpan]:
+    def _until_failure(self, gap: Span, reason: Reason, stopped: Sequence[ObservedAllocation]) -> list[StatusSpan]:
         """Give *reason* to the time in which a new allocation was placed and nothing in the group had failed."""
         slots = {allocation.slot for allocation in stopped}
         new = [allocation for allocation in self._allocations if _is_new(allocation, gap.start, slots)]

@@ -124,7 +124,7 @@ class Services(NamedTuple):
     """The services that pass on no serving allocation, each with its number of failing allocations."""
     is_failing_everywhere: bool = False
     """Whether the last span rests on a failing check."""
-    asked: frozenset[str] = frozenset()
+    requested: frozenset[str] = frozenset()
     """The serving allocations whose checks were requested."""
     unread: frozenset[str] = frozenset()
     """The serving allocations without a current result from each of their providers."""
@@ -149,6 +149,11 @@ class Services(NamedTuple):
     def never_passed(self) -> dict[str, int]:
         """The part of `failing` that was never seen to pass."""
         return {service: count for service, count in self.failing.items() if service not in self.passed}
+
+    @property
+    def all_fail(self) -> bool:
+        """Whether checks fail, and none passes on any serving allocation."""
+        return bool(self.failing) and not any(any(passes.values()) for passes in self.results.values())
 
     def all_pass(self, services: Collection[str]) -> bool:
         """Return whether each of *services* passes on a serving allocation, or is no longer checked."""

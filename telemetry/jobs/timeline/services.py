@@ -33,7 +33,8 @@ def check_outages(checks: Checks, allocations: Sequence[ObservedAllocation]) -> 
 def outages_despite_disconnection(checks: Checks, allocations: Sequence[ObservedAllocation]) -> list[Span]:
     """Return when a service was down that no allocation on a disconnected client offers.
 
-    Such an allocation last passed other services, as a primary does. One that failed them all may only be cut off.
+    A disconnected primary last failed the replica's service and passed its own, so it does not offer the replica's.
+    If an allocation failed every service, the cause may be the disconnection.
     """
     last_results = [_merged(checks.of(each.id)) for each in allocations if each.is_disconnected]
     outages = []
@@ -64,7 +65,7 @@ def services_of(observed: Observations, outages: Sequence[Span]) -> Services:
         results={name: _merged(own) for name, own in by_allocation.items() if any(map(_has_result, own))},
         failing=checks.failing_everywhere(observed.allocations),
         is_failing_everywhere=bool(outages) and outages[-1].end == OPEN,
-        asked=frozenset(name for name, own in by_allocation.items() if own),
+        requested=frozenset(name for name, own in by_allocation.items() if own),
         unread=frozenset(
             name for name, own in by_allocation.items() if sum(map(_is_current, own)) < len(checks.providers)
         ),

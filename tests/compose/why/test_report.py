@@ -75,7 +75,7 @@ def test_the_report_has_incidents_availability_runs_and_alerts(serving):
     lines = [" ".join(each.split()) for each in report(serving).splitlines()]
 
     for expected in (
-        "The time before that counts as unknown.",
+        "The time before that counts as neither up nor down.",
         "5m 0s Job payroll broke 2 jobs hidden/payroll, prod/web Exit code 1.",
         "shop 1 99.000% 14m 24s 6d 0h",
         "prod/web shop 99.000% 14m 24s 6d 0h 1 up",

@@ -35,6 +35,8 @@ class Job:
     tasks: tuple[str, ...] = ("main",)
     provider: str = ""
     """Who checks and lists the group's service: "nomad", "consul", or "" for a group without a service."""
+    service: str = ""
+    """The name of the service in Consul, if it is not the job's."""
     has_check: bool = True
     migrates_data: bool = False
     meta: dict[str, str] = field(default_factory=dict)
@@ -270,7 +272,12 @@ class Job:
         self.write(kind)
 
     def _group(self, canaries):
-        service = {"Name": self.name, "Provider": self.provider, "Tags": ["live"], "CanaryTags": ["canary"]}
+        service = {
+            "Name": self.service or self.name,
+            "Provider": self.provider,
+            "Tags": ["live"],
+            "CanaryTags": ["canary"],
+        }
         if self.has_check:
             service["Checks"] = [{"Name": "alive", "Type": "http", "OnUpdate": "require_healthy"}]
         update = {"MaxParallel": self.count * self.has_deployments, "HealthCheck": "checks", "Canary": canaries}

@@ -350,7 +350,7 @@ def _consul_check(allocation):
         "CheckID": f"_nomad-check-{allocation.id}",
         "Status": "passing" if allocation.passes and allocation.client.is_up else "critical",
         "ServiceID": f"_nomad-task-{allocation.id}-group-g-{allocation.job.name}-http",
-        "ServiceName": allocation.job.name,
+        "ServiceName": allocation.job.service or allocation.job.name,
         "ServiceTags": _tags(allocation),
     }
 

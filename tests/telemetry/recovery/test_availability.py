@@ -117,6 +117,23 @@ def test_a_replacement_that_crashes_at_its_start_has_not_succeeded(past, ran, do
     assert (near(down), 1) == (past.of(job).down_seconds, past.of(job).outages)
 
 
+def test_an_outage_that_paged_stays_when_its_checks_are_forgotten(past):
+    job = past.job(provider="nomad")
+    job.passes = never
+    past.run(200)
+    job.submit(has_check=False)
+    past.run(100)
+
+    assert (near(200, SLACK), State.UP) == (past.of(job).down_seconds, past.of(job).state)
+
+
+def test_a_job_whose_checks_never_passed_is_not_up(past):
+    job = past.job(provider="consul", passes=never)
+    past.run(60)
+
+    assert (State.UNKNOWN, None) == (past.of(job, START).state, past.of(job, START).availability)
+
+
 def test_a_replacement_that_is_given_up_has_not_succeeded(past):
     job = past.job()
     job.submit(waits_for="a variable")

@@ -135,6 +135,49 @@ def test_a_check_that_never_passed_is_ignored_after_the_first_deployment(pool, c
     assert answer == pool.ask()
 
 
+def test_a_service_without_a_check_counts_although_another_one_fails(pool):
+    job = pool.job(provider="consul")
+    job.body["TaskGroups"][0]["Services"].append({"Name": "unchecked"})
+    job.passes = never
+
+    assert Code.NO is pool.ask()[0]
+
+
+def test_a_service_that_is_named_after_its_client_needs_no_second_instance(pool):
+    job = pool.job("system", provider="consul", is_registered=False)
+    job.body["TaskGroups"][0]["Services"][0]["Name"] = "web-${node.unique.name}"
+    for each in job.live():
+        check = {"Node": each.client.name, "CheckID": each.id, "Status": "passing"}
+        check |= {"ServiceID": f"_nomad-task-{each.id}-web", "ServiceName": f"web-{each.client.name}"}
+        pool.network.more_consul_checks.append(check)
+
+    assert YES == pool.ask()
+
+
+def test_a_restarting_task_does_not_rely_on_a_dead_client(pool):
+    pool.job(count=2).live()[0].crash()
+    assert YES == pool.ask()
+
+    pool.region.kill_client(pool.second)
+    assert (Code.NO, Effect.STARTING) == pool.ask()
+
+
+def test_a_restarted_task_has_time_to_pass_its_check(pool):
+    job = pool.job(provider="nomad")
+    job.passes = never
+    job.live()[0].crash()
+    pool.region.advance(20)
+
+    assert (Code.NO, Effect.STARTING) == pool.ask()
+
+
+def test_a_drain_that_has_not_reached_a_job_can_be_accepted(pool):
+    pool.job(count=2)
+    pool.region.change(pool.first, is_eligible=False, draining_since=pool.region.now)
+
+    assert ((Code.NO, Effect.NOT_DRAINED), Code.YES) == (pool.ask(), pool.ask(accepted=["shop/web"])[0])
+
+
 def test_a_restarting_task_blocks_until_its_outage_would_page(pool):
     pool.job().live()[0].crash(delay=100)
     pool.region.advance(5)

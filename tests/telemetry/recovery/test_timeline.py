@@ -80,6 +80,46 @@ def test_a_check_that_is_added_in_place_can_page(world, provider):
     assert world.records({"alert": "NomadJobDown"})
 
 
+@pytest.mark.parametrize("provider", ["nomad", "consul"])
+@pytest.mark.parametrize("is_restarted", [False, True])
+def test_a_check_that_a_canary_removes_still_counts_on_the_old_allocations(world, provider, is_restarted):
+    job = submitted(world, provider=provider)
+    job.submit(canaries=1, has_check=False, waits_for="a variable")
+    if is_restarted:
+        world.first.stop()
+        world.first.start()
+    job.passes = never
+    world.run(120)
+
+    assert world.alerts({"alert": "NomadJobDown"})
+    assert " down" in why(job).state
+
+
+@pytest.mark.parametrize("provider", ["nomad", "consul"])
+def test_a_failing_check_that_is_removed_in_place_ends_its_page(world, provider):
+    job = submitted(world, provider=provider)
+    job.passes = never
+    world.run(60)
+    job.has_check = job.live()[0].has_check = False
+    job.scale(1)
+    world.run(120)
+
+    assert [("NomadJobDown", True)] == [(each.alert, each.ended_at > 0) for each in world.records({})]
+
+
+def test_renaming_a_failing_service_does_not_resolve_its_page(world):
+    job = submitted(world, provider="consul")
+    job.passes = never
+    world.run(60)
+    job.submit(service="renamed")
+    world.run(120)
+    assert world.alerts({"alert": "NomadJobDown"})
+
+    job.passes = always
+    world.run(60)
+    assert not world.alerts({"alert": "NomadJobDown"})
+
+
 def test_a_canary_that_waits_for_its_promotion_is_no_replacement(world):
     job = submitted(world, provider="nomad")
     job.submit(canaries=1)
