@@ -7,7 +7,7 @@ allocation whose checks were not read counts as passing.
 from collections.abc import Sequence
 
 from telemetry.jobs.observations.allocation import ObservedAllocation
-from telemetry.jobs.observations.checks import Checks, Results, Source
+from telemetry.jobs.observations.checks import Checks, Instance, Results, Source
 from telemetry.jobs.observations.delays import RESULT_SECONDS
 from telemetry.jobs.observations.group import Observations
 from telemetry.jobs.spans import OPEN, Span, union, without
@@ -104,6 +104,11 @@ def _unreadable_since(checks: Checks, serving: Sequence[ObservedAllocation]) -> 
 
 
 def _failures(checks: Checks, allocation: ObservedAllocation, service: str) -> list[Span]:
+    saved_at = checks.saved_failures.get(Instance(allocation.id, service))
+    if saved_at is not None and not allocation.is_wanted:
+        # It ended before this process could read it. A slow start passes by itself; any other failure may not.
+        was_starting = any(run.start == saved_at for run in allocation.ran)
+        return [] if was_starting else [Span(saved_at, OPEN)]
     return [failure for results in checks.of(allocation.id) for failure in results.failing.get(service, ())]
 
 

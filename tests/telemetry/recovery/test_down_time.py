@@ -16,7 +16,15 @@ from tests.telemetry.recovery.test_availability import recording
 from tests.telemetry.recovery.world import EMPTY, TICK_SECONDS
 
 FIRST_SEED = int(os.environ.get("OUTRIDER_FIRST_SEED", "0"))
-SEEDS = (5, 30, 73, 207, 213, *range(FIRST_SEED, FIRST_SEED + int(os.environ.get("OUTRIDER_PROMISE_SEEDS", "0")) // 5))
+SEEDS = (
+    5,
+    30,
+    73,
+    207,
+    213,
+    1009,
+    *range(FIRST_SEED, FIRST_SEED + int(os.environ.get("OUTRIDER_PROMISE_SEEDS", "0")) // 5),
+)
 """The fixed seeds restart `serve` during pages, slow deployments and recoveries."""
 
 
