@@ -1,5 +1,6 @@
 """The process around `serve`, `exporter`, `discovery` and `receiver`: its log, token, port and signals."""
 
+import ctypes
 import errno
 import gc
 import logging
@@ -27,6 +28,8 @@ GC_OBJECTS = 50_000
 With Python's default of 700, each scrape or read of a large cluster's checks causes dozens of collections, and often a
 full collection.
 """
+_M_ARENA_MAX = -8
+"""A parameter of glibc's `mallopt`."""
 _PLACES = ("NOMAD_ADDR", "NOMAD_REGION", "NOMAD_NAMESPACE")
 """Ignored: outrider.yaml has the addresses, and these would send every request to one agent."""
 
@@ -43,6 +46,13 @@ def start_log(level: str) -> None:
     handler = logging.StreamHandler()
     handler.setFormatter(RegionFormatter("%(asctime)s [%(levelname)s] %(name)s: %(message)s"))
     logging.basicConfig(level=level, handlers=[handler])
+
+
+def _share_heaps() -> None:
+    """Make the threads share two heaps. With glibc's default, each keeps the megabytes of its largest scrape or list."""
+    libc = ctypes.CDLL(None)
+    if hasattr(libc, "mallopt"):
+        libc.mallopt(_M_ARENA_MAX, 2)
 
 
 def given_api(token_file: Path | None, credentials: dict[str, Any], ignored: Collection[str] = _PLACES) -> ApiSettings:
@@ -94,6 +104,7 @@ class Process:
         for number in (signal.SIGTERM, signal.SIGINT, *([signal.SIGHUP] if reload else [])):
             signal.signal(number, lambda received, _: self._signals.put(received))
         gc.set_threshold(GC_OBJECTS)
+        _share_heaps()
 
     def repeat(self, work: Callable[[], object], seconds: float) -> None:
         """Call *work* immediately and then every *seconds*, until a signal stops the process."""

@@ -91,6 +91,10 @@ class Group:
         self.failures = failures_of(self.timeline, self.failures, reported_until=self.verdict.recovered_at, now=now)
         self._forget_collected()
 
+    def release_timeline(self) -> None:
+        """Free the memory of the timeline. It is built again when it is needed."""
+        self._timeline = None
+
     def situation(self, now: float) -> Situation:
         """Return the input of the policies."""
         return Situation(self.timeline, now, self.down_after_seconds, self._watched_from)

@@ -190,6 +190,12 @@ class Known:
             self.lines = list(lines.values())
         return self.lines
 
+    def rest(self, key: JobKey) -> None:
+        """Keep only the lines that scrapes need of a calm job. The timelines of 20,000 groups would take 20 MB."""
+        self.count_lines(key)
+        for group in self.groups.values():
+            group.release_timeline()
+
     def troubles(self, key: JobKey, now: float) -> Iterator[Sampled]:
         """Yield the series for ongoing changes and problems at *now*, except the series of pages."""
         for name, group in self.groups.items():

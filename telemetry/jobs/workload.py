@@ -249,6 +249,9 @@ class Workload(JobTable):
             self._last = replace(moment, upstream=upstream_causes(self._jobs, troubled, moment.signs, now))
             self._judge_alerts(troubled, register, self._last, sight)
             self._record(seen, sight, now)
+            for key in seen.keys() - troubled.keys():
+                if key in self._jobs:  # A job that could not be evaluated has been removed.
+                    seen[key].rest(key)
             return _next_page_at(troubled.values(), now)
 
     def _judge_alerts(
