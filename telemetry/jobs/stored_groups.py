@@ -81,6 +81,7 @@ def restore_group(group: Group, stored: StoredGroup) -> None:
     observed = group.observed
     for failure in stored.failing:
         observed.checks.saved_failures[Instance(failure.allocation, failure.service)] = failure.since
+    observed.checks.was_saved_in_outage = stored.verdict.state.is_outage
     absent = {}
     for unusable in stored.unusable:
         if unusable.source != _CATALOG:

@@ -79,6 +79,8 @@ class Checks:
     """The services that are known to have passed. Only these can cause an outage."""
     saved_failures: dict[Instance, float] = field(default_factory=dict)
     """When failures began, according to an earlier process. A time is used if the first read also fails."""
+    was_saved_in_outage: bool = False
+    """If not, the saved failures belong to a slow start, which usually ends by itself."""
     unusable: dict[Source, str] = field(default_factory=dict)
     """The allocations that fail a check that Nomad requires, each with a sentence that names the service."""
     first_read_at: float = OPEN

@@ -105,10 +105,8 @@ def _unreadable_since(checks: Checks, serving: Sequence[ObservedAllocation]) -> 
 
 def _failures(checks: Checks, allocation: ObservedAllocation, service: str) -> list[Span]:
     saved_at = checks.saved_failures.get(Instance(allocation.id, service))
-    if saved_at is not None and not allocation.is_wanted:
-        # It ended before this process could read it. A slow start passes by itself; any other failure may not.
-        was_starting = any(run.start == saved_at for run in allocation.ran)
-        return [] if was_starting else [Span(saved_at, OPEN)]
+    if saved_at is not None and checks.was_saved_in_outage and not allocation.is_wanted:
+        return [Span(saved_at, OPEN)]  # It ended before this process could read it, so nobody saw a recovery.
     return [failure for results in checks.of(allocation.id) for failure in results.failing.get(service, ())]
 
 
