@@ -5,9 +5,9 @@ from msgspec.structs import replace
 
 from compose.lab.drill.randomized import report_judge
 from compose.lab.drill.randomized.judge import judge
-from compose.lab.drill.randomized.record import JobTimes, Reported
+from compose.lab.drill.randomized.record import JobTimes, Kind, Reported
 from compose.lab.drill.randomized.violations import Promise
-from tests.compose.drill.randomized.test_promises import END, OUTAGE, TRUE_PAGE, WEB, record
+from tests.compose.drill.randomized.test_promises import END, OUTAGE, TRUE_PAGE, WEB, life, of_web, record
 
 
 def reported(down, unknown=(), job=WEB.key):
@@ -42,3 +42,14 @@ def test_a_settled_drill_must_get_its_report():
 
     assert [0, 1] == [len(judge(replace(failed, is_settled=each)).violations) for each in (False, True)]
     assert ["report of exporter: not read: refused"] == list(report_judge.summary(failed))
+
+
+@pytest.mark.parametrize(
+    ("starts_at", "down", "is_wrong"),
+    [(130, [], False), (130, [(100, 130)], True), (300, [(100, 300)], False), (300, [(160, 300)], True)],
+)
+def test_the_gap_of_a_replacement_counts_wholly_or_not_at_all(starts_at, down, is_wrong):
+    lives = [life(0, 100), life(101, starts_at, task="migrate", alloc="two"), life(starts_at, alloc="two")]
+    deployed = replace(reported(down), lives=tuple(lives), acts=(of_web(Kind.SLOW_DEPLOY, 99),))
+
+    assert is_wrong == any(report_judge.violations(deployed))
