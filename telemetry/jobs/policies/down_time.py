@@ -6,14 +6,16 @@ replaced the group on purpose and the replacement succeeded within its grace per
 
 from collections.abc import Iterator
 from enum import Enum
+from itertools import takewhile
 from typing import NamedTuple
 
+from telemetry.jobs.policies.durations import UNPLACED_SECONDS
 from telemetry.jobs.policies.grace import grace_after
 from telemetry.jobs.policies.page import GroupState, Situation, Verdict
 from telemetry.jobs.policies.shortfall import unreadable_providers
 from telemetry.jobs.policies.steadiness import has_served, is_steady, steady_at
 from telemetry.jobs.spans import OPEN, Span, overlap, union
-from telemetry.jobs.timeline.model import Timeline
+from telemetry.jobs.timeline.model import Reason, Timeline
 
 
 class Rating(Enum):
@@ -126,6 +128,8 @@ def _confirmed_runs(timeline: Timeline) -> list[Span]:
 
 def _rating(gap: Span, last: Gap | None, verdict: Verdict, situation: Situation) -> Rating:
     """Prefer what was decided about the gap, because Nomad may have forgotten how it began."""
+    if _had_no_room(gap, situation):
+        return Rating.DOWN
     if verdict.state is not GroupState.SERVING and gap.start <= verdict.stopped_at < gap.end:
         return Rating.DOWN if verdict.state.is_outage else Rating.FORGIVEN
     grace = grace_after(situation.timeline, gap.start, situation.down_after_seconds, situation.now)
@@ -138,6 +142,13 @@ def _rating(gap: Span, last: Gap | None, verdict: Verdict, situation: Situation)
     if verdict.state.is_paged and verdict.since < known_from and gap.start < steady_at(known_from):
         return Rating.DOUBTFUL
     return Rating.FORGIVEN
+
+
+def _had_no_room(gap: Span, situation: Situation) -> bool:
+    """A replacement that had to wait for a client is not forgiven, even if the wait was too short to page."""
+    spans = takewhile(lambda span: span.start < gap.end, situation.timeline.spans_from(gap.start))
+    waits = (min(span.end, situation.now) - span.start for span in spans if span.reason is Reason.NOT_PLACED)
+    return any(seconds > UNPLACED_SECONDS for seconds in waits)
 
 
 def _unknown_since(verdict: Verdict, situation: Situation) -> float:

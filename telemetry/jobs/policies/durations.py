@@ -47,6 +47,8 @@ ROLLED_BACK_SECONDS = 3_600.0
 
 UNREADABLE_SECONDS = 60.0
 """Checks that cannot be read for this long warn, and make the time unknown. A dead client is marked lost sooner."""
+UNPLACED_SECONDS = 10.0
+"""A replacement that waits longer for a client causes down time. With room, the scheduler places it at once."""
 
 # Causes, in alerts and in `why`.
 

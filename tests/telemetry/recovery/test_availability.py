@@ -134,6 +134,17 @@ def test_a_job_whose_checks_never_passed_is_not_up(past):
     assert (State.UNKNOWN, None) == (past.of(job, START).state, past.of(job, START).availability)
 
 
+def test_a_short_wait_for_room_is_down_time(past):
+    job = past.job()
+    job.submit(has_room=False)
+    past.run(25)
+    job.has_room = True
+    job.schedule()
+    past.run(60)
+
+    assert near(26) == past.of(job).down_seconds
+
+
 def test_a_replacement_that_is_given_up_has_not_succeeded(past):
     job = past.job()
     job.submit(waits_for="a variable")
