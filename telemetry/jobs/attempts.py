@@ -165,9 +165,9 @@ class Run:
     def result(self, attempts: list[Attempt]) -> Result:
         """Return how one of the `rounds` ended."""
         failed = sorted(FailedRun(self.job, each.group, each.failure) for each in attempts if each.failure)
-        return Result(
-            max(each.ended_at for each in attempts), attempts[0].created_at, tuple(failed[:1]), self.is_stopped
-        )
+        # A lost client can report the end of a replaced allocation after later runs have ended.
+        final = [each for each in attempts if not each.successor] or attempts
+        return Result(max(each.ended_at for each in final), attempts[0].created_at, tuple(failed[:1]), self.is_stopped)
 
     def retries(self) -> tuple[int, FailedRun]:
         """Return how often the tasks of one slot have failed in the run that is under way, and the last failure."""

@@ -11,6 +11,7 @@ from telemetry.history.availability import Outcome, State
 from telemetry.history.keeper import Keeper
 from telemetry.history.store import Store
 from telemetry.jobs.spans import Span, overlap, union, without
+from tests.telemetry.recovery.allocations import LOST, Allocation
 from tests.telemetry.recovery.jobs import Job, always, never
 from tests.telemetry.recovery.region import START
 from tests.telemetry.recovery.world import TICK_SECONDS, World
@@ -493,3 +494,23 @@ def test_an_outage_whose_start_nomad_has_forgotten_leaves_the_time_before_it_up(
 
     assert (near(300, SLACK), State.DOWN) == (past.of(job).up_seconds, past.of(job).state)
     assert past.world.records({"alert": "NomadJobDown"})
+
+
+def test_a_late_report_about_a_replaced_allocation_is_no_newer_success(past):
+    """Its client returns after the next run has failed."""
+    job = Job(past.region, "sync", "batch", period=86_400.0, restarts=0).submit()
+    first = job.run()
+    past.run(5)
+    [lost] = first.live()
+    past.region.kill_client(lost.client)
+    successor = Allocation(first, 0, next(each for each in past.region.clients.values() if each.is_up))
+    lost.stop(LOST, ClientStatus="lost", NextAllocation=successor.id)
+    past.run(5)
+    successor.finish()
+    past.run(30)
+    job.run(crashes=always)
+    past.run(40)
+    lost.finish()
+    past.run(60)
+
+    assert [0] == [each.ended_at for each in past.world.records({"alert": "NomadBatchJobFailed"})]
