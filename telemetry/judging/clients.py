@@ -64,6 +64,8 @@ class KnownClient(msgspec.Struct, frozen=True, omit_defaults=True):
     """Whether it counts as lost although Nomad lists it as ready."""
     is_cordoned: bool = False
     """Whether it was lost while it was ineligible, but still ran allocations."""
+    doubted_at: float | None = None
+    """The election after which it has not answered yet. Set only in stored data."""
 
 
 class Clients:
@@ -79,6 +81,7 @@ class Clients:
         self.doubted = {node_id: 0.0 for node_id, each in self.known.items() if each.is_unreachable}
         """Maps each client that has not responded since an election to the time of that election."""
         self._unreachable = set(self.doubted)
+        self.doubted |= {node: each.doubted_at for node, each in self.known.items() if each.doubted_at is not None}
         self.signs = Signs(unreachable=self._unreachable_since())
         self._term = servers.term
         self._occupied: Collection[str] = ()
@@ -96,6 +99,10 @@ class Clients:
         self.missing: list[ListedClient] = []
         self.replaced: set[Subject] = set()
         """The target names of the lost clients that have a replacement."""
+
+    def stored(self) -> dict[str, KnownClient]:
+        """Return the state to keep. A restart after an election must not end the search for the clients that died."""
+        return {node: replace(client, doubted_at=self.doubted.get(node)) for node, client in self.known.items()}
 
     def suspects(self) -> dict[str, list[str]]:
         """Return the ready clients of each zone with no responding server, or else those that were just lost.

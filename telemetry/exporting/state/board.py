@@ -332,7 +332,7 @@ class Board:
                 consul_clients=workload.consul_clients(),
             )
         with self._lock:
-            servers, clients = dict(self._server_judge.known), dict(self._client_judge.known)
+            servers, clients = dict(self._server_judge.known), self._client_judge.stored()
             records, drivers = self.ledger.records(), dict(self._drivers)
             return replace(
                 jobs,

@@ -31,7 +31,7 @@ class Region:
         self.series = VerdictSeries(self.ledger, self.servers, self.clients)
 
     def restart(self):
-        self._start(decoded(encoded(Memory(self.ledger.records(), [], self.servers.known, self.clients.known))))
+        self._start(decoded(encoded(Memory(self.ledger.records(), [], self.servers.known, self.clients.stored()))))
         return self
 
     def view(self, name, index=0, *, leads=False, term=1):

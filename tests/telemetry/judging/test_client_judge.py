@@ -190,6 +190,13 @@ def test_clients_that_die_with_the_leader_page_before_nomad_lists_them(region, h
     assert ([], False, []) == alerts_of(region.listed("a c").wait())
 
 
+def test_a_restart_after_an_election_goes_on_probing_the_clients_in_doubt(region):
+    after_an_election(region, 5, "ac").restart().view("s2", leads=True, term=2).wait(20)
+    region.clients.asked(dict.fromkeys(region.clients.doubted, False), region.now, has_route=True)
+
+    assert {"a", "c"} == region.wait().clients.signs.unreachable.keys()
+
+
 def test_a_client_in_doubt_is_back_when_it_answers(region):
     assert ([], False, ["a"]) == alerts_of(after_an_election(region, 45, "a"))
     assert ["z1"] == [each.zone for each in region.ledger.open(CLIENT_DOWN).values()]
