@@ -95,11 +95,12 @@ def judge(record: Record, excuses: frozenset[Excuse] = EXCUSES) -> Judgement:
     held = {truth: each.held() for truth, each in relapses.items()}
 
     def may_page(job: Job, time: float) -> list[str]:
-        return [
-            truth.group.name
-            for truth in truths.get(job.key, ())
-            if (_true_pages(truth, record.slower) | held[truth]).has(time)
-        ]
+        # A list can also arrive just after the end of an outage.
+        for delivery in (record.slower, record.slower + _DELIVERY):
+            paging = [each for each in truths.get(job.key, ()) if (_true_pages(each, delivery) | held[each]).has(time)]
+            if paging:
+                return [truth.group.name for truth in paging]
+        return []
 
     is_careful = Excuse.LATE_RESOLVED in excuses
     readers = {name: Reader(record.jobs, may_page, is_careful=is_careful) for name in (OPERATORS, OWNERS)}

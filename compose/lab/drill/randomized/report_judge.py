@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from compose.lab.drill.randomized.record import Record, Reported
+from compose.lab.drill.randomized.record import Kind, Record, Reported
 from compose.lab.drill.randomized.spans import Spans, union
 from compose.lab.drill.randomized.truth import MARGIN, SERVED, GroupTruth, Sight
 from compose.lab.drill.randomized.violations import Promise, Violation
@@ -62,7 +62,14 @@ def comparisons(record: Record) -> Iterator[Comparison]:
         certain = union(map(_certainly_down, truths))
         possible = certain | union(map(_possibly_down, truths))
         for report in reports:
-            yield from _of_job(report, job.key, certain, possible)
+            yield from _of_job(report, job.key, certain - _forgotten(record, report.serve, job.key), possible)
+
+
+def _forgotten(record: Record, serve: str, job: str) -> Spans:
+    """Return the earlier life of a job that was stopped or purged before *serve* lost its history."""
+    lost_at = max((act.ended for act in record.acts if act.kind is Kind.STATE_LOST and act.target == serve), default=0)
+    removals = (act for act in record.acts if act.kind in {Kind.STOP, Kind.PURGE} and act.target == job)
+    return Spans((0.0, act.made) for act in removals if act.began < lost_at)
 
 
 def _certainly_down(truth: GroupTruth) -> Spans:

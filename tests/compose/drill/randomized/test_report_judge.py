@@ -53,3 +53,12 @@ def test_the_gap_of_a_replacement_counts_wholly_or_not_at_all(starts_at, down, i
     deployed = replace(reported(down), lives=tuple(lives), acts=(of_web(Kind.SLOW_DEPLOY, 99),))
 
     assert is_wrong == any(report_judge.violations(deployed))
+
+
+@pytest.mark.parametrize(
+    ("serve", "lost_at", "is_wrong"), [("exporter", 400, False), ("exporter", 50, True), ("x", 400, True)]
+)
+def test_a_lost_history_excuses_only_the_earlier_life_of_a_purged_job(serve, lost_at, is_wrong):
+    acts = (of_web(Kind.PURGE, 300), replace(of_web(Kind.STATE_LOST, lost_at), target=serve))
+
+    assert is_wrong == any(report_judge.violations(replace(reported([]), acts=acts)))
