@@ -79,10 +79,10 @@ def credentials_for(url: str, settings: Settings | None) -> Credentials:
 def alertmanagers_for(url: str | None, settings: Settings | None) -> Alertmanagers:
     """Return the Alertmanager at *url*, or else those in *settings*.
 
-    The login of `outrider deploy` is sent only to Alertmanagers that the settings list.
+    The login is sent only to Alertmanagers that the settings list.
     """
     listed = [watcher(address).url for address in settings.description.alertmanagers] if settings else []
-    login = settings.deploy.login.credentials() if settings and (not url or url.rstrip("/") in listed) else None
+    login = settings.alertmanager_login.credentials() if settings and (not url or url.rstrip("/") in listed) else None
     return Alertmanagers([url] if url else listed, login)
 
 

@@ -4,11 +4,12 @@ from alert_rules.choices.settings import Severity
 from alert_rules.model import budget
 from alert_rules.model.budget import Onset
 from alert_rules.model.groups import Group
-from alert_rules.model.records import CAUSE, Fallback, cause_or, judged
+from alert_rules.model.records import Fallback, judged
 from alert_rules.model.rule_types import Recorded
 from alert_rules.model.spec import AlertSpec, Number, Special, decided
 from alert_rules.queries import series as recorded
 from alert_rules.recording.evidence import current
+from alert_rules.texts.causes import CAUSE, cause_or
 from alert_rules.texts.views import TELEMETRY
 from telemetry.apis.certificate import SHORT_SECONDS, WARNING_SECONDS, WARNING_SHARE
 from telemetry.catalogue.external import UP

@@ -4,9 +4,9 @@ from alert_rules.alerts.jobs import WHY_COMMAND, group_summary
 from alert_rules.choices.settings import Severity
 from alert_rules.model import budget
 from alert_rules.model.groups import Group
-from alert_rules.model.records import CAUSE
 from alert_rules.model.spec import KEPT_SECONDS, AlertSpec, Number, Special, decided
 from alert_rules.recording.slow import FILLING, PRESSURE, SLOW_SECONDS, THROTTLED_PERIODS
+from alert_rules.texts.causes import CAUSE
 from alert_rules.texts.views import CLIENTS
 from telemetry.catalogue.metric import Unit
 from telemetry.judging import alerts

@@ -5,12 +5,13 @@ from alert_rules.model import budget
 from alert_rules.model.budget import Onset
 from alert_rules.model.groups import Group
 from alert_rules.model.open_records import open_records
-from alert_rules.model.records import CAUSE, Fallback, cause_or, judged
+from alert_rules.model.records import Fallback, judged
 from alert_rules.model.rule_types import Part, Recorded
 from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Number, Special, decided
 from alert_rules.queries import series as recorded
 from alert_rules.recording.evidence import LEADERLESS, current, greater
 from alert_rules.recording.rules import UNLESS_OUT_OF_SERVICE, events
+from alert_rules.texts.causes import CAUSE, cause_or
 from alert_rules.texts.views import CLIENTS, CLUSTER, REVIEW, SCHEDULER, Also, On
 from telemetry.catalogue.metric import Unit
 from telemetry.judging import alerts

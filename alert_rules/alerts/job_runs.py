@@ -3,8 +3,8 @@
 from alert_rules.alerts.jobs import EVENT_SECONDS, job_summary
 from alert_rules.model.budget import Onset
 from alert_rules.model.groups import Group
-from alert_rules.model.records import CAUSE
 from alert_rules.model.spec import Number, decided
+from alert_rules.texts.causes import CAUSE
 from telemetry.catalogue.metric import Unit
 from telemetry.jobs.runs import SETTLED_SECONDS
 from telemetry.judging import alerts

@@ -10,8 +10,9 @@ from dataclasses import replace
 
 from alert_rules.model.budget import Onset
 from alert_rules.model.groups import Group
-from alert_rules.model.records import CAUSE, Fallback, cause_or
+from alert_rules.model.records import Fallback
 from alert_rules.model.spec import Number, Special, decided
+from alert_rules.texts.causes import CAUSE, cause_or
 from alert_rules.texts.views import JOBS, Also
 from telemetry.catalogue.metric import Unit
 from telemetry.jobs.alerts.warnings import GENERAL

@@ -11,11 +11,12 @@ from alert_rules.model import budget
 from alert_rules.model.budget import Onset
 from alert_rules.model.groups import Group
 from alert_rules.model.open_records import open_records
-from alert_rules.model.records import CAUSE, Fallback, cause_or
+from alert_rules.model.records import Fallback
 from alert_rules.model.rule_types import Recorded
 from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Context, Number, Special, decided
 from alert_rules.queries import series as recorded
 from alert_rules.recording.evidence import SCRAPED, UNCOUNTED_LEADER, current, nested
+from alert_rules.texts.causes import CAUSE, cause_or
 from alert_rules.texts.views import CLUSTER, FLEET, RAFT, TELEMETRY, Also, On
 from telemetry.catalogue.metric import Unit
 from telemetry.exporting.polling.probes import PROBE_SECONDS

@@ -7,12 +7,13 @@ from alert_rules.choices.settings import Severity
 from alert_rules.model import budget
 from alert_rules.model.groups import Group
 from alert_rules.model.open_records import open_records
-from alert_rules.model.records import Fallback, cause_or
+from alert_rules.model.records import Fallback
 from alert_rules.model.rule_types import Part, Recorded
 from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Number, Special, decided
 from alert_rules.queries import series as recorded
 from alert_rules.recording.evidence import LEADERLESS, current
 from alert_rules.recording.rules import cut_off
+from alert_rules.texts.causes import cause_or
 from alert_rules.texts.views import CLIENTS, CLUSTER, FLEET, RAFT, TELEMETRY, On
 from telemetry.catalogue.metric import Unit
 from telemetry.judging import alerts

@@ -5,8 +5,8 @@ from alert_rules.choices.settings import Severity
 from alert_rules.model import budget
 from alert_rules.model.budget import Onset
 from alert_rules.model.groups import Group
-from alert_rules.model.records import CAUSE
 from alert_rules.model.spec import AlertSpec, Number, Special, decided
+from alert_rules.texts.causes import CAUSE
 from alert_rules.texts.views import CLIENTS, JOBS, SCHEDULER, TELEMETRY, On
 from telemetry.catalogue.metric import Unit
 from telemetry.exporting.polling.synthetic_job import DEADLINE_SECONDS, INTERVAL_SECONDS, Step

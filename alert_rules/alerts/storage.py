@@ -2,8 +2,8 @@
 
 from alert_rules.model.budget import Onset
 from alert_rules.model.groups import Group
-from alert_rules.model.records import CAUSE
 from alert_rules.model.spec import Special, decided
+from alert_rules.texts.causes import CAUSE
 from alert_rules.texts.views import JOBS
 from telemetry.judging import alerts
 from telemetry.nomad.source import LIST_SECONDS

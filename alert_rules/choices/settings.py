@@ -31,6 +31,15 @@ class Severity(Enum):
     """The dead-man's switch, which says all is well by firing."""
 
 
+class Delivery(Enum):
+    """How the alerts of `outrider serve` reach Alertmanager; the value is the word in outrider.yaml."""
+
+    DIRECT = "direct"
+    """`serve` posts them."""
+    RELAY = "relay"
+    """Prometheus scrapes them, and fires a rule for each."""
+
+
 NOTIFYING = (Severity.CRITICAL, Severity.WARNING)
 SEVERITY_ALIASES = {"page": Severity.CRITICAL, "ticket": Severity.WARNING}
 """Alternative severity names that outrider.yaml accepts. Alert labels always use our names."""
@@ -192,6 +201,12 @@ class RuleSettings:
     has_serve: bool = False
     """Whether every region has `outrider serve`. This changes the promised detection times, but not the rules."""
     backend: Backend = field(default_factory=Backend)
+    delivery: Delivery = Delivery.RELAY
+
+    @property
+    def is_direct(self) -> bool:
+        """Whether `outrider serve` sends its alerts to Alertmanager itself."""
+        return self.delivery is Delivery.DIRECT
 
     @property
     def needs_verdicts(self) -> bool:

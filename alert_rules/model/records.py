@@ -7,6 +7,7 @@ from alert_rules.model.budget import Context, Onset
 from alert_rules.model.groups import Group
 from alert_rules.model.rule_types import Part, Recorded
 from alert_rules.queries.series import BY_METRICS, DISPROVED, FALLBACK, judges_of, labels_of, subject_of
+from alert_rules.texts.causes import with_cause
 from telemetry.judging.definition import Alert
 from telemetry.scrape.duration import format_duration
 
@@ -25,18 +26,14 @@ AFFECTED = f"{{{{ {_TAIL} }}}}"
 """Prints the jobs that a shared incident affected at its start."""
 
 
-def cause_or(otherwise: str) -> str:
-    """Return a template that prints the record's sentences, or *otherwise* if the fall-back raised the alert."""
-    return CAUSE_OR + otherwise + "{{ end }}"
-
-
 def title_or(otherwise: str) -> str:
     """Return a template that prints the record's title, or *otherwise* without one."""
     return f"{{{{ with {_TAIL} }}}}{{{{ . }}}}{{{{ else }}}}{otherwise}{{{{ end }}}}"
 
 
 def fitted(template: str, alert: Alert | None) -> str:
-    """Return *template* so that it prints the text as it is, unless a title or jobs can follow the sentences of *alert*."""
+    """Return *template* so that it prints the record's sentences, without the title or jobs that can follow them."""
+    template = with_cause(template, lambda otherwise: CAUSE_OR + otherwise + "{{ end }}" if otherwise else CAUSE)
     if alert is None or alert.has_title or alert.can_share:
         return template
     return template.replace(_SENTENCES, _TEXT.strip("()"))

@@ -159,12 +159,11 @@ class AlertRule:
             document["keep_firing_for"] = format_duration(self.keep_firing_seconds)
         document["labels"] = {"severity": self.severity.value}
         document["labels"] |= self.labels
-        runbook = self._runbook(links, dialect)
+        # The rule's own `labels` are not available when Prometheus expands a template.
+        addresses = self.link_annotations(links, dialect, resolve(self.condition or self.expr).shape.labels)
         if self.is_owned:
-            document["labels"], runbook = chosen_labels(document["labels"]), chosen_runbook(runbook)
-        dashboard = links.dashboard_url and dashboard_link(
-            self.dashboard, links.dashboard_url, self.surely_labelled, dialect, self.panel
-        )
+            document["labels"] = chosen_labels(document["labels"])
+            addresses["runbook_url"] = chosen_runbook(addresses["runbook_url"])
         description = " ".join(dialect.text(self.description).split())
         description = with_quoted_values(description, trusted=dialect.grouping(("cluster", "region")))
         document["annotations"] = {
@@ -172,36 +171,43 @@ class AlertRule:
             "summary": dialect.text(self.summary),
             "description": with_places(description, links.places, dialect, self.surely_labelled),
             **({"affected_jobs": self.affected} if self.affected else {}),
-            **({"incident_url": page} if (page := self._incident(links, dialect)) else {}),
-            "runbook_url": runbook,
-            **({"dashboard": dashboard} if dashboard else {}),
-            **panel_annotations(self.dashboard, links.dashboard_url, self.panel),
+            **addresses,
         }
         return document
 
-    def _runbook(self, links: Links, dialect: Dialect) -> str:
+    def link_annotations(self, links: Links, dialect: Dialect, labels: frozenset[str]) -> dict[str, str]:
+        """Return the templates of the links, for an alert that surely has *labels*."""
+        dashboard = links.dashboard_url and dashboard_link(
+            self.dashboard, links.dashboard_url, labels, dialect, self.panel
+        )
+        return {
+            **({"incident_url": page} if (page := self._incident(links, dialect, labels)) else {}),
+            "runbook_url": self._runbook(links, dialect, labels),
+            **({"dashboard": dashboard} if dashboard else {}),
+            **panel_annotations(self.dashboard, links.dashboard_url, self.panel),
+        }
+
+    def _runbook(self, links: Links, dialect: Dialect, labels: frozenset[str]) -> str:
         """Return the template of the runbook's address."""
         if not links.runbook_takes_labels:
             return f"{links.runbook_base_url}/{self.alert}.md"
         base = links.runbook_base_url
         if self.is_about_serve:
-            if not links.runbooks_of_copies or "instance" not in self.surely_labelled:
+            if not links.runbooks_of_copies or "instance" not in labels:
                 return f"{Links().runbook_base_url}/{self.alert}.md"
             (name, first), (_, second) = links.runbooks_of_copies
             is_first = f"eq $labels.{dialect.label('instance')} {json.dumps(name)}"
             base = f"{{{{ if {is_first} }}}}{second}{{{{ else }}}}{first}{{{{ end }}}}"
-        return f"{base}/{self.alert}.md?{self._query(dialect, _IN_LINKS)}".removesuffix("?")
+        return f"{base}/{self.alert}.md?{self._query(dialect, _IN_LINKS, labels)}".removesuffix("?")
 
-    def _incident(self, links: Links, dialect: Dialect) -> str:
+    def _incident(self, links: Links, dialect: Dialect, labels: frozenset[str]) -> str:
         """Return the URL template of the incident page, or "" if there is no such page."""
         if not links.serve_url or self.is_about_serve or self.severity is Severity.NONE:
             return ""
         names = [name for name in (*_IN_LINKS, INCIDENT) if name != "task_group"]
-        return f"{links.serve_url}/incident?alert={self.alert}&{self._query(dialect, names)}".removesuffix("&")
+        return f"{links.serve_url}/incident?alert={self.alert}&{self._query(dialect, names, labels)}".removesuffix("&")
 
-    def _query(self, dialect: Dialect, wanted: Sequence[str]) -> str:
-        # Use only the expression's labels. The rule's `labels` are not available when Prometheus expands the template.
-        labels = resolve(self.condition or self.expr).shape.labels
+    def _query(self, dialect: Dialect, wanted: Sequence[str], labels: frozenset[str]) -> str:
         # These two labels are optional on a target's series, so the link omits them.
         unsure = {"exported_job", "datacenter"} if "instance" in labels else set()
         names = [name for name in wanted if name in labels - unsure or (name == INCIDENT and self.is_judged)]

@@ -224,17 +224,25 @@ class AlertSpec:
                 )
         return values
 
+    def texts(self, settings: RuleSettings, hold_seconds: float) -> tuple[str, str]:
+        """Return the summary and the description, with the chosen numbers in them."""
+        values = self.chosen(settings.choices.get(self.alert, Choice()))
+        words = {number.name: number.shown(values[number.name]) for number in self.numbers}
+        words |= windows(settings) | {"hold": format_duration(hold_seconds)}
+        description = substitute(self.description, words, self.alert)
+        if self.is_about_a_cluster and self.special.suggests_why:
+            description += _WHY
+        return substitute(self.summary, words, self.alert), description
+
     def rule(self, settings: RuleSettings, hold_seconds: float) -> AlertRule:
         """Return the alert's rule for *settings*, with *hold_seconds* as its `for`."""
         choice = settings.choices.get(self.alert, Choice())
-        values = self.chosen(choice)
         words = self._words(settings)
         parts = []
         for part in self.parts:
             parts.append(replace(part, expr=substitute(part.expr, words, self.alert)))
             words[part.name.partition(":")[0]] = f"({parse(parts[-1].expr)})"
-        texts = {number.name: number.shown(values[number.name]) for number in self.numbers}
-        texts |= windows(settings) | {"hold": format_duration(hold_seconds)}
+        summary, description = self.texts(settings, hold_seconds)
         expr = (
             self.special.expr_with_both
             if self.special.expr_with_both and settings.has_servers_and_clients
@@ -259,9 +267,8 @@ class AlertSpec:
             condition=substitute(condition, words, self.alert),
             parts=tuple(parts),
             severity=severity,
-            summary=substitute(self.summary, texts, self.alert),
-            description=substitute(records.fitted(self.description, self.judged), texts, self.alert)
-            + (_WHY if self.is_about_a_cluster and self.special.suggests_why else ""),
+            summary=summary,
+            description=records.fitted(description, self.judged),
             onset=self.onset_with(settings, has_serve=settings.needs_verdicts),
             hold_seconds=hold_seconds,
             keep_firing_seconds=self.keep_firing_seconds,

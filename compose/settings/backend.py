@@ -7,7 +7,7 @@ backend: {kind: mimir, tenant: team-a, username: "123456", password_file: /etc/o
 import base64
 import re
 from collections.abc import Iterable
-from dataclasses import dataclass, fields, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from alert_rules.choices.backend import (
@@ -32,12 +32,22 @@ from telemetry.shared.saved_text import NoText, read_saved
 _KINDS = {kind.value: kind for kind in Kind}
 _FORMS = {form.value: form for form in Form}
 _HEADER_NAME = re.compile(r"[A-Za-z0-9-]+")
+_CREDENTIALS = (
+    "tenant",
+    "tenant_header",
+    "username",
+    "password_file",
+    "token_file",
+    "ca_file",
+    "cert_file",
+    "key_file",
+)
 _PAIRS = (("username", "password_file"), ("cert_file", "key_file"))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Login:
-    """The credentials of Outrider's commands for the query API. An empty string means unset."""
+    """The credentials for the query API or for Alertmanager. An empty string means unset."""
 
     tenant: str = ""
     tenant_header: str = "X-Scope-OrgID"
@@ -49,6 +59,8 @@ class Login:
     key_file: str = ""
     ruler: str = ""
     """The address of vmalert, which lists the rules if the query API does not. It gets the same login."""
+    section: str = field(default="backend", compare=False)
+    """Where outrider.yaml has it, for errors."""
 
     def credentials(self) -> Credentials:
         """Return the login for a client of the query API. A file that cannot be read fails the request."""
@@ -75,7 +87,7 @@ class Login:
             problem = f"{path}: {error}; save only the password in the file"
         except TokenError as error:
             problem = str(error)
-        raise SettingsError(f"backend.{name}: {problem}")
+        raise SettingsError(f"{self.section}.{name}: {problem}")
 
     def _authorization(self, path: Path) -> str:
         if self.token_file:
@@ -109,7 +121,7 @@ def read_backend(top: Section) -> tuple[Backend, Times, Login]:
             "form",
             f"is standard, which needs a `scrape_interval` of {FAST_SECONDS:g}s or less; remove `backend.form`",
         )
-    login = _login(section)
+    login = replace(read_login(section, "backend"), ruler=_ruler(section))
     section.finish()
     return backend, times, login
 
@@ -162,13 +174,14 @@ def _times(top: Section, backend: Backend, delay_seconds: float) -> Times:
     return times
 
 
-def _login(section: Section) -> Login:
+def read_login(section: Section, name: str) -> Login:
+    """Return the credentials in the *section* called *name*. Raises SettingsError."""
     section.refuse_secrets("password", "token")
-    given = {each.name: text for each in fields(Login) if (text := section.optional_text(each.name))}
+    given = {key: text for key in _CREDENTIALS if (text := section.optional_text(key))}
     for one, other in (*_PAIRS, *(pair[::-1] for pair in _PAIRS), ("tenant_header", "tenant")):
         if one in given and other not in given:
             raise section.error(one, f"is set without `{other}`; add `{other}`, or remove this line")
-    login = Login(**given)
+    login = Login(**given, section=name)
     if login.token_file and login.username:
         raise section.error("token_file", "and `username` cannot be combined; remove one of them")
     if not can_be_sent(login.tenant):
@@ -181,7 +194,12 @@ def _login(section: Section) -> Login:
         raise section.error(
             "username", "contains a colon; write only the user name, and put the password into `password_file`"
         )
+    return login
+
+
+def _ruler(section: Section) -> str:
+    address = section.optional_text("ruler")
     try:
-        return replace(login, ruler=watcher(login.ruler).url if login.ruler else "")
+        return watcher(address).url if address else ""
     except ValueError:
         raise section.error("ruler", "is not an address; write host:port, or a URL without a password") from None

@@ -13,6 +13,7 @@ from alert_rules.output.kubernetes import Manifest
 from alert_rules.queries.dialect import INSTANCE
 from alert_rules.rule_set import rule_set
 from compose.settings.backend import Login, read_backend, with_form
+from compose.settings.delivery import read_alertmanager_login, read_delivery, refuse_templated_labels
 from compose.settings.deploy import DeploySettings, read_deploy
 from compose.settings.jobs import read_job_defaults
 from compose.settings.receivers import read_mute_times, read_receivers, read_version
@@ -36,6 +37,7 @@ class Settings:
     serve: ServeSettings | None = None
     deploy: DeploySettings = field(default_factory=DeploySettings)
     login: Login = field(default_factory=Login)
+    alertmanager_login: Login = field(default_factory=Login)
     outrider_texts: bool = False
     """Whether a merge gives our texts to the operator's own receivers."""
     follow_routes: bool = True
@@ -74,18 +76,11 @@ def parse_settings(text: str, file: str = "outrider.yaml") -> Settings:
     serve = _with_certificate(serve, deploy)
     mute_times, version = read_mute_times(top), read_version(top)
     receivers = read_receivers(top, version, mute_times)
-    watchers = {name: _addresses(top, name, default) for name, default in _WATCHERS.items()}
-    external_labels, names = label_values(top, "external_labels"), label_names(top)
+    names = label_names(top)
     refuse_same_labels(top, names, cluster, regions)
     description = ClusterDescription(
         cluster=cluster,
         regions=regions,
-        prometheus=watchers["prometheus"][0],
-        other_prometheus=watchers["prometheus"][1:],
-        alertmanager=watchers["alertmanager"][0],
-        other_alertmanagers=watchers["alertmanager"][1:],
-        external_labels=external_labels,
-        replica_label=_replica_label(top, external_labels),
         scrape_interval_seconds=times.scrape_interval_seconds,
         evaluation_interval_seconds=times.evaluation_interval_seconds,
         scrape_timeout_seconds=scrape.timeout_seconds,
@@ -95,6 +90,7 @@ def parse_settings(text: str, file: str = "outrider.yaml") -> Settings:
         serve_password_file=serve.password_file if serve else "",
         sample_limits=scrape.sample_limits,
     )
+    description = _with_watchers(top, description)
     rules = RuleSettings(
         cluster=cluster,
         regions=tuple(map(_expected, regions)),
@@ -108,11 +104,14 @@ def parse_settings(text: str, file: str = "outrider.yaml") -> Settings:
         alert_labels=label_values(top, "alert_labels"),
         label_names=names,
         selectors=selectors_apart(top, selectors(top), names.get(INSTANCE, INSTANCE), regions),
-        prometheus_servers=len(watchers["prometheus"]),
-        alertmanagers=len(watchers["alertmanager"]),
+        prometheus_servers=1 + len(description.other_prometheus),
+        alertmanagers=len(description.alertmanagers),
         has_serve=all(region.has_exporter for region in regions),
         backend=with_form(backend, times, regions),
+        delivery=read_delivery(top, serve),
     )
+    refuse_templated_labels(top, rules)
+    alertmanager_login = read_alertmanager_login(top) or deploy.login
     manifest, outrider_texts = manifest_of(top), top.boolean("outrider_texts", default=False)
     follow_routes = top.boolean("follow_routes", default=True)
     read_job_defaults(top)  # Only validate the job defaults here. The exporter loads them separately.
@@ -125,6 +124,7 @@ def parse_settings(text: str, file: str = "outrider.yaml") -> Settings:
         serve=serve,
         deploy=deploy,
         login=deploy.login if login == Login() else login,
+        alertmanager_login=alertmanager_login,
         outrider_texts=outrider_texts,
         follow_routes=follow_routes,
         source=text,
@@ -133,6 +133,20 @@ def parse_settings(text: str, file: str = "outrider.yaml") -> Settings:
 
 
 _WATCHERS = {"prometheus": "127.0.0.1:9090", "alertmanager": "127.0.0.1:9093"}
+
+
+def _with_watchers(top: Section, description: ClusterDescription) -> ClusterDescription:
+    watchers = {name: _addresses(top, name, default) for name, default in _WATCHERS.items()}
+    external_labels = label_values(top, "external_labels")
+    return replace(
+        description,
+        prometheus=watchers["prometheus"][0],
+        other_prometheus=watchers["prometheus"][1:],
+        alertmanager=watchers["alertmanager"][0],
+        other_alertmanagers=watchers["alertmanager"][1:],
+        external_labels=external_labels,
+        replica_label=_replica_label(top, external_labels),
+    )
 
 
 def _expected(region: Region) -> ExpectedRegion:

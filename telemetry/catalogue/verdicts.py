@@ -130,3 +130,20 @@ ALERT_SETTING = exporter_gauge(
     Unit.NONE,
     labels=("alert", "setting"),
 )
+
+# Direct delivery.
+
+ALERT_FIRING = exporter_gauge(
+    "outrider_alert_firing",
+    "1 for each open alert of `outrider serve`, whether or not Alertmanager has it. Exported only with"
+    " `delivery: direct`, where `ALERTS` does not list these alerts.",
+    Unit.BOOLEAN,
+    labels=("alertname", "severity", *SUBJECTS, "team"),
+)
+DELIVERY_FAILING = exporter_gauge(
+    "outrider_delivery_failing_seconds",
+    "For how long the requests of `outrider serve` to this Alertmanager have failed; 0 while they succeed. Exported"
+    " only with `delivery: direct`.",
+    Unit.SECONDS,
+    labels=("alertmanager",),
+)
