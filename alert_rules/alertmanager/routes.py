@@ -9,7 +9,7 @@ from typing import Any
 
 from alert_rules.choices.receivers import Existing, Opsgenie, PagerDuty, Raw, Webhook
 from alert_rules.choices.settings import NOBODY, WATCHDOG, Receiver, RuleSettings, Severity
-from alert_rules.queries.dialect import ABOUT, INCIDENT, TOGETHER
+from alert_rules.queries.dialect import ABOUT, AUDIENCE, FOR_OPERATORS, FOR_TEAM, INCIDENT, TOGETHER
 from alert_rules.queries.matchers import equal, one_of
 from telemetry.judging import alerts as judging
 from telemetry.scrape.duration import format_duration
@@ -29,7 +29,7 @@ The second also waits if the first has just died, and NomadQuorumLost has no mor
 repeats more pages that have just ended, because the second sends the alerts as they were before the wait.
 """
 
-# A shared incident sends at most one update in five minutes, or sooner with a shorter group_interval in the settings.
+# With the relay, an incident sends at most one update in five minutes, or sooner with a shorter group_interval in the settings.
 _UPDATE_SECONDS, _UPDATE_INTERVALS = 300.0, 5
 # Prometheus sends the alerts of one evaluation in several requests.
 _BATCH_SECONDS = 2.0
@@ -47,6 +47,21 @@ _PAIR_INTERVAL_SECONDS = 18.0
 # repeat_interval, every check sends a heartbeat.
 _HEARTBEAT_INTERVAL_SECONDS = 60.0
 _HEARTBEAT_REPEAT_SECONDS = 50.0
+
+
+def start_delay(*, is_direct: bool) -> str:
+    """Return the flag that lets a restarted Alertmanager wait for the open pages. `serve` repeats them within seconds."""
+    return "--dispatch.start-delay=5s" if is_direct else START_DELAY
+
+
+def other_audience(settings: RuleSettings, prefix: str, *, is_team: bool) -> list[dict[str, Any]]:
+    """Return the child route that drops the other copy of a team's page.
+
+    A matcher on the parent would change the key of every group, by which a pager knows its open incidents.
+    """
+    if not settings.is_direct:
+        return []
+    return [{"receiver": prefix + NOBODY, "matchers": [equal(AUDIENCE, FOR_OPERATORS if is_team else FOR_TEAM)]}]
 
 
 def label(settings: RuleSettings, name: str) -> str:
@@ -142,7 +157,7 @@ def _routes(settings: RuleSettings, receiver: Receiver, prefix: str) -> Iterator
         if mute:
             for each in (route, *children):  # A route inherits its receiver, but no mute times.
                 each["mute_time_intervals"] = [prefix + name for name in mute]
-        yield route | {"routes": children}
+        yield route | {"routes": [*other_audience(settings, prefix, is_team=bool(receiver.teams)), *children]}
 
 
 def _job_routes(settings: RuleSettings, receiver: Receiver) -> Iterator[dict[str, Any]]:
@@ -153,7 +168,7 @@ def _job_routes(settings: RuleSettings, receiver: Receiver) -> Iterator[dict[str
         "matchers": [equal(TOGETHER, "yes"), f'{ABOUT}!=""', *(warnings if receiver.teams else ())],
         "group_by": [ABOUT, *equal_labels(settings), INCIDENT],
         "group_wait": format_duration(min(_BATCH_SECONDS, times.group_wait_seconds)),
-        "group_interval": format_duration(min(_UPDATE_SECONDS, _UPDATE_INTERVALS * times.group_interval_seconds)),
+        "group_interval": _incident_interval(settings),
     }
     if not receiver.teams:
         # `serve` cannot group the warnings that Prometheus decides, and hundreds of messages would crowd out a page.
@@ -180,6 +195,13 @@ def _interval(settings: RuleSettings) -> str:
     """Return the group_interval of a route for pages or for alerts about jobs."""
     longest = _PAIR_INTERVAL_SECONDS if settings.alertmanagers > 1 else _JOB_INTERVAL_SECONDS
     return format_duration(min(longest, settings.times.group_interval_seconds))
+
+
+def _incident_interval(settings: RuleSettings) -> str:
+    """With direct delivery, `serve` paces the updates. Otherwise Alertmanager must, which also delays retries and ends."""
+    if settings.is_direct:
+        return _interval(settings)
+    return format_duration(min(_UPDATE_SECONDS, _UPDATE_INTERVALS * settings.times.group_interval_seconds))
 
 
 def _target(receiver: Receiver, prefix: str) -> str:

@@ -7,9 +7,10 @@ import json
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import Any
+from typing import Any, TypeVar
 from urllib.parse import urlencode
 
+import msgspec
 import requests
 import urllib3
 
@@ -27,6 +28,51 @@ _NO_CONTENT_TO_SHOW = 300
 
 class AlertmanagerError(Exception):
     """No Alertmanager responded, or a request was rejected. The message has the address, response and remedy."""
+
+
+class AlertmanagerRefused(AlertmanagerError):
+    """A response came, but not the expected one."""
+
+
+class PostedAlert(msgspec.Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
+    """An alert to send. It is resolved once *ends_at* has passed."""
+
+    labels: dict[str, str]
+    annotations: dict[str, str]
+    starts_at: datetime
+    ends_at: datetime
+    generator_url: str = msgspec.field(default="", name="generatorURL")
+
+
+class AlertStatus(msgspec.Struct, frozen=True, rename="camel"):
+    """Why an alert does not notify."""
+
+    inhibited_by: list[str] | None = None
+    silenced_by: list[str] | None = None
+
+
+class ListedAlert(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+    """An alert that fires in Alertmanager."""
+
+    labels: dict[str, str]
+    annotations: dict[str, str] = {}
+    starts_at: datetime
+    status: AlertStatus = AlertStatus()
+
+    @property
+    def is_muted(self) -> bool:
+        """Whether it is silenced or inhibited."""
+        return bool(self.status.inhibited_by or self.status.silenced_by)
+
+
+class _Process(msgspec.Struct):
+    uptime: str
+    """In spite of its name, the time of the start."""
+
+
+_ALERTS = msgspec.json.Decoder(list[ListedAlert])
+_PROCESS = msgspec.json.Decoder(_Process)
+T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,13 +129,22 @@ class Alertmanagers:
         self, labels: Mapping[str, str], annotations: Mapping[str, str], start: datetime, end: datetime
     ) -> None:
         """Post one alert that resolves at *end*."""
-        alert = {
-            "labels": dict(labels),
-            "annotations": dict(annotations),
-            "startsAt": start.isoformat(),
-            "endsAt": end.isoformat(),
-        }
-        self._ask("POST", "/api/v2/alerts", [alert])
+        self.post_alerts(
+            [PostedAlert(labels=dict(labels), annotations=dict(annotations), starts_at=start, ends_at=end)]
+        )
+
+    def post_alerts(self, alerts: list[PostedAlert]) -> None:
+        """Post *alerts* in one request."""
+        self._ask("POST", "/api/v2/alerts", msgspec.to_builtins(alerts))
+
+    def alerts_named(self, pattern: str) -> list[ListedAlert]:
+        """Return the firing alerts whose name matches *pattern*, the silenced and inhibited ones included."""
+        query = urlencode({"filter": f'alertname=~"{pattern}"'})
+        return self._read(f"/api/v2/alerts?{query}", _ALERTS)
+
+    def started_at(self) -> str:
+        """Return when the process started. An Alertmanager loses its alerts when it restarts."""
+        return self._read("/api/v2/status", _PROCESS).uptime
 
     def add_silence(self, silence: Silence) -> str:
         """Post a silence and return its id."""
@@ -129,6 +184,14 @@ class Alertmanagers:
         """Return the API's status (version, peers, loaded configuration); None for an unexpected response."""
         return self._json("/api/v2/status")
 
+    def _read(self, path: str, decoder: msgspec.json.Decoder[T]) -> T:
+        try:
+            return decoder.decode(self._ask("GET", path))
+        except (msgspec.MsgspecError, RecursionError) as error:
+            raise AlertmanagerRefused(
+                f"{self.last} does not answer like an Alertmanager ({error}); is this its address?"
+            ) from None
+
     def _json(self, path: str) -> Any:
         answer = self._ask("GET", path)
         try:
@@ -157,14 +220,18 @@ class Alertmanagers:
             except PrometheusFailure as error:
                 raise AlertmanagerError(str(error)) from None
             except AnswerTooLarge as error:
-                raise AlertmanagerError(f"Alertmanager at {url}: {error}; is this its address?") from None
+                raise AlertmanagerRefused(f"Alertmanager at {url}: {error}; is this its address?") from None
             except (requests.RequestException, urllib3.exceptions.HTTPError, OSError) as error:
                 failures.append(f"{url}: {cause_of(error)}")
                 continue
             self.last = url
             if answer.status_code >= _NO_CONTENT_TO_SHOW:
                 excerpt = " ".join(data.decode("utf-8", "replace").split())[:300]
-                raise AlertmanagerError(f"Alertmanager at {url} refused with {answer.status_code}: {excerpt}")
+                raise AlertmanagerRefused(f"Alertmanager at {url} refused with {answer.status_code}: {excerpt}")
+            if answer.request.method != method:
+                raise AlertmanagerRefused(
+                    f"{url} redirects the request, and so drops its content; use the final address"
+                )
             return data
         raise AlertmanagerError(f"no Alertmanager answered ({'; '.join(failures)}): is it running there?")
 

@@ -131,9 +131,12 @@ def _plans_of(
     description, serve = settings.description, settings.serve
     listed = [replace(each, cluster=cluster) for each in description.regions if description.cluster_of(each) == cluster]
     for region, shared in zip(listed, exporters_of(listed, login.access, login.api, options.file), strict=True):
+        thresholds = replace(shared.thresholds, private=_private(settings, region.cluster))
+        if settings.rules.is_direct:
+            thresholds = replace(thresholds, end_wait_seconds=0.0)
         exporter = replace(
             shared,
-            thresholds=replace(shared.thresholds, private=_private(settings, region.cluster)),
+            thresholds=thresholds,
             password_file=password_file,
             checks_per_second=options.checks_per_second,
             scrape_seconds=description.scrape_interval_seconds,

@@ -116,9 +116,11 @@ class Server(HttpServer):
         if path == "/state":
             return Response(HTTPStatus.OK, *found[0].exporter.state(request.query))
         discovery = found[0].discovery
-        more = found[0].history.metrics() + (discovery.metrics() if discovery else b"")
+        more = found[0].history.metrics() + found[0].delivery.metrics() + (discovery.metrics() if discovery else b"")
         # Always Prometheus' text format: the discovery writes no OpenMetrics.
-        return Response(HTTPStatus.OK, *found[0].exporter.metrics("", more))
+        return Response(
+            HTTPStatus.OK, *found[0].exporter.metrics("", more, can_deliver=not found[0].delivery.is_cut_off)
+        )
 
     def _targets(self, request: Request) -> Response:
         discoveries = [found for watched in self.service.regions.values() if (found := watched.discovery)]

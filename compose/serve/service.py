@@ -8,10 +8,12 @@ from pathlib import Path
 
 from compose.serve.certificate import Certificate
 from compose.serve.chronicle import BEFORE_SECONDS, Chronicle
+from compose.serve.delivery.region import RegionDelivery
 from compose.serve.month import MonthReader
 from compose.serve.plan import ClusterLogin, Key, Plan, RegionPlan, discovery_of, token_from
 from compose.serve.state import RegionState
 from compose.serve.witness import Witness
+from compose.settings.file import Settings
 from compose.settings.serve import HistorySettings
 from compose.settings.yaml_reader import SettingsError
 from telemetry.exporting.exporter import RegionExporter
@@ -68,8 +70,9 @@ class Following:
 class Watched:
     """One region: its exporter, and its discovery if Prometheus asks for one."""
 
-    def __init__(self, plan: RegionPlan, state: RegionState, clock: Clock, version: str) -> None:
+    def __init__(self, plan: RegionPlan, settings: Settings, state: RegionState, clock: Clock, version: str) -> None:
         self.exporter = RegionExporter(replace(plan.exporter, memory=state.memory()), clock, version)
+        self.delivery = RegionDelivery(self.exporter, state, settings, clock)
         self.history = Keeper(Store(state.history_file), clock)
         self.month = MonthReader(self.history, clock)
         self.chronicle = Chronicle(state.incidents_file)
@@ -104,9 +107,10 @@ class Watched:
         discovery = discovery_of(description, logins, self._clock, earlier=earlier, only=plan.region)
         self._following = Following(discovery, self._state, self.exporter.count_unsaved_state)
 
-    def stop(self) -> None:
-        """Stop reading."""
+    def stop(self, *, is_removed: bool = False) -> None:
+        """Stop reading. The alerts end only if the region *is_removed* from the settings."""
         self.exporter.stop()
+        self.delivery.stop(ends_alerts=is_removed)
         self.history.stop()
         self._witness.stop()
         if self._following is not None:
@@ -128,12 +132,12 @@ class Watched:
             self.exporter.count_unsaved_state()
 
     def problems(self) -> list[str]:
-        """Describe the parts of the region that cannot be read."""
+        """Describe the parts of the region that cannot be read, and alerts that cannot be sent."""
         states = self.discovery.states if self.discovery else {}
         stale = (
             f"{place.role.value}s are not listed: {each.problem}" for place, each in states.items() if each.problem
         )
-        return [*self.exporter.problems(), *stale]
+        return [*self.exporter.problems(), *stale, *self.delivery.problems()]
 
 
 class Service:
@@ -155,12 +159,13 @@ class Service:
         regions = {}
         for key, each in plan.regions.items():
             state = RegionState(self._folder, *key)
-            regions[key] = self.regions.get(key) or Watched(each, state, self._clock, self._version)
+            regions[key] = self.regions.get(key) or Watched(each, plan.settings, state, self._clock, self._version)
             regions[key].watch(each, plan.settings.description, plan.history)
+            regions[key].delivery.follow(plan.settings)
         gone = [watched for key, watched in self.regions.items() if key not in regions]
         self.plan, self.regions = plan, regions
         for watched in gone:
-            watched.stop()
+            watched.stop(is_removed=True)
 
     def tend(self) -> None:
         """Run the housekeeping that is due every few seconds."""

@@ -52,6 +52,11 @@ class RegionState:
         """The file with the ended alerts."""
         return self._file("incidents")
 
+    @property
+    def outbox_file(self) -> Path:
+        """The file with the alerts that were sent to Alertmanager, or are waiting."""
+        return self._file("outbox")
+
     def memory(self) -> Memory:
         """Return the stored alerts and verdicts."""
         return read_state(self.checks_file, decoded, "the saved alerts", BYTES_MAX) or Memory()

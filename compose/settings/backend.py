@@ -62,6 +62,11 @@ class Login:
     section: str = field(default="backend", compare=False)
     """Where outrider.yaml has it, for errors."""
 
+    @property
+    def files(self) -> dict[str, str]:
+        """The paths that are set, by the name of their setting."""
+        return {name: getattr(self, name) for name in _CREDENTIALS if name.endswith("_file") and getattr(self, name)}
+
     def credentials(self) -> Credentials:
         """Return the login for a client of the query API. A file that cannot be read fails the request."""
 

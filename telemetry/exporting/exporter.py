@@ -16,6 +16,7 @@ from prometheus_client.metrics_core import CounterMetricFamily, GaugeMetricFamil
 
 from telemetry import catalogue
 from telemetry.catalogue import Kind, exporter
+from telemetry.catalogue.verdicts import ALERT_JUDGED
 from telemetry.exporting.poller import Poller
 from telemetry.exporting.polling.peers import state_for_peer, with_peers
 from telemetry.exporting.polling.state_file import StateWriter
@@ -44,7 +45,7 @@ class RegionExporter:
     """Polls the servers of one region and renders their series. It does not listen on a port."""
 
     def __init__(self, settings: ExporterSettings, clock: Clock, version: str = "") -> None:
-        self._clock = clock = RegionClock(clock, len(settings.servers))
+        self.clock = clock = RegionClock(clock, len(settings.servers))
         self.board = Board(replace(settings, memory=with_peers(settings)), clock.monotonic(), clock.wall())
         self._poller = Poller(self.board, clock)
         self._registry = CollectorRegistry()
@@ -70,13 +71,18 @@ class RegionExporter:
         """Count a state file that could not be written; `outrider check` reads the count."""
         self.board.task_failed(StateWriter.task)
 
-    def metrics(self, accept: str, more: bytes = b"") -> tuple[bytes, str]:
-        """Return the series in the format that the header *accept* asks for, and its type. *more* is appended."""
+    def metrics(self, accept: str, more: bytes = b"", *, can_deliver: bool = True) -> tuple[bytes, str]:
+        """Return the series in the format that the header *accept* asks for, and its type. *more* is appended.
+
+        A process that cannot deliver its alerts reports no judgement, so that the fall-backs take over.
+        """
         encode, content_type = choose_encoder(accept)
         body = encode(self._registry)
         # Render job series directly as text: each group has three, and prometheus_client needs 10 µs per series.
-        jobs = (self.board.workload or Workload()).scraped(self._clock.wall(), self.board.sight)
-        records = text_of(self.board.records(self._clock.wall()))
+        jobs = (self.board.workload or Workload()).scraped(self.clock.wall(), self.board.sight)
+        records = text_of(
+            each for each in self.board.records(self.clock.wall()) if can_deliver or each.metric is not ALERT_JUDGED
+        )
         # OpenMetrics ends with "# EOF". Otherwise gauges look the same in both formats.
         end = _END if body.endswith(_END) else b""
         return b"".join((body.removesuffix(end), jobs.encode(), records.encode(), more, end)), content_type
@@ -87,7 +93,7 @@ class RegionExporter:
 
     def status(self) -> Status:
         """Return the state of the servers and clients."""
-        return self.board.status(self._clock.monotonic())
+        return self.board.status(self.clock.monotonic())
 
     def leader_first(self, settings: ExporterSettings) -> ExporterSettings:
         """Return *settings* with only the responding servers, so that web pages do not wait for dead servers."""
@@ -96,7 +102,7 @@ class RegionExporter:
 
     def problems(self) -> list[str]:
         """Return why jobs are not watched, with fixes. A missing leader is not listed: it is not an exporter fault."""
-        reasons = (self.board.workload or Workload()).blindness(self._clock.wall(), self.board.sight)
+        reasons = (self.board.workload or Workload()).blindness(self.clock.wall(), self.board.sight)
         return [
             f"jobs are not watched: {reason.value}; {reason.remedy}"
             for reason in reasons

@@ -94,7 +94,7 @@ def advice(
     named = dict(zip(alert.subject, subject, strict=True), id=argument)
     values = {name: _operand(value) for name, value in named.items() if value}
     values["namespace"] = shell_word(named.get("namespace", ""))
-    if cause := _plain(cause).encode()[: bytes_max - 1].decode(errors="ignore"):
+    if cause := plain_text(cause).encode()[: bytes_max - 1].decode(errors="ignore"):
         # Notifications look for the first command after a full stop.
         cause = values["cause"] = cause.removesuffix(".") + "."
     if has_logs:
@@ -151,7 +151,7 @@ def _operand(value: str) -> str:
     return "-- " * value.startswith("-") + shell_word(value)
 
 
-def _plain(text: str) -> str:
+def plain_text(text: str) -> str:
     """Return *text* without the characters that could begin a command or a new line."""
     if not text.isprintable():
         text = "".join(letter if letter.isprintable() else "?" for letter in text)

@@ -116,6 +116,8 @@ class Thresholds:
     chosen: Mapping[tuple[str, str], float] = field(default_factory=dict)
     private: frozenset[tuple[str, bool]] = frozenset()
     """The teams whose receivers show an incident's list of jobs: with True for pages, and with False for warnings."""
+    end_wait_seconds: float = 300.0
+    """How long after an incident's first message its "resolved" can still be waiting in Alertmanager."""
 
     def hold(self, alert: Alert) -> float:
         """Return the `for` of *alert*."""

@@ -285,6 +285,7 @@ class Book:
                 revert_to=each.revert_to,
                 has_logs=each.has_logs,
                 unmarked=_cause_text(each, note) if mark else "",
+                caused_by=(each.origin.job or ()) if each.origin else (),
             )
             record = Record(alert.name, each.subject, now, number, "", "", each.owner, cause, each.argument)
             record = replace(record, zone=each.zone, basis=each.basis, is_flapping=is_flapping, facts=facts)

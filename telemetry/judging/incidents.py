@@ -1,6 +1,6 @@
 """Decides which alerts share an incident: those with the same cause that began at about the same time. Pure.
 
-Alertmanager sends the first message of an incident at once, and then one update in five minutes. So a page joins an
+The first message of an incident goes out at once, but an update can take five minutes. So a page joins an
 incident only if that incident has already paged for the same cause, or has named the job.
 """
 
@@ -24,8 +24,6 @@ CAUSE_SECONDS = 60.0
 """A cause that recurs after more than this time starts a new incident."""
 JOIN_SECONDS = 600.0
 """How long alerts can join an incident. After an election, Nomad needs five minutes to mark a zone's allocations lost."""
-UPDATE_SECONDS = 300.0
-"""When Alertmanager sends the second message of an incident."""
 JOBS_BYTES_MAX = 1_400
 """Maximum size of the list of affected jobs. It shares a label with the cause, and Mimir allows 2,048 bytes."""
 
@@ -74,7 +72,15 @@ def _names(facts: IncidentFacts) -> str:
 class Grouping:
     """Assigns one alert's newly due findings to incidents."""
 
-    def __init__(self, alert: Alert, records: Collection[Record], troubles: Iterable[Trouble], now: float) -> None:
+    def __init__(
+        self,
+        alert: Alert,
+        records: Collection[Record],
+        troubles: Iterable[Trouble],
+        now: float,
+        end_wait_seconds: float,
+    ) -> None:
+        self._end_wait_seconds = end_wait_seconds
         self._alert = alert
         self._now = now
         self._open = {each.incident for each in records if each.shared and not each.ended_at}
@@ -132,7 +138,9 @@ class Grouping:
         for each in self._recent:
             has_cause = finding.origin is None or (each.facts is not None and each.facts.is_caused_by(finding.origin))
             is_same = (each.key, each.is_page) == (new.key, new.is_page) and has_cause
-            is_waiting = each.incident not in self._open and self._now - each.opened_at < UPDATE_SECONDS - WAVE_SECONDS
+            is_waiting = (
+                each.incident not in self._open and self._now - each.opened_at < self._end_wait_seconds - WAVE_SECONDS
+            )
             if is_same and is_waiting and each.opened_at < new.opened_at and each.names(finding.subject[:2]):
                 self._open.add(each.incident)
                 return replace(new, sent_as=(each.incident, each.title))

@@ -121,7 +121,7 @@ class Ledger:
                 if not each.ended_at
             )
         records = [each for one in self._books.values() for each in (*one.open.values(), *one.ended.values())]
-        grouping = Grouping(book.alert, records, troubles, now)
+        grouping = Grouping(book.alert, records, troubles, now, self.thresholds.end_wait_seconds)
         pages = {each.subject for each in due if self.thresholds.is_page(book.alert, each.owner[1])}
         private = {each.subject for each in due if self.thresholds.is_private(book.alert, each.owner)}
         since = {each.subject: book.pending[each.subject].since for each in due}
@@ -164,6 +164,14 @@ class Ledger:
                 self._books[each.alert].learn_end(each, now, is_reopened=(each.alert, each.subject) in opened)
             for each in opened.values():
                 self._books[each.alert].learn_open(each, now)
+
+    def take_over(self, sent: Iterable[Record], now: float) -> None:
+        """Open the records of alerts that an earlier process has sent, unless their subjects have an open record."""
+        with self._lock:
+            for record in sent:
+                book = self._books[record.alert]
+                if record.subject not in book.open:
+                    book.learn_open(record, now)
 
     def is_judged(self, alert: Alert) -> bool:
         """Return whether the last judgement of *alert* was complete."""

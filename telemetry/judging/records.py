@@ -33,6 +33,13 @@ Subject = tuple[str, ...]
 """The values of an alert's `subject` labels."""
 
 
+class RecordKey(NamedTuple):
+    """At most one record with this key is open."""
+
+    alert: str
+    subject: Subject
+
+
 class Ending(Enum):
     """Why a record ended. The value is stored, and shown to people."""
 
@@ -126,6 +133,8 @@ class CauseFacts(msgspec.Struct, frozen=True, omit_defaults=True, kw_only=True):
     has_logs: bool = True
     unmarked: str = ""
     """The cause without the mark `CULPRIT`, for web pages and reports. Empty if the cause has no mark."""
+    caused_by: Subject = ()
+    """The job that was down first, if that is the cause."""
 
 
 class IncidentFacts(msgspec.Struct, frozen=True, omit_defaults=True, kw_only=True):
@@ -210,6 +219,11 @@ class Record(msgspec.Struct, frozen=True, omit_defaults=True):
     """None only in the stored data of releases up to 0.4.0. `stored.unpacked` fills it in."""
 
     @property
+    def key(self) -> RecordKey:
+        """Its alert and subject."""
+        return RecordKey(self.alert, self.subject)
+
+    @property
     def culprit(self) -> Subject:
         """The job that caused its shared incident; empty if the cause is no job."""
         facts = self.shared.facts if self.shared else None
@@ -227,23 +241,53 @@ class Record(msgspec.Struct, frozen=True, omit_defaults=True):
         """Whether this release has the alert. Another release may have written the record."""
         return self.alert in BY_NAME and len(self.subject) == len(BY_NAME[self.alert].subject)
 
+    @property
+    def subjects(self) -> tuple[str, ...]:
+        """The value of each label in `SUBJECTS`."""
+        named = {"zone": self.zone} | dict(zip(BY_NAME[self.alert].subject, self.subject, strict=True))
+        return tuple(named.get(name, "") for name in SUBJECTS)
+
+    @property
+    def title(self) -> str:
+        """The title of an alert about servers; otherwise ""."""
+        return self.argument[:_TITLE_LETTERS_MAX] if BY_NAME[self.alert].has_title else ""
+
+    @property
+    def stated_cause(self) -> str:
+        """The cause, with a note if the record has expired. The "resolved" notification carries it."""
+        return f"{EXPIRED} {self.cause}"[:CAUSE_LETTERS_MAX] if self.ending is Ending.EXPIRED else self.cause
+
+    def text(self, place: Place, bytes_max: int = LABEL_BYTES_MAX) -> str:
+        """Return the cause, and the commands to run at *place*."""
+        facts = self.facts or CauseFacts()
+        return advice(
+            BY_NAME[self.alert],
+            self.subject,
+            self.stated_cause,
+            self.argument,
+            place,
+            bytes_max,
+            revert_to=facts.revert_to,
+            has_logs=facts.has_logs,
+        )
+
     def labels(self, place: Place) -> tuple[str, ...]:
         """Return the values of the labels of `outrider_alert`. The commands in its text go to *place*."""
-        alert = BY_NAME[self.alert]
-        named = {"zone": self.zone} | dict(zip(alert.subject, self.subject, strict=True))
-        subject = (named.get(name, "") for name in SUBJECTS)
-        # The cause is no label of the alert, so it may change. The "resolved" notification carries the last one.
-        cause = f"{EXPIRED} {self.cause}"[:CAUSE_LETTERS_MAX] if self.ending is Ending.EXPIRED else self.cause
-        tail = self.shared.jobs if self.shared else self.argument[:_TITLE_LETTERS_MAX] if alert.has_title else ""
+        tail = self.shared.jobs if self.shared else self.title
         tail = tail and f"\t{tail}"
-        facts = self.facts or CauseFacts()
-        room = LABEL_BYTES_MAX - len(tail.encode())
-        text = advice(
-            alert, self.subject, cause, self.argument, place, room, revert_to=facts.revert_to, has_logs=facts.has_logs
+        text = self.text(place, LABEL_BYTES_MAX - len(tail.encode())) + tail
+        cause = f"{self.stated_cause}\t{self.shared.jobs}" if self.shared else self.stated_cause
+        return (
+            self.alert,
+            *self.subjects,
+            self.incident,
+            self.together,
+            *self.owner,
+            cause,
+            self.argument,
+            self.about,
+            text,
         )
-        text += tail
-        cause = f"{cause}\t{self.shared.jobs}" if self.shared else cause
-        return (self.alert, *subject, self.incident, self.together, *self.owner, cause, self.argument, self.about, text)
 
 
 def listed(names: Iterable[str]) -> str:

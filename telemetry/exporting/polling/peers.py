@@ -74,6 +74,10 @@ class PeerReader:
             return ROUND_SECONDS
         self._record(has_failed=False)
         board, now = self._reading.board, self._reading.clock.wall()
+        if theirs.started_at == board.started_at:
+            board.peers.own_address = urlsplit(self._url).netloc
+        else:
+            board.peers.note(self._url, theirs.records, now)
         board.ledger.learn(theirs.records, now)
         board.ledger.awaits_peer &= theirs.started_at == board.started_at
         if 0 < theirs.started_at < board.started_at:

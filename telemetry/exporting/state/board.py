@@ -15,6 +15,7 @@ from telemetry.catalogue import conditions as condition_series
 from telemetry.catalogue import exporter, outrider
 from telemetry.exporting.state.drivers import Had, with_lost_drivers
 from telemetry.exporting.state.memory import Memory
+from telemetry.exporting.state.peer_views import PeerViews
 from telemetry.exporting.state.series import (
     Expiry,
     Found,
@@ -127,6 +128,7 @@ class Board:
         """The last node list, before and after adding the lost drivers."""
         self.ledger = Ledger(memory.records)
         self.ledger.awaits_peer = bool(settings.peers)
+        self.peers = PeerViews()
         self._server_judge = Servers(self.ledger, memory.servers, memory.term)
         self._client_judge = Clients(self.ledger, self._server_judge, memory.clients)
         self.signs = self._client_judge.signs

@@ -1,0 +1,115 @@
+"""Writes entries as the alerts of Alertmanager's API. Pure."""
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from datetime import UTC, datetime
+
+from alert_rules.alerts import SPECS, causes_first
+from alert_rules.messages import AFFECTED_JOBS, Messages
+from alert_rules.queries.dialect import FOR_TEAM
+from compose.alertmanager.api import ListedAlert, PostedAlert
+from compose.serve.delivery import timing
+from compose.serve.delivery.entries import Entry, Fingerprint
+from compose.serve.delivery.outbox import Outbox
+from compose.serve.delivery.stamps import STAMP, stamp_of
+from telemetry.judging.alerts import BY_NAME, MEMORY_SECONDS, Thresholds
+from telemetry.shared.commands import Place
+
+NEW, OVER = "new", "over"
+"""The values of the annotation `change`, which the templates of a shared incident read."""
+NEW_SECONDS = 120.0
+"""How long a job counts as new. A later message is a repeat."""
+
+_RANKS = {spec.alert: rank for rank, spec in enumerate(causes_first(SPECS))}
+
+
+def changes(outbox: Outbox, now: float) -> Iterator[tuple[Fingerprint, Entry, str]]:
+    """Yield each entry with its annotation `change`, or with ""."""
+    updated_at = {}
+    for incident, members in timing.by_incident(outbox.entries.values()).items():
+        last = timing.last_message_at(members)
+        is_update = last - timing.first_message_at(members) > timing.FIRST_MESSAGE_SECONDS
+        if incident and is_update and now - last < NEW_SECONDS:
+            updated_at[incident] = last
+    for fingerprint, entry in outbox.entries.items():
+        change = ""
+        if entry.incident and not outbox.is_down(entry):
+            change = OVER
+        elif (
+            entry.incident in updated_at
+            and updated_at[entry.incident] - (entry.announced_at or 0.0) < timing.FIRST_MESSAGE_SECONDS
+        ):
+            change = NEW
+        yield fingerprint, entry, change
+
+
+def order(entry: Entry) -> tuple[bool, int]:
+    """Sort firing alerts before ends, and let an inhibiting alert begin first and end last.
+
+    A restarted Alertmanager notifies as soon as a group has one alert, and so before it has read the others.
+    """
+    rank = _RANKS.get(entry.record.alert, 0)
+    return (False, rank) if entry.is_firing else (True, -rank)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Writer:
+    """Writes alerts. *now* is the time of this host, which Alertmanager is more likely to share than Nomad's."""
+
+    messages: Messages
+    thresholds: Thresholds
+    place: Place
+    instance: str
+    now: float
+
+    def alert(self, entry: Entry, change: str) -> PostedAlert:
+        """Return the alert of a firing or resolved *entry*."""
+        starts_at = min(entry.starts_at, self.now)
+        ends_at = self.now + MEMORY_SECONDS
+        if entry.resolved_at is not None:
+            ends_at = max(starts_at, min(entry.record.ended_at, self.now))
+        return PostedAlert(
+            labels=entry.labels,
+            annotations=self._annotations(entry, change),
+            starts_at=_moment(starts_at),
+            ends_at=_moment(ends_at),
+            generator_url=f"{self.messages.settings.links.serve_url}/",
+        )
+
+    def end_of_fallback(self, fallback: ListedAlert) -> PostedAlert:
+        """Return the end of an alert that a dead or frozen Prometheus has left behind."""
+        ends_at = max(fallback.starts_at, _moment(self.now))
+        return PostedAlert(
+            labels=fallback.labels, annotations=fallback.annotations, starts_at=fallback.starts_at, ends_at=ends_at
+        )
+
+    def _annotations(self, entry: Entry, change: str) -> dict[str, str]:
+        record = entry.record
+        messages = self.messages
+        if record.alert not in messages.rules:
+            return {"summary": f"{record.alert} has been turned off."}
+        annotations = dict(messages.message(record, self.place, self.instance).annotations)
+        if FOR_TEAM in entry.audiences and self.thresholds.is_private(BY_NAME[record.alert], record.owner):
+            annotations.pop(AFFECTED_JOBS, None)
+        if entry.incident and record.shared:
+            annotations["incident_start"] = f"{_moment(record.shared.opened_at):%Y-%m-%d %H:%M} UTC"
+            if record.ended_at:
+                annotations["incident_duration"] = _duration(record.ended_at - record.shared.opened_at)
+        if change:
+            annotations["change"] = change
+        if entry.is_firing:
+            annotations[STAMP] = stamp_of(entry, annotations["description"], (messages.cluster, messages.region))
+        return annotations
+
+
+def _moment(seconds: float) -> datetime:
+    return datetime.fromtimestamp(seconds, UTC)
+
+
+def _duration(seconds: float) -> str:
+    """Write a duration as Alertmanager's templates do, such as 1h0m5s."""
+    minutes, rest = divmod(max(0, round(seconds)), 60)
+    hours, minutes = divmod(minutes, 60)
+    if hours:
+        return f"{hours}h{minutes}m{rest}s"
+    return f"{minutes}m{rest}s" if minutes else f"{rest}s"

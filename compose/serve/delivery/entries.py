@@ -1,0 +1,81 @@
+"""The entries of the outbox, and the file that stores them. Times are Unix seconds."""
+
+from collections.abc import Iterable, Mapping
+
+import msgspec
+from msgspec.structs import replace
+
+from alert_rules.choices.settings import Severity
+from alert_rules.queries.dialect import AUDIENCE, FOR_OPERATORS, FOR_TEAM, INCIDENT, TOGETHER
+from telemetry.judging.records import Record
+from telemetry.judging.stored import packed, unpacked
+
+Fingerprint = frozenset[tuple[str, str]]
+"""Alertmanager tells alerts apart by all their labels."""
+
+
+def fingerprint_of(labels: Mapping[str, str]) -> Fingerprint:
+    """Return the identity of an alert in Alertmanager."""
+    return frozenset(labels.items())
+
+
+class Entry(msgspec.Struct, kw_only=True, omit_defaults=True):
+    """One alert for Alertmanager. It waits, then fires from `announced_at`, and is resolved from `resolved_at`."""
+
+    labels: dict[str, str]
+    """They never change once the entry fires, because Alertmanager would report it as resolved."""
+    record: Record
+    starts_at: float
+    announced_at: float | None = None
+    resolved_at: float | None = None
+    holders: dict[str, str] = {}
+    """The Alertmanagers that have yet to notify its end, each with the start time of the process that got it."""
+
+    @property
+    def is_waiting(self) -> bool:
+        """Whether no Alertmanager should have it yet."""
+        return self.announced_at is None and self.resolved_at is None
+
+    @property
+    def is_firing(self) -> bool:
+        """Whether it should fire in Alertmanager. Its record may have ended already."""
+        return self.announced_at is not None and self.resolved_at is None
+
+    @property
+    def is_page(self) -> bool:
+        """Whether it is critical."""
+        return self.labels.get("severity") == Severity.CRITICAL.value
+
+    @property
+    def audiences(self) -> set[str]:
+        """The kinds of receivers that get it."""
+        return {self.labels[AUDIENCE]} if AUDIENCE in self.labels else {FOR_TEAM, FOR_OPERATORS}
+
+    @property
+    def incident(self) -> str:
+        """The shared incident in whose messages it appears, or ""."""
+        is_listed = TOGETHER in self.labels and FOR_OPERATORS in self.audiences
+        return self.labels.get(INCIDENT, "") if is_listed else ""
+
+
+class _File(msgspec.Struct, tag_field="version", tag=1):
+    entries: list[Entry] = []
+
+
+_DECODER = msgspec.json.Decoder(_File)
+
+
+def encoded(entries: Iterable[Entry]) -> bytes:
+    """Return the content of the outbox's file."""
+    listed = list(entries)
+    return msgspec.json.encode(_File(_with_records(listed, packed(entry.record for entry in listed))))
+
+
+def decoded(content: bytes) -> list[Entry]:
+    """Return the entries in *content*. Raises msgspec.MsgspecError."""
+    entries = _DECODER.decode(content).entries
+    return _with_records(entries, unpacked([entry.record for entry in entries]))
+
+
+def _with_records(entries: list[Entry], records: list[Record]) -> list[Entry]:
+    return [replace(entry, record=record) for entry, record in zip(entries, records, strict=True)]

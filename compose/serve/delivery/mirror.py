@@ -1,0 +1,116 @@
+"""What one Alertmanager has got from the outbox, and what it lacks. Pure."""
+
+from collections.abc import Collection, Iterable
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from compose.serve.delivery import bodies
+from compose.serve.delivery.entries import Entry, Fingerprint
+from compose.serve.delivery.outbox import Outbox
+
+RESEND_SECONDS = 60.0
+"""The Alerts API expects a firing alert again every 30 s to 3 minutes."""
+SETTLE_SECONDS = 90.0
+"""With `group_interval`, the time within which a running Alertmanager has notified an end. It covers a start delay."""
+
+
+class Post(NamedTuple):
+    """An alert to send. *entry* is a copy, so that it can be written without a lock."""
+
+    fingerprint: Fingerprint
+    entry: Entry
+    change: str
+
+
+class _Content(NamedTuple):
+    """The parts of an alert whose change is sent at once."""
+
+    is_end: bool
+    opened_at: float
+    ended_at: float
+    change: str
+
+
+class _Sent(NamedTuple):
+    at: float
+    content: _Content
+
+
+def _content(entry: Entry, change: str) -> _Content:
+    return _Content(entry.resolved_at is not None, entry.record.opened_at, entry.record.ended_at, change)
+
+
+class Mirror:
+    """The state of the Alertmanager at *url*.
+
+    An end is repeated only if Alertmanager may have lost it. Any other repeat would turn up in the group's next message.
+    """
+
+    def __init__(self, url: str) -> None:
+        self.url = url
+        self.started_at = ""
+        """Tells one process of the Alertmanager from the next."""
+        self._sent: dict[Fingerprint, _Sent] = {}
+        self._seen: set[Fingerprint] = set()
+        """The alerts that this process has seen there, also before a restart of the Alertmanager."""
+
+    def compare(self, outbox: Outbox, started_at: str, listed: Collection[Fingerprint], now: float) -> None:
+        """Note what the Alertmanager has now."""
+        if started_at != self.started_at:
+            self._sent = {}
+        self.started_at = started_at
+        self._sent = {fingerprint: sent for fingerprint, sent in self._sent.items() if fingerprint in outbox.entries}
+        self._seen = {*self._seen, *listed} & outbox.entries.keys()
+        settle_seconds = SETTLE_SECONDS + outbox.messages.settings.times.group_interval_seconds
+        for fingerprint, entry in outbox.entries.items():
+            if fingerprint in listed:
+                entry.holders[self.url] = started_at
+                if entry.resolved_at is not None:
+                    self._sent.pop(fingerprint, None)
+            elif entry.record.ended_at and entry.holders.get(self.url) == started_at:
+                self._note_end(fingerprint, entry, now)
+                if now - self._sent[fingerprint].at >= settle_seconds:
+                    del entry.holders[self.url]
+            else:
+                self._sent.pop(fingerprint, None)
+
+    def posts(self, outbox: Outbox, now: float) -> list[Post]:
+        """Return the alerts to send, in order."""
+        posts = [
+            Post(fingerprint, replace(entry), change)
+            for fingerprint, entry, change in bodies.changes(outbox, now)
+            if self._lacks(fingerprint, entry, change, now)
+        ]
+        return sorted(posts, key=lambda post: bodies.order(post.entry))
+
+    def accepted(self, outbox: Outbox, posts: Iterable[Post], now: float) -> None:
+        """Note that the Alertmanager has accepted *posts*."""
+        for post in posts:
+            self._seen.add(post.fingerprint)
+            self._sent[post.fingerprint] = _Sent(now, _content(post.entry, post.change))
+            if entry := outbox.entries.get(post.fingerprint):
+                entry.holders[self.url] = self.started_at
+
+    def _note_end(self, fingerprint: Fingerprint, entry: Entry, now: float) -> None:
+        """The Alertmanager had the alert and no longer has it, so this process or a peer has ended it."""
+        if entry.resolved_at is None:
+            entry.resolved_at = now
+        if not self._has_end(fingerprint):
+            self._sent[fingerprint] = _Sent(now, _content(entry, ""))
+
+    def _has_end(self, fingerprint: Fingerprint) -> bool:
+        return fingerprint in self._sent and self._sent[fingerprint].content.is_end
+
+    def _lacks(self, fingerprint: Fingerprint, entry: Entry, change: str, now: float) -> bool:
+        if not entry.is_firing:
+            return not entry.is_waiting and self.url in entry.holders and not self._has_end(fingerprint)
+        if entry.record.ended_at and entry.holders and fingerprint not in self._seen:
+            return False  # While this process was down, a peer may have sent the end.
+        sent = self._sent.get(fingerprint)
+        # All alerts are repeated in the same moment, which takes one request.
+        return (
+            sent is None
+            or sent.content != _content(entry, change)
+            or now // RESEND_SECONDS != sent.at // RESEND_SECONDS
+        )

@@ -1,0 +1,228 @@
+"""The alerts that the Alertmanagers of one region should have. Pure, and not thread-safe.
+
+An entry fires until a record says that its outage is over. A missing record ends nothing, and neither do new settings
+or a peer that gives the outage other labels.
+"""
+
+import logging
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Iterator, Sequence
+
+import msgspec
+from msgspec.structs import replace
+
+from alert_rules.alertmanager.routes import TEAM
+from alert_rules.messages import Messages
+from alert_rules.queries.dialect import AUDIENCE, DECIDED_BY, FOR_OPERATORS, FOR_TEAM, INCIDENT, INSTANCE
+from compose.alertmanager.api import ListedAlert
+from compose.serve.delivery import timing
+from compose.serve.delivery.entries import Entry, Fingerprint, fingerprint_of
+from compose.serve.delivery.stamps import STAMP, entry_of
+from telemetry.judging import alerts
+from telemetry.judging.records import Ending, Record, RecordKey, Subject
+from telemetry.shared.commands import Place
+
+log = logging.getLogger("outrider.serve")
+
+PEER_SECONDS = 5.0
+"""A younger record is not taken over from Alertmanager, because the peer that has opened it knows more about it."""
+_LEADERLESS = frozenset({alerts.QUORUM_LOST.name, alerts.NO_LEADER.name})
+"""`serve` and Prometheus may choose different names for one outage."""
+
+
+class Outbox:
+    """Call `follow` with the records and `learn` with an Alertmanager's alerts, and then `release` the due changes."""
+
+    def __init__(self, messages: Messages, stored: Iterable[Entry] = ()) -> None:
+        self.messages = messages
+        self.instance = ""
+        """The label `instance` of this process."""
+        self.other_instances: Collection[str] = ()
+        self.entries = {fingerprint_of(entry.labels): entry for entry in stored}
+        self._open: set[RecordKey] = set()
+        self._down_jobs: set[Subject] = set()
+        self._fallbacks: list[ListedAlert] = []
+        self._muted: set[Fingerprint] = set()
+        self._unreadable: set[Fingerprint] = set()
+
+    def follow(self, records: Sequence[Record], open_at_peers: Collection[RecordKey], now: float) -> list[Record]:
+        """Bring the entries up to date. Return the records of firing entries that are missing from *records*."""
+        enabled = self.messages.rules
+        opened = {record.key: record for record in records if not record.ended_at and record.alert in enabled}
+        ended = {record.key: record for record in records if record.ended_at}
+        self._open = opened.keys() | {key for key in open_at_peers if key.alert in enabled and not _is_of_process(key)}
+        self._down_jobs = {key.subject[: len(alerts.JOB)] for key in self._open if key.alert == alerts.JOB_DOWN.name}
+        missing = []
+        covered = defaultdict[RecordKey, set[str]](set)
+        for entry in self.entries.values():
+            key = entry.record.key
+            if not entry.record.ended_at:
+                if key.alert not in enabled:
+                    entry.record = replace(entry.record, ended_at=now, ending=Ending.TURNED_OFF)
+                elif latest := _latest(entry.record, opened.get(key), ended.get(key)):
+                    entry.record = latest
+                elif abs(now - entry.record.opened_at) > PEER_SECONDS:
+                    missing.append(entry.record)
+            if not entry.record.ended_at:
+                covered[key] |= entry.audiences
+        # After a switch to the relay, the outbox only ends the alerts that it has begun.
+        for key, record in opened.items() if self.messages.settings.is_direct else ():
+            if uncovered := {FOR_TEAM, FOR_OPERATORS} - covered[key]:
+                self._add(record, uncovered)
+        return missing
+
+    def learn(self, listed: Sequence[ListedAlert], now: float) -> None:
+        """Take over the alerts that a peer, an earlier process, the relay or a fall-back has sent."""
+        self._fallbacks = [alert for alert in listed if DECIDED_BY in alert.labels]
+        self._muted = {fingerprint_of(alert.labels) for alert in listed if alert.is_muted}
+        announced = defaultdict[RecordKey, set[str]](set)
+        for theirs in self._stamped(listed):
+            if self._adopt(theirs, now) and not theirs.record.ended_at:
+                announced[theirs.record.key] |= theirs.audiences
+        relayed = {
+            (alert.annotations.get("summary"), alert.labels.get(INCIDENT)): alert
+            for alert in listed
+            if STAMP not in alert.annotations and DECIDED_BY not in alert.labels and self._has_external_labels(alert)
+        }
+        for fingerprint, entry in list(self.entries.items()):
+            if not entry.is_waiting or entry.record.ended_at:
+                continue
+            earlier = next((alert for alert in self.fallbacks_of(entry) if not alert.is_muted), None)
+            if relayed and earlier is None:
+                summary = self.messages.message(entry.record, Place(), self.instance).annotations["summary"]
+                earlier = relayed.get((summary, entry.labels.get(INCIDENT)))
+            if entry.audiences <= announced[entry.record.key]:
+                del self.entries[fingerprint]
+            elif earlier is not None:
+                del self.entries[fingerprint]
+                self._continue(earlier, entry.record, now)
+
+    def due(self, now: float) -> list[Entry]:
+        """Return the entries that `release` would change."""
+        if all(entry.resolved_at or (entry.is_firing and not entry.record.ended_at) for entry in self.entries.values()):
+            return []
+        situation = timing.Situation(
+            now=now,
+            open=self._open,
+            down_jobs=self._down_jobs,
+            outlasting_seconds=timing.outlasting_seconds(self.messages),
+            is_paced=self._has_our_routes,
+            has_fallback=lambda entry: bool(self.fallbacks_of(entry)),
+            is_muted=lambda entry: fingerprint_of(entry.labels) in self._muted,
+        )
+        return timing.due(self.entries.values(), situation)
+
+    def release(self, now: float, alertmanagers: Collection[str]) -> None:
+        """Announce and resolve the entries that are due, and forget those that no Alertmanager needs any more."""
+        for entry in self.due(now):
+            if not entry.record.ended_at:
+                entry.announced_at = now
+                continue
+            if entry.is_waiting and entry.incident:
+                entry.holders = dict.fromkeys(alertmanagers, "")  # The incident's message still names the job.
+            entry.resolved_at = now
+        going_on = {entry.incident for entry in self.entries.values() if entry.resolved_at is None} - {""}
+        for fingerprint, entry in list(self.entries.items()):
+            if entry.resolved_at is None or entry.incident in going_on:
+                continue
+            if entry.holders.keys().isdisjoint(alertmanagers) or now - entry.resolved_at > alerts.MEMORY_SECONDS:
+                del self.entries[fingerprint]
+
+    def end_all(self, now: float) -> None:
+        """Resolve every entry, because the region has been removed from the settings."""
+        for entry in self.entries.values():
+            if entry.resolved_at is None:
+                entry.record = replace(entry.record, ended_at=now, ending=Ending.REMOVED)
+                entry.resolved_at = now
+
+    def is_down(self, entry: Entry) -> bool:
+        """Return whether the subject of *entry* is in this outage or a later one, or another group of its job is."""
+        record = entry.record
+        return not record.ended_at or record.key in self._open or record.job in self._down_jobs
+
+    def fallbacks_of(self, entry: Entry) -> list[ListedAlert]:
+        """Return the alerts that Prometheus has sent about the subject of *entry*."""
+        record = entry.record
+        names = _LEADERLESS if record.alert in _LEADERLESS else {record.alert}
+        same_name = [alert for alert in self._fallbacks if alert.labels.get("alertname") in names]
+        if not same_name or not record.is_known:
+            return []
+        subject = self.messages.subject_labels(record, self.instance)
+        return [alert for alert in same_name if subject.items() <= alert.labels.items()]
+
+    @property
+    def _has_our_routes(self) -> bool:
+        """Without receivers, the operator's own routes apply. They may send each alert to another person."""
+        return bool(self.messages.settings.receivers)
+
+    def _add(self, record: Record, audiences: set[str]) -> None:
+        whole = Entry(labels=self.messages.labels(record, self.instance), record=record, starts_at=record.opened_at)
+        entries = [whole]
+        is_job_page = bool(record.job) and (whole.is_page or record.alert == alerts.JOB_DOWN.name)
+        if whole.incident and is_job_page and TEAM in whole.labels and self._has_our_routes:
+            entries = [replace(whole, labels=whole.labels | {AUDIENCE: each}, holders={}) for each in sorted(audiences)]
+        for entry in entries:
+            fingerprint = fingerprint_of(entry.labels)
+            known = self.entries.get(fingerprint)
+            if known is None or known.resolved_at is not None:
+                self.entries[fingerprint] = entry
+            else:
+                known.record = record  # Nobody has been told of the recovery in between.
+
+    def _continue(self, earlier: ListedAlert, record: Record, now: float) -> None:
+        """Fire in the group of an alert that has notified already, so that a pager opens no second incident."""
+        labels = {name: value for name, value in earlier.labels.items() if name != DECIDED_BY}
+        entry = Entry(labels=labels, record=record, starts_at=earlier.starts_at.timestamp(), announced_at=now)
+        self.entries[fingerprint_of(labels)] = entry
+
+    def _stamped(self, listed: Iterable[ListedAlert]) -> Iterator[Entry]:
+        """Yield the alerts that a `serve` of this installation has sent about this region."""
+        for alert in listed:
+            if STAMP not in alert.annotations or not self._has_external_labels(alert):
+                continue
+            try:
+                entry = entry_of(alert, (self.messages.cluster, self.messages.region))
+            except msgspec.MsgspecError as error:
+                if fingerprint_of(alert.labels) not in self._unreadable:
+                    log.warning("cannot take over an alert labels=%r error=%r", alert.labels, str(error))
+                self._unreadable.add(fingerprint_of(alert.labels))
+                continue
+            if entry is not None and entry.record.is_known and entry.record.alert in self.messages.rules:
+                yield entry
+
+    def _has_external_labels(self, alert: ListedAlert) -> bool:
+        """Another installation may watch a cluster of the same name. A label of the alert itself tells nothing."""
+        external = self.messages.external_labels
+        return all(alert.labels.get(name) == external[name] for name in external.keys() - self.messages.own_labels)
+
+    def _adopt(self, theirs: Entry, now: float) -> bool:
+        """Store *theirs* if it is news, and return whether it was."""
+        fingerprint = fingerprint_of(theirs.labels)
+        mine = self.entries.get(fingerprint)
+        if mine is not None and mine.is_waiting:
+            mine.announced_at = theirs.announced_at
+            return False
+        if mine is not None and not 0 < mine.record.ended_at < theirs.record.opened_at:
+            return False
+        if _is_of_process(theirs.record.key):
+            instance = theirs.labels.get(self.messages.settings.dialect.label(INSTANCE))
+            if instance in self.other_instances:
+                return False
+            if instance != self.instance:
+                theirs.record = replace(theirs.record, ended_at=now, ending=Ending.REMOVED)
+        self.entries[fingerprint] = theirs
+        return True
+
+
+def _latest(sent: Record, opened: Record | None, ended: Record | None) -> Record | None:
+    """Return the present record of the outage that *sent* reported, or None if it is unknown."""
+    if opened is not None and opened.opened_at <= sent.opened_at:
+        return opened
+    if ended is not None and (ended.ended_at >= sent.opened_at or ended.opened_at >= sent.opened_at):
+        return replace(sent, ended_at=ended.ended_at, ending=ended.ending)
+    return opened
+
+
+def _is_of_process(key: RecordKey) -> bool:
+    """Return whether each `serve` has its own alert for *key*."""
+    return alerts.BY_NAME[key.alert].is_own and not key.subject

@@ -1,0 +1,186 @@
+"""The direct delivery of one region: its threads, its file, and what it reports about itself."""
+
+import logging
+import os
+import socket
+import threading
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+from functools import partial
+from typing import Any
+
+from alert_rules.messages import Messages
+from compose.alertmanager.api import AlertmanagerError, Alertmanagers
+from compose.serve.damaged_state import read_state
+from compose.serve.delivery.entries import decoded, encoded
+from compose.serve.delivery.outbox import Outbox
+from compose.serve.delivery.sender import RETRY_SECONDS, Sender, Source
+from compose.serve.state import RegionState
+from compose.settings.backend import Login
+from compose.settings.file import Settings
+from compose.settings.topology import handed_over
+from telemetry.apis.job_login import FILE_VARIABLE, USER
+from telemetry.catalogue.verdicts import ALERT_FIRING, DELIVERY_FAILING
+from telemetry.exporting.exporter import RegionExporter
+from telemetry.jobs.jobs import text_of
+from telemetry.metrics.registry import Sampled
+from telemetry.shared.address import watcher
+from telemetry.shared.clock import Clock
+from telemetry.shared.region_log import log_for
+from telemetry.shared.whole_files import File, NotWritten, Way, write_files
+
+log = logging.getLogger("outrider.serve")
+
+CUT_OFF_SECONDS = 10.0
+"""After this long without any Alertmanager, `serve` counts as blind, and the fall-backs in Prometheus take over."""
+SAVE_SECONDS = 1.0
+ENTRIES_SAVED_PER_SECOND = 500
+"""A large outbox is saved less often. Alertmanager has what a crash loses."""
+
+
+class RegionDelivery:
+    """Sends the alerts of *exporter*. One thread calls `follow` and `stop`."""
+
+    def __init__(self, exporter: RegionExporter, state: RegionState, settings: Settings, clock: Clock) -> None:
+        self._exporter = exporter
+        self._state = state
+        self._settings = settings
+        outbox = Outbox(self._messages(), read_state(state.outbox_file, decoded, "the sent alerts") or ())
+        self._source = Source(outbox=outbox, board=exporter.board, clock=exporter.clock, host_clock=clock)
+        self._senders: dict[str, Sender] = {}
+        self._saved = encoded(outbox.entries.values())
+        self._is_unsaved = False
+        self._is_stopped = False
+        self._start(self._save, lambda: not self._is_stopped)
+
+    def follow(self, settings: Settings) -> None:
+        """Use *settings* from now on."""
+        self._settings = settings
+        source = self._source
+        urls = [watcher(address).url for address in settings.description.alertmanagers]
+        messages = self._messages()
+        with source.lock:
+            source.outbox.messages = messages
+            source.alertmanagers = urls
+        credentials = _login(settings).credentials()
+        earlier = self._senders
+        senders = {}
+        for url in urls:
+            api = Alertmanagers([url], credentials)
+            senders[url] = earlier.get(url) or Sender(source, url, api)
+            senders[url].api = api
+        self._senders = senders
+        for url in senders.keys() - earlier.keys():
+            self._start(partial(self._step, senders[url]), partial(self._has, senders[url]))
+
+    def stop(self, *, ends_alerts: bool = False) -> None:
+        """Stop sending. The alerts keep firing, unless *ends_alerts*."""
+        senders = self._senders
+        self._senders = {}
+        self._is_stopped = True
+        if ends_alerts and self._source.outbox.entries:
+            with self._source.lock:
+                self._source.outbox.end_all(self._source.clock.wall())
+            for sender in senders.values():
+                try:
+                    sender.post()
+                except AlertmanagerError as error:
+                    log.warning("the alerts of a removed region keep firing for a day error=%r", str(error))
+        self._save()
+
+    @property
+    def is_cut_off(self) -> bool:
+        """Whether no Alertmanager gets the alerts."""
+        senders = self._senders.values()
+        return self._settings.rules.is_direct and all(sender.failing_seconds >= CUT_OFF_SECONDS for sender in senders)
+
+    def problems(self) -> list[str]:
+        """Say why alerts cannot be sent, if they reach no Alertmanager."""
+        if not self.is_cut_off:
+            return []
+        return [
+            f"alerts are not sent: {each.problem or f'{url} does not answer'}" for url, each in self._senders.items()
+        ]
+
+    def metrics(self) -> bytes:
+        """Return the series of direct delivery in Prometheus' text format."""
+        return text_of(self._samples()).encode() if self._settings.rules.is_direct else b""
+
+    def _samples(self) -> Iterator[Sampled]:
+        for url, sender in self._senders.items():
+            yield Sampled(DELIVERY_FAILING, round(sender.failing_seconds), (url,))
+        rules = self._source.outbox.messages.rules
+        for record in self._source.board.ledger.records():
+            if record.ended_at or record.alert not in rules:
+                continue
+            rule = rules[record.alert]
+            team, severity, _ = record.owner
+            labels = (
+                record.alert,
+                severity or rule.severity.value,
+                *record.subjects,
+                team or rule.labels.get("team", ""),
+            )
+            yield Sampled(ALERT_FIRING, 1.0, labels)
+
+    def _messages(self) -> Messages:
+        description = self._settings.description
+        external = {
+            name: value for name, value in description.external_labels.items() if name != description.replica_label
+        }
+        return Messages(self._settings.rules, self._state.cluster, self._state.region, external)
+
+    def _has(self, sender: Sender) -> bool:
+        return sender in self._senders.values()
+
+    def _step(self, sender: Sender) -> float:
+        outbox = self._source.outbox
+        if not self._settings.rules.is_direct and not outbox.entries:
+            sender.rest()
+            return RETRY_SECONDS
+        serve = self._settings.serve
+        names = {target.address: target.name for target in serve.targets} if serve else {}
+        own_address = next(iter(names)) if len(names) == 1 else self._source.board.peers.own_address
+        outbox.instance = names.pop(own_address, "") or socket.gethostname()
+        outbox.other_instances = set(names.values())
+        return sender.step()
+
+    def _save(self) -> float:
+        entries = self._source.outbox.entries
+        with self._source.lock:
+            content = encoded(entries.values())
+        try:
+            if content != self._saved:
+                write_files([File(self._state.outbox_file, content, Way.REPLACE, mode=0o600)])
+        except NotWritten as error:
+            if not self._is_unsaved:
+                log.warning("the sent alerts cannot be saved error=%r", str(error))
+            self._is_unsaved = True
+            self._exporter.count_unsaved_state()
+        else:
+            self._saved = content
+            self._is_unsaved = False
+        return max(SAVE_SECONDS, len(entries) / ENTRIES_SAVED_PER_SECOND)
+
+    def _start(self, step: Callable[[], float], is_wanted: Callable[[], bool]) -> None:
+        def run() -> None:
+            log_for(self._state.cluster, self._state.region)
+            timer = threading.Event()
+            while is_wanted():
+                try:
+                    timer.wait(step())
+                except Exception:
+                    # A sender that keeps failing here counts as cut off.
+                    log.exception("task failed task=delivery")
+                    timer.wait(RETRY_SECONDS)
+
+        threading.Thread(target=run, name="delivery", daemon=True).start()
+
+
+def _login(settings: Settings) -> Login:
+    """Return the login for the Alertmanagers, with the paths that systemd or the deployed job gives its files."""
+    login = settings.alertmanager_login
+    if password_file := os.environ.get(FILE_VARIABLE):
+        login = replace(login, username=USER, password_file=password_file)
+    files: dict[str, Any] = {name: handed_over(path) for name, path in login.files.items()}
+    return replace(login, **files)

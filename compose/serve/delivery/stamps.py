@@ -1,0 +1,108 @@
+"""The annotation from which a `serve` without state rebuilds the record of an alert. Pure.
+
+Some receivers print every annotation, so it is short, and repeats no text that the alert has elsewhere.
+"""
+
+from typing import NamedTuple
+
+import msgspec
+from msgspec.structs import replace
+
+from alert_rules.messages import AFFECTED_JOBS
+from alert_rules.queries.dialect import ABOUT, INCIDENT, TOGETHER
+from compose.alertmanager.api import ListedAlert
+from compose.serve.delivery.entries import Entry
+from telemetry.judging.advice import plain_text
+from telemetry.judging.records import Basis, CauseFacts, Ending, IncidentFacts, Record, Shared, Subject
+
+STAMP = "__outrider__"
+
+
+class _Incident(NamedTuple):
+    key: str
+    since: float
+    opened_at: float
+    is_page: bool
+    facts: IncidentFacts
+
+
+class _Stamp(msgspec.Struct, array_like=True, kw_only=True, tag=1):
+    """The tag is the format's version. A later release may add fields at the end."""
+
+    place: tuple[str, str]
+    announced_at: float
+    alert: str
+    subject: Subject
+    opened_at: float
+    number: int
+    cause: tuple[int, int]
+    """Where the cause stands in the description."""
+    argument: str
+    basis: Basis
+    facts: CauseFacts
+    is_flapping: bool
+    ended_at: float
+    ending: Ending | None
+    incident: _Incident | None
+
+
+_DECODER = msgspec.json.Decoder(_Stamp)
+
+
+def stamp_of(entry: Entry, description: str, place: tuple[str, str]) -> str:
+    """Return the annotation for *entry*. *place* is its cluster and region."""
+    record = entry.record
+    incident = None
+    if shared := record.shared:
+        facts = replace(shared.facts or IncidentFacts(), jobs=(), has_more_jobs=False)
+        incident = _Incident(shared.key, round(shared.since), shared.opened_at, shared.is_page, facts)
+    start = description.find(plain_text(record.cause))
+    stamp = _Stamp(
+        place=place,
+        announced_at=round(entry.announced_at or 0.0, 1),
+        alert=record.alert,
+        subject=record.subject,
+        opened_at=record.opened_at,
+        number=record.number,
+        cause=(start, start + len(record.cause)) if start >= 0 else (0, 0),
+        argument=record.argument,
+        basis=record.basis,
+        facts=replace(record.facts or CauseFacts(), unmarked=""),
+        is_flapping=record.is_flapping,
+        ended_at=record.ended_at,
+        ending=record.ending,
+        incident=incident,
+    )
+    return msgspec.json.encode(stamp).decode()
+
+
+def entry_of(alert: ListedAlert, place: tuple[str, str]) -> Entry | None:
+    """Return the entry of a stamped *alert*, or None if it is from another place. Raises msgspec.MsgspecError."""
+    stamp = _DECODER.decode(alert.annotations[STAMP])
+    if stamp.place != place:
+        return None
+    labels = alert.labels
+    record = Record(
+        alert=stamp.alert,
+        subject=stamp.subject,
+        opened_at=stamp.opened_at,
+        number=stamp.number,
+        incident=labels.get(INCIDENT, ""),
+        together=labels.get(TOGETHER, ""),
+        about=labels.get(ABOUT, ""),
+        owner=(labels.get("team", ""), labels.get("severity", ""), labels.get("runbook", "")),
+        zone=labels.get("datacenter", ""),
+        cause=alert.annotations.get("description", "")[slice(*stamp.cause)],
+        argument=stamp.argument,
+        basis=stamp.basis,
+        facts=stamp.facts,
+        is_flapping=stamp.is_flapping,
+        ended_at=stamp.ended_at,
+        ending=stamp.ending,
+    )
+    if stamp.incident and record.together:
+        shared = Shared(
+            record.incident, record.about, jobs=alert.annotations.get(AFFECTED_JOBS, ""), **stamp.incident._asdict()
+        )
+        record = replace(record, shared=shared)
+    return Entry(labels=labels, record=record, starts_at=alert.starts_at.timestamp(), announced_at=stamp.announced_at)

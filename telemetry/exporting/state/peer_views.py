@@ -1,0 +1,32 @@
+"""What the other processes that watch a region have open."""
+
+from collections.abc import Iterable
+from typing import NamedTuple
+
+from telemetry.judging.records import Record, RecordKey
+
+KEPT_SECONDS = 15.0
+"""A peer that has not answered for this long counts as gone."""
+
+
+class _View(NamedTuple):
+    at: float
+    open: frozenset[RecordKey]
+
+
+class PeerViews:
+    """Each peer's reader writes its own view, and any thread may read."""
+
+    def __init__(self) -> None:
+        self.own_address = ""
+        """The listed address at which this process has reached itself."""
+        self._views: dict[str, _View] = {}
+
+    def note(self, address: str, records: Iterable[Record], now: float) -> None:
+        """Store the *records* of the peer at *address*."""
+        self._views[address] = _View(now, frozenset(record.key for record in records if not record.ended_at))
+
+    def open_records(self, now: float) -> set[RecordKey]:
+        """Return the records that a running peer has open."""
+        views = list(self._views.values())
+        return {key for view in views if abs(now - view.at) <= KEPT_SECONDS for key in view.open}

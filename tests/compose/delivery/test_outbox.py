@@ -1,0 +1,224 @@
+"""What a person gets while `serve`, its peer and Alertmanager come and go."""
+
+from datetime import UTC, datetime
+
+import pytest
+from msgspec.structs import replace
+
+from compose.alertmanager.api import PostedAlert
+from compose.serve.delivery.stamps import STAMP
+from telemetry.judging.alerts import JOB_DOWN, JOBS_UNWATCHED, QUORUM_LOST
+from telemetry.judging.causes import Cause, CauseKind
+from telemetry.judging.records import Basis, Finding
+from tests.compose.delivery.world import SETTINGS, START, World
+
+LOST = Cause(CauseKind.CLIENTS, "c1", START)
+
+
+@pytest.fixture(params=[1, 2], ids=["one serve", "two"])
+def world(request):
+    return World(serves=request.param)
+
+
+def test_an_outage_pages_and_resolves_once(world):
+    assert ["a/"] == world.down("a").wait(3).got()
+    assert ["a/", "/a"] == world.wait(200).up("a").wait(15).got() == world.wait(200).got()
+    assert [("a", False)] == [post for post in world.alertmanager.posts if not post[1]]
+    assert not any(serve.outbox.entries for serve in world.serves)
+
+
+def test_a_page_that_ends_at_once_is_still_sent(world):
+    assert ["a/", "/a"] == world.down("a").wait(1).up("a").wait(40).got()
+
+
+def test_an_alert_outlives_serve_by_a_day():
+    world = World().down("a").wait(5)
+    world.serve.is_running = False
+
+    assert ["a/"] == world.wait(86_300).got()
+    assert ["a/", "/a"] == world.wait(200).got()
+
+
+def test_a_restarted_alertmanager_gets_the_firing_alerts_and_then_a_lost_end():
+    world = World().down("a", "b").wait(30).up("a").wait(1)
+    world.alertmanager.restart()
+    world.alertmanager.posts.clear()
+
+    assert [("b", True), ("a", False)] == world.wait(2).alertmanager.posts
+    assert ["a/", "b/", "/a"] == world.wait(200).got()
+
+
+def test_an_end_survives_a_restart_of_both():
+    world = World().down("a").wait(30).up("a").wait(1)
+    world.alertmanager.restart()
+    world.serve.start()
+
+    assert ["a/", "/a"] == world.wait(20).got()
+
+
+def test_an_alertmanager_that_was_cut_off_gets_the_end_much_later():
+    world = World(alertmanagers=2).down("a").wait(30)
+    world.alertmanager.is_up = False
+    world.up("a").wait(600).alertmanager.is_up = True
+
+    assert [] == world.wait(2).alertmanager.firing()
+
+
+@pytest.mark.parametrize("jobs", ["a", "abc"])
+def test_a_serve_without_state_takes_over_the_records(jobs):
+    world = World().down(*jobs, basis=Basis(("http",), 7), revert_to=3).wait(30)
+    before = [alert.annotations for alert in world.alertmanager.firing()]
+    world.serve.start(keeps_state=False)
+    world.serve.can_see = False
+    world.up(*jobs).wait(100)
+
+    assert {Basis(("http",), 7)} == {record.basis for record in world.serve.board.ledger.open(JOB_DOWN).values()}
+    assert before == [alert.annotations for alert in world.alertmanager.firing()]
+    world.serve.can_see = True
+    assert [f"{' '.join(jobs)}/", f"/{' '.join(jobs)}"] == world.wait(20).got()
+
+
+def test_a_serve_without_state_does_not_page_again_under_other_labels():
+    world = World().down("a", "b", "c").wait(30)
+    world.serve.start(keeps_state=False)
+
+    assert ["a b c/", "/a b c"] == world.wait(100).up("a", "b", "c").wait(20).got()
+
+
+def test_alerts_of_another_installation_are_left_alone():
+    world = World().down("a").wait(30).up("a")
+    world.serve.start(keeps_state=False, text=SETTINGS + "external_labels: {site: b}")
+
+    assert ["a/"] == world.wait(100).got()
+
+
+def test_an_unreadable_stamp_is_logged_once_and_stops_no_page(caplog):
+    world = World()
+    world.alertmanager.post_alerts([replace(from_prometheus(world, "NomadJobDown"), annotations={STAMP: "[2]"})])
+
+    assert "a/" in world.down("a").wait(60).got()
+    assert 1 == caplog.text.count("cannot take over")
+
+
+@pytest.mark.parametrize("text", [SETTINGS + "alert_labels: {site: b}", SETTINGS.replace("direct", "relay")])
+def test_new_settings_neither_end_nor_repeat_a_page(text):
+    world = World().down("a").wait(30)
+    world.serve.start(text=text)
+
+    assert ["a/"] == world.wait(100).got()
+    assert ["a/", "/a"] == world.up("a").wait(20).got()
+
+
+def test_an_alert_that_is_turned_off_ends():
+    world = World().down("a").wait(30)
+    world.serve.start(text=SETTINGS + "rules: {NomadJobDown: {enabled: false}}")
+
+    assert ["a/", "/a"] == world.down("b").wait(100).got()
+
+
+def test_a_page_of_the_relay_goes_on_under_its_labels():
+    world = World().down("a").wait(1)
+    [sent] = world.alertmanager.firing()
+    relayed = replace(
+        from_prometheus(world, ""),
+        labels=sent.labels | {"site": "b"},
+        annotations={"summary": sent.annotations["summary"]},
+    )
+    world.alertmanager.restart()
+    world.alertmanager.post_alerts([relayed])
+    world.serve.start(keeps_state=False)
+
+    assert ["a/"] == world.wait(400).got()
+    assert ["a/", "/a"] == world.up("a").wait(20).got()
+
+
+def test_a_proxy_that_allows_only_posts_delivers_and_is_reported():
+    world = World()
+    world.alertmanager.allows_reads = False
+
+    assert ["a/", "/a"] == world.down("a").wait(30).up("a").wait(30).got()
+    assert ("403", 60) == (world.serve.senders[0].problem, world.serve.senders[0].failing_seconds)
+
+
+@pytest.mark.parametrize(("others", "ends"), [({"serve"}, False), (set(), True)])
+def test_the_warning_of_another_process_ends_only_if_that_is_no_longer_listed(others, ends):
+    world = World()
+    world.findings[JOBS_UNWATCHED][0] = Finding()
+    world.wait(90).findings.clear()
+    world.serve.start(keeps_state=False)
+    world.serve.outbox.instance, world.serve.outbox.other_instances = "serve-2", others
+
+    assert ends != bool(world.wait(60).alertmanager.firing())
+
+
+def from_prometheus(world, name, **labels):
+    start, end = (datetime.fromtimestamp(world.now + seconds, UTC) for seconds in (0, 240))
+    labels |= {"alertname": name, "cluster": "demo", "region": "global", "severity": "critical"}
+    return PostedAlert(labels=labels, annotations={}, starts_at=start, ends_at=end)
+
+
+def test_the_fallback_of_a_frozen_prometheus_does_not_page_after_the_recovery(world):
+    world.findings[QUORUM_LOST][0] = Finding()
+    world.wait(15).alertmanager.post_alerts([from_prometheus(world, "NomadNoLeader", decided_by="prometheus")])
+    world.wait(15).findings[QUORUM_LOST].clear()
+
+    assert ["NomadQuorumLost/", "/NomadQuorumLost"] == world.wait(100).got() == world.wait(300).got()
+
+
+def test_serve_joins_the_group_of_a_fallback_that_has_paged(world):
+    world.alertmanager.post_alerts([from_prometheus(world, "NomadNoLeader", decided_by="prometheus")])
+    world.wait(15).findings[QUORUM_LOST][0] = Finding()
+    notifications = world.wait(400).alertmanager.notifications
+
+    assert 1 == len({each.group for each in notifications})
+    assert all(each.firing for each in notifications)
+
+
+@pytest.mark.slow
+def test_200_jobs_that_recover_over_ten_minutes_give_at_most_six_messages(world):
+    jobs = [f"job-{number}" for number in range(200)]
+    for first in range(0, 200, 20):
+        world.down(*jobs[first : first + 20], team="shop" if first == 100 else "", wait_seconds=30).wait(1)
+    world.wait(60)
+    for job in jobs:
+        world.up(job).wait(3)
+    world.wait(15)
+
+    assert 3 <= len(world.got()) <= 6
+    assert [] == world.alertmanager.firing()
+    assert sorted(jobs) == sorted(job for text in world.got() for job in text.partition("/")[2].split())
+    assert 2 * 20 == len(world.got("shop"))
+
+
+def test_the_first_later_job_is_announced_within_a_minute_and_the_end_at_once(world):
+    assert ["a/", "a b/"] == world.down("a", origin=LOST).wait(5).down("b", origin=LOST).wait(45).got()
+    assert ["a/", "a b/"] == world.down("c", origin=LOST).up("a").wait(200).got()
+    assert ["b c/a"] == world.wait(100).got()[2:]
+    assert ["/b c"] == world.up("b", "c").wait(20).got()[3:]
+
+
+def test_a_team_waits_for_no_update_and_sees_no_other_job(world):
+    world.down("a", origin=LOST).wait(5).down("b", team="shop", origin=LOST).wait(3)
+
+    assert (["a/"], ["b/"]) == (world.got(), world.got("shop"))
+    lists = {
+        each.labels.get("audience"): "affected_jobs" in each.annotations
+        for each in world.wait(60).alertmanager.firing()
+    }
+    assert {None: True, "operators": True, "team": False} == lists
+    assert ["b/", "/b"] == world.up("b").wait(15).got("shop")
+
+
+def test_a_silence_on_the_first_job_holds_no_other_back(world):
+    world.alertmanager.silenced.add("a")
+
+    assert ["b/"] == world.down("a", origin=LOST).wait(5).down("b", origin=LOST).wait(15).got()
+
+
+def test_an_incident_is_open_while_its_culprit_is_down(world):
+    origin = Cause(CauseKind.JOB, "db", namespace="default")
+    world.down("db").wait(60).down("a", "b", origin=origin).wait(60).up("a", "b").wait(700)
+
+    assert ["db/", "a b/"] == world.got()
+    assert {None, "default/db"} == {each.labels.get("caused_by") for each in world.alertmanager.firing()}
+    assert {"/db", "/a b"} == set(world.up("db").wait(20).got()[2:])
