@@ -29,6 +29,7 @@ class _Stored(msgspec.Struct, frozen=True, tag_field="version", tag=1):
     ended: list[Record] = []
     submissions: list[Submission] = []
     snapshots: list[Snapshot] = []
+    unreachable: Record | None = None
 
 
 def _unpacked(stored: _Stored) -> _Stored:
@@ -90,6 +91,7 @@ class Chronicle:
             [each for each in known if each.ended_at][-KEPT_MAX:],
             sorted(each for each in submissions if is_needed(each[0]))[-KEPT_MAX:],
             kept((*self._stored.snapshots, *snapshots), known, keeps_logs=keeps_logs),
+            next((each for each in known if each.is_of_unreachable_region and not each.ended_at), None),
         )
         if self._stored != self._written:
             content = msgspec.json.encode(replace(self._stored, ended=packed(self._stored.ended)))
@@ -117,11 +119,17 @@ class Chronicle:
         """The stored evidence, the oldest first."""
         return self._stored.snapshots
 
+    @property
+    def unreachable(self) -> Record | None:
+        """The open record of an unreachable region."""
+        return self._stored.unreachable
+
     def evidence(self, records: Iterable[Record]) -> list[Snapshot]:
         """Return the snapshots that explain one of *records*, the oldest first."""
         wanted = {opening_of(each) for each in records}
         return [each for each in self._stored.snapshots if not wanted.isdisjoint(each.openings)]
 
     def _with(self, records: Iterable[Record]) -> list[Record]:
-        known = {(each.opened_at, each.alert, each.subject): each for each in (*self._stored.ended, *records)}
+        stored = [*self._stored.ended, *filter(None, [self._stored.unreachable])]
+        known = {(each.opened_at, each.alert, each.subject): each for each in (*stored, *records)}
         return [known[key] for key in sorted(known) if known[key].is_known]

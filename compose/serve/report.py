@@ -189,7 +189,7 @@ def _assembled(place: Key, watched: Watched, choice: _Choice) -> Report:
         teams=teams_of(each for each in jobs if each.type in SERVING_TYPES),
         jobs=jobs,
         failed_runs=failed,
-        alerts=_alerts((one for _, own in chosen for one in own), since, now),
+        alerts=_alerts((one for _, own in chosen for one in own if not one.is_of_unreachable_region), since, now),
     )
 
 

@@ -12,6 +12,7 @@ from compose.serve.delivery.region import RegionDelivery
 from compose.serve.month import MonthReader
 from compose.serve.plan import ClusterLogin, Key, Plan, RegionPlan, discovery_of, token_from
 from compose.serve.state import RegionState
+from compose.serve.unreachable import Reachability
 from compose.serve.witness import Witness
 from compose.settings.file import Settings
 from compose.settings.serve import HistorySettings
@@ -19,6 +20,8 @@ from compose.settings.yaml_reader import SettingsError
 from telemetry.exporting.exporter import RegionExporter
 from telemetry.history.keeper import Keeper
 from telemetry.history.store import Store
+from telemetry.judging.alerts import JOB, NO_LEADER, QUORUM_LOST
+from telemetry.judging.records import Subject
 from telemetry.scrape.description import ClusterDescription
 from telemetry.scrape.discovery import ROUND_SECONDS, Discovery, Place
 from telemetry.scrape.lookup import HttpLookup
@@ -76,6 +79,7 @@ class Watched:
         self.history = Keeper(Store(state.history_file), clock)
         self.month = MonthReader(self.history, clock)
         self.chronicle = Chronicle(state.incidents_file)
+        self._reachability = Reachability(state.region, self._last_jobs, self.chronicle.unreachable)
         self._witness = Witness(self.exporter, self.history, self.chronicle.snapshots, clock)
         self._is_unsaved = False
         self._state = state
@@ -123,13 +127,20 @@ class Watched:
         # Pass only recent job submissions. The chronicle has already stored the older submissions that it needs.
         submitted = board.workload.submitted(now - 2 * BEFORE_SECONDS) if board.workload else {}
         snapshots = self._witness.hand_over()
+        has_paged = bool(board.ledger.notified(QUORUM_LOST, NO_LEADER))
+        records = board.ledger.records() + self._reachability.follow(
+            self.exporter.status().quorum, now, has_paged=has_paged
+        )
         try:
-            self.chronicle.take(board.ledger.records(), submitted, now, snapshots, keeps_logs=self._witness.keeps_logs)
+            self.chronicle.take(records, submitted, now, snapshots, keeps_logs=self._witness.keeps_logs)
         except NotWritten as error:
             if not was_unsaved:
                 log.warning("the past incidents cannot be saved error=%r", str(error))
             self._is_unsaved = True
             self.exporter.count_unsaved_state()
+
+    def _last_jobs(self) -> list[Subject]:
+        return [group.key[: len(JOB)] for group in self.exporter.board.memory().groups]
 
     def problems(self) -> list[str]:
         """Describe the parts of the region that cannot be read, and alerts that cannot be sent."""

@@ -135,6 +135,8 @@ class CauseFacts(msgspec.Struct, frozen=True, omit_defaults=True, kw_only=True):
     """The cause without the mark `CULPRIT`, for web pages and reports. Empty if the cause has no mark."""
     caused_by: Subject = ()
     """The job that was down first, if that is the cause."""
+    last_jobs: tuple[Subject, ...] | None = None
+    """The last known jobs of an unreachable region. None for every other cause."""
 
 
 class IncidentFacts(msgspec.Struct, frozen=True, omit_defaults=True, kw_only=True):
@@ -235,6 +237,11 @@ class Record(msgspec.Struct, frozen=True, omit_defaults=True):
     def job(self) -> Subject:
         """Namespace and ID; empty if it is not about a job."""
         return self.subject[:2] if "job" in BY_NAME[self.alert].subject else ()
+
+    @property
+    def is_of_unreachable_region(self) -> bool:
+        """Whether it only documents that nothing answered. `serve` sends no alert for that."""
+        return self.facts is not None and self.facts.last_jobs is not None
 
     @property
     def is_known(self) -> bool:

@@ -12,9 +12,11 @@ import pytest
 from msgspec.structs import replace
 
 from compose.serve import month
+from compose.serve.chronicle import Chronicle
 from compose.serve.plan import Options, read_plan
 from compose.serve.service import Service
 from compose.serve.snapshots import Snapshot
+from compose.serve.unreachable import Reachability
 from compose.serve.web import jobs
 from compose.serve.web.lazy import lazy
 from compose.serve.web.site import Site, Visit
@@ -24,8 +26,10 @@ from telemetry.exporting.exporter import RegionExporter
 from telemetry.history.availability import JobAvailability, JobRuns, Outage, Outcome, Run, State, Times
 from telemetry.jobs.workload import Workload
 from telemetry.judging.causes import Cause, CauseKind
+from telemetry.judging.quorum import Server, quorum_of
 from telemetry.judging.records import Record, Shared
 from telemetry.judging.stored import unpacked
+from telemetry.nomad.answers import Answer
 from telemetry.scrape.endpoint import query_of
 from telemetry.shared.clock import SystemClock
 from tests.compose.why.bodies import recorded, show
@@ -451,3 +455,19 @@ def test_an_older_cause_that_names_another_job_needs_a_management_token(serve):
     pages.store(down(cause="Cause: Variable secret in namespace default was changed. This job depends on default/db."))
 
     assert [False, True] == ["Variable secret" in pages.get(LINK, each) for each in ("default", "root")]
+
+
+def test_an_unreachable_region_has_a_record_with_its_last_jobs(serve, tmp_path):
+    pages = serve()
+    silent, back = (quorum_of([Server("s1", answer)]) for answer in (Answer.SILENT, Answer.LEADER))
+    region = Reachability("global", lambda: [("default", ODD)], None)
+    assert [] == region.follow(silent, NOW - 100, has_paged=False) == region.follow(silent, NOW - 90, has_paged=False)
+    pages.watched.chronicle.take(region.follow(silent, NOW - 80, has_paged=False), {}, NOW)
+
+    restarted = Reachability("global", list, Chronicle(tmp_path / "incidents@c@global.json").unreachable)
+    pages.watched.chronicle.take(restarted.follow(back, NOW, has_paged=False), {}, NOW)
+    link = f"incident?alert=NomadQuorumLost&fired={NOW - 70:.0f}"
+
+    assert re.search(r"Resolved.*Region global is unreachable.*Last known jobs.*&lt;script", pages.get(link), re.DOTALL)
+    assert "Last known jobs" not in pages.get(link, "other")
+    assert [] == pages.watched.exporter.board.ledger.records()

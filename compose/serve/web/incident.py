@@ -64,6 +64,12 @@ class IncidentView:
         alerted = {each.job for each in self._records}
         return [job for job in self._facts.jobs if job not in alerted and self._view.rights.reads_jobs(job[0])]
 
+    @lazy
+    def last_jobs(self) -> list[Subject]:
+        """The jobs that the region had when it became unreachable."""
+        jobs = {job for record in self._records if record.facts for job in record.facts.last_jobs or ()}
+        return [job for job in sorted(jobs) if self._view.rights.reads_jobs(job[0])]
+
     @property
     def variable(self) -> IncidentFacts | None:
         """The cause, if it is a changed variable in a namespace that the visitor may read."""

@@ -122,7 +122,7 @@ class RegionView:
         """Return the incidents that a link can mean, the newest first.
 
         Incident numbers repeat, so only a link with a time means one outage. `at` is when its record opened, and
-        `fired` is when Prometheus began to fire.
+        `fired` is when its alert began to fire.
         """
 
         def is_named(record: Record) -> bool:

@@ -1,0 +1,62 @@
+"""The record of a region in which nothing answers `serve`. Pure.
+
+It is in the chronicle and not in the ledger, so it notifies nobody: only `serve` may be cut off. If Prometheus reaches
+no server either, its NomadQuorumLost pages, and the link of that page opens this record.
+"""
+
+from collections.abc import Callable, Iterable
+
+from msgspec.structs import replace
+
+from telemetry.exporting.state.verdict_series import UNKNOWN_SECONDS
+from telemetry.judging.alerts import QUORUM_LOST
+from telemetry.judging.quorum import Quorum
+from telemetry.judging.records import CauseFacts, Ending, Record, Subject
+
+JOBS_MAX = 500
+_CAUSE = (
+    "No server or client answers Outrider. Either the region is down, or Outrider is cut off from it. It is unknown"
+    " whether its tasks still run."
+)
+
+
+class Reachability:
+    """Follows one region. *jobs* returns the jobs that it last had."""
+
+    def __init__(self, region: str, jobs: Callable[[], Iterable[Subject]], stored: Record | None) -> None:
+        self._title = f"Region {region} is unreachable"
+        self._jobs = jobs
+        self._record = stored
+        self._silent_since: float | None = None
+
+    def follow(self, quorum: Quorum, now: float, *, has_paged: bool) -> list[Record]:
+        """Return the record if it is open or has just ended. *has_paged* means that the ledger has the outage."""
+        if (record := self._record) is not None:
+            if quorum.is_leaderless is False:
+                self._record = None
+                record = replace(record, ended_at=now, ending=Ending.RECOVERED)
+            return [record]
+        is_silent = bool(quorum.servers) and quorum.gone == set(quorum.servers) and quorum.is_leaderless is None
+        if has_paged or not is_silent:
+            self._silent_since = None
+        elif self._silent_since is None:
+            self._silent_since = now
+        elif now - self._silent_since >= UNKNOWN_SECONDS:
+            self._record = self._opened(self._silent_since)
+            self._silent_since = None
+            return [self._record]
+        return []
+
+    def _opened(self, since: float) -> Record:
+        jobs = sorted(set(self._jobs()))
+        more = f" Only the first {JOBS_MAX} of its jobs are stored." if len(jobs) > JOBS_MAX else ""
+        return Record(
+            alert=QUORUM_LOST.name,
+            subject=(),
+            opened_at=since,
+            number=1,
+            cause=_CAUSE + more,
+            argument=self._title,
+            about=self._title,
+            facts=CauseFacts(last_jobs=tuple(jobs[:JOBS_MAX])),
+        )
