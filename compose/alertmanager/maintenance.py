@@ -12,16 +12,22 @@ from alert_rules.alertmanager import WATCHDOG
 from alert_rules.alerts import monitoring
 from alert_rules.choices.settings import RuleSettings
 from alert_rules.model.spec import OUTAGE
+from alert_rules.queries.dialect import ABOUT, CAUSED_BY
 from alert_rules.queries.matchers import alternatives, quoted
 from alert_rules.rule_set import rule_set
 from compose.alertmanager.api import Matcher
 from compose.settings.file import Settings
+from telemetry.judging.causes import Cause, CauseKind
 from telemetry.scrape.description import AgentRole, Region, Target
 from telemetry.shared.agent_names import AgentNames, can_mean
 
 NEVER_SILENCED = OUTAGE
 AT_RISK = "NomadQuorumAtRisk"
 _CLIENT_ALERTS = ("NomadManyClientsDown",)
+_STRANDED = (
+    "A job that has no other client to run on still pages with NomadJobDown. `outrider ok-to-stop` names such jobs, and"
+    " `outrider silence --job` silences them."
+)
 _ABOUT_ALERTING = frozenset(spec.alert for spec in monitoring.ALERTS)
 """Alerts about the monitoring. Maintenance of a region must not hide a failing Prometheus or Alertmanager."""
 
@@ -75,13 +81,16 @@ def plan_agent(settings: Settings, name: str, where: Where, *, with_risk: bool) 
     if role is AgentRole.CLIENT:
         if with_risk:
             raise MaintenanceError(f"{name} is a client, so it does not affect the quorum: leave --with-risk out")
-        return Plan(tuple(silences), (*_reach(settings.rules), _still_come(_CLIENT_ALERTS)))
+        return Plan(tuple(silences), (*_reach(settings.rules), _STRANDED, _still_come(_CLIENT_ALERTS)))
     risk = _risk_of(found, name, with_risk=with_risk)
+    stranded = _STRANDED if any(each.address == target.address for each in found.clients) else ""
     if with_risk:
         silences.append(
             (f"the risk to the quorum of {found.name}", (Matcher("alertname", AT_RISK), *_of_region(settings, found)))
         )
-    return Plan(tuple(silences), (*_reach(settings.rules), *filter(None, (risk, _still_come(NEVER_SILENCED)))))
+    return Plan(
+        tuple(silences), (*_reach(settings.rules), *filter(None, (risk, stranded, _still_come(NEVER_SILENCED))))
+    )
 
 
 def plan_unlisted(settings: Settings, name: str, where: Where) -> Plan:
@@ -95,20 +104,48 @@ def plan_unlisted(settings: Settings, name: str, where: Where) -> Plan:
     notes = (
         *_reach(settings.rules),
         f"{name} is not in the settings. If it is a server, {AT_RISK} may still arrive while it is down.",
+        _STRANDED,
         _still_come(NEVER_SILENCED),
     )
     instance = Matcher(_label(settings.rules, "instance"), name)
     return Plan(((_in_cluster(name, settings, regions[0]), (instance, *place, _ours(settings.rules))),), notes)
 
 
-def selector_of(matchers: tuple[Matcher, ...]) -> str:
-    """Return the PromQL selector of the targets that *matchers* match."""
+def plan_job(settings: Settings, namespace: str, job: str, where: Where) -> Plan:
+    """Return the silences for a job, and for the outages that it causes in the jobs that depend on it."""
+    regions = _regions(settings, where)
+    if len({region.cluster for region in regions}) > 1:
+        raise MaintenanceError(f"{job!r} may be in the clusters {_clusters(regions)}; say which with --cluster")
+    if len(regions) > 1:
+        names = ", ".join(region.name for region in regions)
+        raise MaintenanceError(f"{job!r} may be in the regions {names}; say which with --region")
+    [region] = regions
+    ours = (*_of_region(settings, region), _ours(settings.rules))
+    name = f"{namespace}/{job}"
+    caused = Matcher(CAUSED_BY, name)
+    notes = ["The jobs that depend on it still page if you stop or purge it, or if its client is lost or drained."]
+    if not settings.rules.is_direct:
+        title = Cause(CauseKind.JOB, job, namespace=namespace).text
+        caused = Matcher(ABOUT, alternatives([f"{title}, and "]) + ".*", is_regex=True)
+        notes.append("With `delivery: relay`, a dependent job also pages if it is not part of a shared incident.")
+    silences = (
+        (
+            _in_cluster(f"job {name}", settings, region),
+            (Matcher("namespace", namespace), Matcher("exported_job", job), *ours),
+        ),
+        (f"the outages that {name} causes", (caused, *ours)),
+    )
+    return Plan(silences, (*_reach(settings.rules), *notes))
+
+
+def selector_of(matchers: tuple[Matcher, ...], metric: str = "up") -> str:
+    """Return the PromQL selector of the series of *metric* that *matchers* match."""
     labels = (
         f'{each.name}{"=~" if each.is_regex else "="}"{quoted(each.value)}"'
         for each in matchers
         if each.name not in _ONLY_OF_ALERTS
     )
-    return f"up{{{','.join(labels)}}}"
+    return f"{metric}{{{','.join(labels)}}}"
 
 
 def plan_region(settings: Settings, region: str, cluster: str | None = None) -> Plan:

@@ -1,4 +1,4 @@
-"""`outrider silence`: keeps alerts about one server, client or region quiet during maintenance; lists and ends silences."""
+"""`outrider silence`: keeps alerts about a server, client, job or region quiet during maintenance; lists and ends silences."""
 
 import getpass
 from collections.abc import Callable, Iterator
@@ -16,6 +16,7 @@ from compose.alertmanager.maintenance import (
     Plan,
     Where,
     plan_agent,
+    plan_job,
     plan_region,
     plan_unlisted,
     selector_of,
@@ -71,6 +72,7 @@ def silence_group() -> None:
     \b
     outrider silence server-2 --for 30m        one server or client
     outrider silence --region eu --for 2h      the warnings of a whole region
+    outrider silence --job shop/db --for 1h    a job, and the outages that it causes
     outrider silence list
     outrider silence end ID
     """  # noqa: D301, click's marker that disables rewrapping
@@ -81,9 +83,14 @@ def silence_group() -> None:
 @click.option("--for", "duration", required=True, help="How long the silence lasts, such as 30m or 2h.")
 @click.option(
     "--region",
-    help="The region that the server or client is in. Without the NAME argument, the whole region is silenced.",
+    help="The region of the server, client or job. Without NAME or --job, the whole region is silenced.",
 )
 @click.option("--cluster", help="The cluster to silence alerts in, if the settings list several clusters.")
+@click.option(
+    "--job",
+    metavar="[NAMESPACE/]JOB",
+    help="Silence this job, and the outages that it causes in other jobs. The namespace ends at the first slash, and is `default` without one.",
+)
 @click.option("--with-risk", is_flag=True, help="Also silence NomadQuorumAtRisk in the server's region.")
 @click.option("--comment", help="The reason, shown in Alertmanager.")
 @click.option("--yes", is_flag=True, help="Allow a silence longer than 24 hours.")
@@ -99,6 +106,7 @@ def add_command(
     *,
     with_risk: bool,
     yes: bool,
+    job: str | None = None,
 ) -> None:
     """Silence the alerts about NAME, a server or client.
 
@@ -108,11 +116,17 @@ def add_command(
         settings = load_settings(file)
         seconds = _seconds(duration, is_confirmed=yes)
         clock = SystemClock()
-        plan = _plan(settings, name, Where(region=region, cluster=cluster), clock, with_risk=with_risk)
+        where = Where(region=region, cluster=cluster)
+        if job is None:
+            plan = _plan(settings, name, where, clock, with_risk=with_risk)
+        elif name is not None or with_risk:
+            raise MaintenanceError("--job cannot be combined with NAME or --with-risk; add one silence at a time")
+        else:
+            plan = plan_job(settings, *_job_in(job), where)
         alertmanagers = alertmanagers_for(alertmanager, settings)
         for line in add(alertmanagers, plan, seconds, comment, clock):
             say(line)
-        for line in _target_matches(settings, plan, clock):
+        for line in _target_matches(settings, plan, clock) if job is None else _job_matches(settings, plan, clock):
             say(line)
 
 
@@ -180,12 +194,28 @@ def _plan(settings: Settings, name: str | None, where: Where, clock: Clock, *, w
                 ) from None
             return plan
     if where.region is None:
-        raise MaintenanceError("give the name of a server or client, or use --region to silence a region")
+        raise MaintenanceError("give the name of a server or client, or use --region to silence a region, or --job")
     if with_risk:
         raise MaintenanceError(
             "--with-risk applies only to a single server; --region already silences all warnings of the region"
         )
     return plan_region(settings, where.region, where.cluster)
+
+
+def _job_in(text: str) -> tuple[str, str]:
+    namespace, job = text.split("/", 1) if "/" in text else ("default", text)
+    if not namespace or not job:
+        raise MaintenanceError(f"--job {text!r} is not valid; write the job's ID, such as db or shop/db")
+    return namespace, job
+
+
+def _job_matches(settings: Settings, plan: Plan, clock: Clock) -> Iterator[str]:
+    """Yield a line unless Prometheus knows the job, because a silence with a mistyped name has no effect."""
+    found = _targets(settings, plan, clock, metric="")
+    if found is None:
+        yield "Prometheus does not answer, so Outrider cannot check whether this job exists."
+    elif not found:
+        yield "WARNING: Prometheus has no series of this job. Check its namespace and ID, or you will still be notified."
 
 
 def _target_matches(settings: Settings, plan: Plan, clock: Clock) -> Iterator[str]:
@@ -213,13 +243,13 @@ def _target_matches(settings: Settings, plan: Plan, clock: Clock) -> Iterator[st
             yield f"The silence matches {number} target{'s' if number > 1 else ''} of Prometheus."
 
 
-def _targets(settings: Settings, plan: Plan, clock: Clock) -> int | None:
-    """Return how many targets the first silence of *plan* matches; None if Prometheus does not answer."""
+def _targets(settings: Settings, plan: Plan, clock: Clock, metric: str = "up") -> int | None:
+    """Return how many series of *metric* the first silence of *plan* matches; None if Prometheus does not answer."""
     [(_, matchers), *_] = plan.silences
     url = watcher(settings.description.prometheus).url
     prometheus = Prometheus(url, timeout_seconds=ASKED_SECONDS, credentials=settings.login.credentials())
     try:
-        return len(prometheus.query(selector_of(matchers), clock.wall()))
+        return len(prometheus.query(selector_of(matchers, metric), clock.wall()))
     except PrometheusFailure:
         return None
 

@@ -9,7 +9,7 @@ from click.testing import CliRunner
 
 from alert_rules.alerts import monitoring
 from alert_rules.rule_set import rule_set
-from compose.alertmanager.maintenance import MaintenanceError, Where, plan_agent, plan_region, plan_unlisted
+from compose.alertmanager.maintenance import MaintenanceError, Where, plan_agent, plan_job, plan_region, plan_unlisted
 from compose.cli import outrider
 from compose.settings.file import parse_settings
 from tests.compose.check.fakes import Answer, serving
@@ -345,3 +345,27 @@ def test_a_name_that_nobody_knows_is_refused(tmp_path):
     assert 1 == result.exit_code
     assert "Error: there is no server or client 'worker-9'; the known ones are server-1" in result.output
     assert [] == added
+
+
+@pytest.mark.parametrize("more", ["", "delivery: direct\nserve: {name: serve}"])
+def test_a_job_is_silenced_with_the_outages_that_it_causes(more):
+    plan = plan_job(parse_settings(THREE + more), "shop", "db.1", Where())
+
+    def page(job, culprit):
+        about = f"Job {culprit} is down, and 2 jobs that depend on it"
+        return labels_of("NomadJobDown", "critical", namespace="shop", exported_job=job, caused_by=culprit, about=about)
+
+    assert ["job shop/db.1"] == covered(plan, page("db.1", ""))
+    assert ["the outages that shop/db.1 causes"] == covered(plan, page("web", "shop/db.1"))
+    assert [] == covered(plan, page("web", "shop/db-1")) == covered(plan, labels_of("NomadQuorumLost", "critical"))
+
+
+def test_the_silence_of_a_job_needs_its_region():
+    with pytest.raises(MaintenanceError, match="regions eu, us; say which"):
+        plan_job(parse_settings(TWO_REGIONS), "default", "db", Where())
+
+
+def test_the_silence_of_a_client_says_that_stranded_jobs_page():
+    plan = plan_agent(parse_settings(THREE), "client-1", Where(), with_risk=False)
+
+    assert "still pages with NomadJobDown" in " ".join(plan.notes)
