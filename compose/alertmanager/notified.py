@@ -5,8 +5,8 @@ without secrets.
 """
 
 from collections.abc import Collection, Iterator, Mapping
-from dataclasses import dataclass, replace
-from typing import Any
+from dataclasses import dataclass, field, replace
+from typing import Any, NamedTuple
 
 from alert_rules.choices.settings import PREFIX
 from compose.alertmanager.conditions import Condition, conditions_in
@@ -19,6 +19,13 @@ TEST_ALERT = "OutriderTest"
 """The alert that `outrider alert test` sends. No rule produces it."""
 
 
+class Integration(NamedTuple):
+    """One way in which a receiver notifies. *kind* is a word such as "slack"."""
+
+    kind: str
+    settings: Mapping[str, Any]
+
+
 @dataclass(frozen=True, slots=True)
 class Routing:
     """The routes of an Alertmanager, and the receivers that send notifications."""
@@ -28,6 +35,8 @@ class Routing:
     notifying: tuple[str, ...]
     names: tuple[str, ...] = ()
     """The names of all receivers and time intervals."""
+    integrations: Mapping[str, tuple[Integration, ...]] = field(default_factory=dict)
+    """By the name of the receiver."""
 
     def notified(self, labels: Mapping[str, str]) -> tuple[str, ...]:
         """Return the distinct receivers that get an alert with *labels*. Mute times are ignored."""
@@ -66,15 +75,20 @@ def read_routing(status: Any) -> Routing:
 def routing_of(config: Any, version: str = "") -> Routing:
     """Return the routing of an alertmanager.yml. Raises KeyError, TypeError or AttributeError if it is malformed."""
     receivers = config.get("receivers") or ()
-    notifying = tuple(
-        str(receiver["name"])
-        for receiver in receivers
-        if any(name.endswith("_configs") and configs for name, configs in receiver.items())
-    )
+    integrations = {str(receiver["name"]): tuple(_integrations(receiver)) for receiver in receivers}
+    notifying = tuple(name for name, found in integrations.items() if found)
     names = tuple(str(each["name"]) for each in (*receivers, *(config.get("time_intervals") or ())))
-    routing = Routing(version=version, route={**config["route"]}, notifying=notifying, names=names)
+    routing = Routing(
+        version=version, route={**config["route"]}, notifying=notifying, names=names, integrations=integrations
+    )
     routing.reads(())  # Visits every route, so that a malformed one raises here.
     return routing
+
+
+def _integrations(receiver: Mapping[str, Any]) -> Iterator[Integration]:
+    for name, configs in receiver.items():
+        if name.endswith("_configs"):
+            yield from (Integration(name.removesuffix("_configs"), config or {}) for config in configs or ())
 
 
 def routing_in(text: str, file: object) -> Routing:

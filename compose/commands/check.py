@@ -247,6 +247,7 @@ def gathered(
         alertmanagers=_asked_alertmanagers(settings),
         pages=pages_of(rules) if settings is not None else (),
         fingerprint=mark_in(alertmanager_fragment(settings)) if settings is not None else "",
+        has_outrider_texts=settings is not None and settings.outrider_texts,
         has_unrouted_pages=settings is not None and _leaves_pages(settings, file),
         token_files={} if settings is None else prometheus_token_files(settings.description),
         job=_job(settings, wanted, agents),

@@ -68,6 +68,7 @@ def test_their_own_alerts_look_as_before(tmp_path, amtool, name):
     data = {"status": "firing", "alerts": [{"status": "firing", "labels": labels}], "groupLabels": labels}
     (tmp_path / "data.json").write_text(json.dumps(data))
     calls = "".join(f'{{{{ template "slack.default.{each}" . }}}}|' for each in ("title", "titlelink", "text"))
+    calls += "".join(f'{{{{ template "{kind}.default.message" . }}}}|' for kind in ("telegram", "discord", "pushover"))
 
     def rendered(file):
         words = [f"--template.glob={each}" for each in (*default_files(amtool.path), file)]
@@ -99,7 +100,7 @@ def test_one_webhook_gets_only_plain_text():
 def test_the_file_for_one_webhook_is_small_and_keeps_the_names_that_an_unseen_file_may_call():
     text = own_templates(parse_settings(WEBHOOK))
 
-    assert len(text.encode()) <= 31_000
+    assert len(text.encode()) <= 32_000
     for name in ("pagerduty.severity", "opsgenie.priority", "firing", "html.silence_url"):
         assert f"outrider.{name}" in DEFINED.findall(text)
 

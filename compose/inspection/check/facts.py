@@ -380,6 +380,8 @@ class Facts:
     """The labels of one critical alert of each region, as Alertmanager sees them."""
     fingerprint: str = ""
     """The fingerprint of an Alertmanager configuration built from these settings."""
+    has_outrider_texts: bool = False
+    """The setting `outrider_texts`."""
     has_unrouted_pages: bool = False
     """Whether the settings have receivers, but none for critical alerts."""
     token_files: Mapping[str, str] = field(default_factory=dict)

@@ -1,7 +1,9 @@
 """Checks of Alertmanager: whether anybody would be notified."""
 
+import re
 from collections.abc import Iterator, Sequence
 
+from alert_rules.alertmanager.defaults import DEFAULTS
 from alert_rules.alertmanager.fragment import OWN_LABEL, OWN_VALUE, prefix_of
 from alert_rules.choices.backend import Kind
 from alert_rules.choices.settings import NOBODY, WATCHDOG, Severity
@@ -17,6 +19,7 @@ _VALIDITY_SECONDS_MIN = 120.0
 """Longer than a restart of the ruler. Prometheus makes each alert valid for 240 s."""
 _VALID_EVALUATIONS = 4
 """With its default flags, vmalert makes an alert valid for this many evaluations."""
+_LISTS_ALERTS = re.compile(r"\brange\b[^}]*\.Alerts|__text_alert_list")
 _SET_FLAG = "Start vmalert with `-rule.resendDelay=1m`."
 
 
@@ -101,6 +104,26 @@ def _taken(alertmanager: AlertmanagerFacts, facts: Facts) -> Iterator[Seen]:
         yield Seen(Weight.ERROR, alertmanager.url, f"Outrider's routes take your own alerts: {some(sorted(names))}")
 
 
+def _overflowing(alertmanager: AlertmanagerFacts, facts: Facts) -> Iterator[Seen]:
+    """Report the receivers of pages whose text grows with each alert, although their service has a limit."""
+    if (routing := alertmanager.routing) is None:
+        return
+    receivers = sorted({name for labels in facts.pages for name in routing.notified(labels)})
+    integrations = [(name, each) for name in receivers for each in routing.integrations.get(name, ())]
+    for name, integration in integrations:
+        for default in (each for each in DEFAULTS.get(integration.kind, ()) if each.letters_max):
+            text = str(integration.settings.get(default.field) or default.name)
+            seen = (
+                f"the {integration.kind} receiver {name} lists every alert in its `{default.field}`, so a large incident"
+                f" exceeds the limit of {default.letters_max:,} characters"
+            )
+            if default.name in text and not facts.has_outrider_texts:
+                yield Seen(Weight.WARNING, alertmanager.url, seen)
+            elif _LISTS_ALERTS.search(text) and '"outrider.' not in text:
+                remedy = f'For Outrider\'s alerts, use {{{{ template "outrider.{default.ours}" . }}}} in that setting.'
+                yield Seen(Weight.WARNING, alertmanager.url, seen, remedy=remedy)
+
+
 def _senders(facts: Facts) -> Sequence[str]:
     return [prometheus.url for prometheus in facts.prometheus if prometheus.alertmanagers is not None]
 
@@ -167,6 +190,14 @@ NOTIFICATION_CHECKS = (
         " in outrider.yaml.",
         subjects=_answering,
         look=_routes_by_target,
+    ),
+    Check(
+        name="message-size",
+        what="The message about a large incident should fit each receiver. This check does not read your template files.",
+        why="A message that is too long is cut, refused, or replaced by an error notice.",
+        remedy="Add `outrider_texts: true` to outrider.yaml, and apply the settings.",
+        subjects=_answering,
+        look=_overflowing,
     ),
     Check(
         name="alertmanagers",

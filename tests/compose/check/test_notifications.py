@@ -3,7 +3,10 @@
 import json
 from dataclasses import replace
 
+import pytest
+
 from alert_rules.alertmanager.fragment import prefix_of
+from compose.alertmanager.notified import routing_of
 from compose.inspection.check.gather import ask_alertmanager
 from tests.compose.check.fakes import Answer, serving
 from tests.compose.check.test_upgraded import seen
@@ -45,3 +48,24 @@ def test_their_alert_in_our_routes_is_named():
     facts = facts_with([], *({"labels": {"alertname": name}} for name in ("NomadJobDown", "Disk")))
 
     assert {"Outrider's routes take your own alerts: NomadJobDown"} == set(seen(facts, "your-alerts"))
+
+
+@pytest.mark.parametrize(
+    ("message", "has_our_texts", "overflows"),
+    [
+        ('{{ template "telegram.default.message" . }}', False, True),
+        ('{{ template "telegram.default.message" . }}', True, False),
+        ("{{ range .Alerts.Firing }}{{ .Annotations.description }}{{ end }}", True, True),
+        ('{{ template "outrider.telegram" . }}', False, False),
+    ],
+)
+def test_a_receiver_that_a_large_incident_overflows_is_named(message, has_our_texts, overflows):
+    receivers = [{"name": name, "telegram_configs": [{"message": message}]} for name in ("phone", "unused")]
+    facts = facts_with([])
+    alertmanager = replace(
+        facts.alertmanagers[0], routing=routing_of({"route": {"receiver": "phone"}, "receivers": receivers})
+    )
+
+    found = seen(replace(facts, alertmanagers=(alertmanager,), has_outrider_texts=has_our_texts), "message-size")
+
+    assert (["phone"] if overflows else []) == [text.split()[3] for text in found]
