@@ -180,6 +180,14 @@ class Alertmanagers:
         spans = (_moment(each["endsAt"]) - _moment(each["updatedAt"]) for each in found)
         return min((span.total_seconds() for span in spans), default=None)
 
+    def metrics(self) -> str:
+        """Return Alertmanager's own metrics."""
+        return self._ask("GET", "/metrics").decode(errors="replace")
+
+    def singly(self) -> list["Alertmanagers"]:
+        """Return a client for each address."""
+        return [Alertmanagers([url], self._credentials) for url in self._urls]
+
     def status(self) -> Any:
         """Return the API's status (version, peers, loaded configuration); None for an unexpected response."""
         return self._json("/api/v2/status")

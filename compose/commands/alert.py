@@ -1,32 +1,36 @@
 """`outrider alert`: lists the alerts, shows a runbook, and sends a test notification through the whole chain."""
 
-from collections.abc import Iterator, Mapping
+from collections import Counter
+from collections.abc import Iterator
 from dataclasses import replace
-from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import click
 
 from alert_rules.alertmanager import NOBODY, receivers_of
 from alert_rules.alertmanager.fragment import prefix_of
-from alert_rules.alertmanager.routes import place_labels
 from alert_rules.choices.settings import NOTIFYING, SEVERITY_ALIASES, RuleSettings, Severity
 from alert_rules.output.alerts_page import defaults_yaml
+from alert_rules.queries.dialect import INCIDENT
 from alert_rules.rule_set import reliable_seconds, rule_set
-from compose.alertmanager.api import AlertmanagerError, Alertmanagers
+from compose.alertmanager.api import AlertmanagerError
 from compose.alertmanager.notified import read_routing
+from compose.alertmanager.trial import TEST_LASTS_SECONDS, labels_of_test, send_test
 from compose.api_access import alertmanagers_for
+from compose.commands.alert_trial import Confirmation, NotDelivered, send_through_serve
 from compose.commands.runbook import runbook_command
 from compose.commands.shared import errors_as_sentences, given_labels, note, settings_file
 from compose.install.builder.generate import TEST_ALERT
+from compose.serve.delivery.trial import Trial
 from compose.settings.file import load_settings
 from compose.settings.yaml_loader import YamlError
 from compose.settings.yaml_reader import SettingsError
 from telemetry.scrape.duration import format_duration
-from telemetry.shared.clock import Clock, SystemClock
+from telemetry.shared.clock import SystemClock
 from telemetry.shared.terminal import fail, say
 
-TEST_LASTS_SECONDS = 60.0
+CANNOT_CONFIRM = 2
+"""The exit code of a test whose result is unknown."""
 
 
 @click.group("alert")
@@ -70,7 +74,9 @@ alert_group.add_command(runbook_command)
 
 @alert_group.command("test")
 @settings_file
-@click.option("--alertmanager", help="URL of Alertmanager. [default: the address in the settings]")
+@click.option(
+    "--alertmanager", help="Send straight to the Alertmanager at this URL. [default: the address in the settings]"
+)
 @click.option(
     "--severity",
     type=click.Choice([*(severity.value for severity in NOTIFYING), *SEVERITY_ALIASES]),
@@ -91,8 +97,15 @@ alert_group.add_command(runbook_command)
     metavar="NAME",
     help="Test the receivers of this cluster. For one region, add --label region=NAME.",
 )
-def test_command(file: Path, alertmanager: str | None, severity: str, labels: tuple[str, ...], cluster: str) -> None:
-    """Send a test notification through Alertmanager to your receivers."""
+@click.option("--no-wait", is_flag=True, help="Only send the alert, and do not wait for its notifications.")
+def test_command(
+    file: Path, alertmanager: str | None, severity: str, labels: tuple[str, ...], cluster: str, *, no_wait: bool
+) -> None:
+    """Send a test notification to your receivers, and wait until they have accepted it.
+
+    With `delivery: direct`, `outrider serve` sends it. The exit code is 1 if nobody is notified or a receiver refuses,
+    and 2 if Alertmanager's routes or metrics cannot be read.
+    """
     with errors_as_sentences(SettingsError):
         settings = load_settings(file)
     if cluster and cluster not in settings.rules.clusters:
@@ -102,14 +115,25 @@ def test_command(file: Path, alertmanager: str | None, severity: str, labels: tu
     rules = replace(settings.rules, cluster=cluster or settings.cluster)
     severity = SEVERITY_ALIASES[severity].value if severity in SEVERITY_ALIASES else severity
     alertmanagers = alertmanagers_for(alertmanager, settings)
-    further = given_labels(labels)
+    clock = SystemClock()
+    # With a number of its own, a second test is no repeat of the first.
+    further = {INCIDENT: f"{clock.wall():.0f}"} | given_labels(labels)
+    further = settings.external_alert_labels | labels_of_test(rules, severity, further)
+    confirmation = Confirmation([] if no_wait else alertmanagers.singly())
     try:
-        send_test(alertmanagers, rules, severity, further, SystemClock())
-    except AlertmanagerError as error:
+        trial = Trial(cluster=rules.cluster, severity=severity, labels=further)
+        if rules.is_direct and not alertmanager and (reached := send_through_serve(settings, trial)):
+            say(f"`outrider serve` sent {TEST_ALERT} with severity {severity} to Alertmanager at {', '.join(reached)}.")
+        else:
+            send_test(alertmanagers, rules, severity, further, clock)
+            say(f"Sent {TEST_ALERT} with severity {severity} to Alertmanager at {alertmanagers.last}.")
+    except (AlertmanagerError, NotDelivered) as error:
         fail(f"Error: the test alert was not sent: {error}")
-    say(f"Sent {TEST_ALERT} with severity {severity} to Alertmanager at {alertmanagers.last}.")
+    expected = None
     try:
-        routed = read_routing(alertmanagers.status()).notified(_labels(rules, severity, further))
+        routing = read_routing(alertmanagers.status())
+        routed = routing.notified(further)
+        expected = Counter(integration.kind for name in routed for integration in routing.integrations[name])
         names = [name.removeprefix(prefix_of(settings.rules)) for name in routed]
     except (AlertmanagerError, ValueError, YamlError) as error:
         note(f"cannot read Alertmanager's routes ({error}), so the receivers below are those of {file}")
@@ -117,28 +141,24 @@ def test_command(file: Path, alertmanager: str | None, severity: str, labels: tu
     say(*_what_to_look_for(rules, alertmanagers.last, severity, names))
     if len(rules.clusters) > 1:
         say(f"This test is for cluster {rules.cluster}. To test another one, add --cluster NAME.")
+    if not no_wait:
+        _confirm(confirmation, expected, rules)
 
 
-def _labels(rules: RuleSettings, severity: str, further: Mapping[str, str]) -> dict[str, str]:
-    # No other alert has this region, so nothing groups with the test or inhibits it.
-    place = place_labels(rules.label_names, rules.cluster, "test")
-    return {**place, **rules.alert_labels, **further, "alertname": TEST_ALERT, "severity": severity}
-
-
-def send_test(
-    alertmanagers: Alertmanagers, rules: RuleSettings, severity: str, labels: Mapping[str, str], clock: Clock
-) -> None:
-    """Post the test alert, which resolves after a minute; raises AlertmanagerError if no Alertmanager accepts it."""
-    start = datetime.fromtimestamp(clock.wall(), UTC)
-    alertmanagers.send_alert(
-        labels=_labels(rules, severity, labels),
-        annotations={
-            "summary": f"This is a test notification for Nomad cluster {rules.cluster}. Nothing is wrong.",
-            "description": "Sent by `outrider alert test`. This test alert resolves after a minute.",
-        },
-        start=start,
-        end=start + timedelta(seconds=TEST_LASTS_SECONDS),
-    )
+def _confirm(confirmation: Confirmation, expected: Counter[str] | None, rules: RuleSettings) -> None:
+    if expected is None:
+        raise SystemExit(CANNOT_CONFIRM)
+    if not expected:
+        fail("Error: no route leads to a receiver")
+    times = rules.times
+    try:
+        confirmation.wait(expected, times.group_wait_seconds, times.group_wait_seconds + times.group_interval_seconds)
+    except NotDelivered as error:
+        fail(f"Error: {error}")
+    except AlertmanagerError as error:
+        note(f"cannot confirm the delivery, so look at each receiver: {error}")
+        raise SystemExit(CANNOT_CONFIRM) from None
+    say("Every receiver has accepted the notification.")
 
 
 def _what_to_look_for(rules: RuleSettings, url: str, severity: str, names: list[str]) -> Iterator[str]:

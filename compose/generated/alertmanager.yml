@@ -245,5 +245,5 @@ inhibit_rules:
   - cluster
   - region
 time_intervals:
-- name: outrider/demo/built-b232fd9a
+- name: outrider/demo/built-90346da4
   time_intervals: []

@@ -6,13 +6,14 @@ from http import HTTPStatus
 from urllib.parse import urlencode
 
 from compose.serve import runbooks
+from compose.serve.delivery import trial
 from compose.serve.history import HistoryEndpoint
 from compose.serve.plan import chosen_by
 from compose.serve.report import ReportEndpoint
 from compose.serve.service import Service
 from compose.serve.web.site import HTML, STYLE, Site, Visit
-from compose.settings.serve import RUNBOOKS_PATH
-from telemetry.apis.job_login import CHALLENGE, admits
+from compose.settings.serve import RUNBOOKS_PATH, is_loopback
+from telemetry.apis.job_login import CHALLENGE, admits, own_login
 from telemetry.scrape.endpoint import query_of, targets_answer
 from telemetry.shared.clock import SystemClock
 from telemetry.shared.http_server import HttpServer, Lane, Request, Response
@@ -56,7 +57,7 @@ class Server(HttpServer):
             return self._discovery
         if self.site.is_signed_in(request.headers.get("Cookie", ""), self.clock.wall()):
             return self._signed_in
-        return self._strangers if request.path in {*_PAGES, "/history", "/report"} else self._quick
+        return self._strangers if request.path in {*_PAGES, "/history", "/report", trial.PATH} else self._quick
 
     def respond(self, request: Request) -> Response:
         """Route a request."""
@@ -64,6 +65,8 @@ class Server(HttpServer):
         match path:
             case _ if path in _PAGES:
                 response = self._page(request)
+            case trial.PATH:
+                response = self._test_alert(request)
             case _ if request.method == "POST":
                 response = Response(HTTPStatus.BAD_REQUEST, b"only the sign-in form can be posted\n")
             case _ if not self._admits(path, request):
@@ -90,6 +93,17 @@ class Server(HttpServer):
 
     def _admits(self, path: str, request: Request) -> bool:
         return admits(path, request.headers.get("Authorization", ""), self.service.plan.password_file)
+
+    def _test_alert(self, request: Request) -> Response:
+        """A stranger must not be able to wake anybody."""
+        plan = self.service.plan
+        if not self._admits("/state", request):
+            return Response(HTTPStatus.UNAUTHORIZED, _LOGIN, headers=CHALLENGE)
+        has_proxy = plan.settings.serve is not None and bool(plan.settings.serve.url)
+        is_private = is_loopback(str(self.server_address[0])) and not has_proxy
+        if not (is_private or own_login(plan.password_file)):
+            return Response(HTTPStatus.FORBIDDEN, b"other hosts can reach it, so it needs `serve.password_file`\n")
+        return trial.answer(request, plan.settings, self.clock)
 
     def _page(self, request: Request) -> Response:
         serve, headers, path = self.service.plan.settings.serve, request.headers, request.path

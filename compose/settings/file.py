@@ -52,6 +52,12 @@ class Settings:
         """The cluster's name, the label `cluster` of every target and alert."""
         return self.description.cluster
 
+    @property
+    def external_alert_labels(self) -> dict[str, str]:
+        """The external labels that alerts have in Alertmanager."""
+        description = self.description
+        return {name: value for name, value in description.external_labels.items() if name != description.replica_label}
+
     def token_file_of(self, region: Region) -> str:
         """Return the file with the token that `serve` and the commands use in *region*; empty if there is none."""
         shared = self.serve.token_file if self.serve else ""

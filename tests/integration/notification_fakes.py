@@ -13,6 +13,7 @@ _BACKLOG = 512
 """Alertmanager sends the notifications of all groups at once, and a connection beyond the backlog waits a second."""
 _MESSAGE = {"message_id": 1, "date": 1, "chat": {"id": -42, "type": "group"}}
 ANSWERS = {
+    "/mistyped": (404, "no such hook"),
     "/pagerduty": (202, json.dumps({"status": "success"})),
     "/opsgenie": (202, json.dumps({"result": "accepted"})),
     # Without the chat in it Alertmanager would not survive the answer.

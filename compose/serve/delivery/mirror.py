@@ -76,11 +76,12 @@ class Mirror:
                 self._sent.pop(fingerprint, None)
 
     def posts(self, outbox: Outbox, now: float) -> list[Post]:
-        """Return the alerts to send, in order."""
+        """Return the alerts to send, in order. Even a lost end waits while its subject is down again."""
         posts = [
             Post(fingerprint, replace(entry), change)
             for fingerprint, entry, change in bodies.changes(outbox, now)
             if self._lacks(fingerprint, entry, change, now)
+            and (entry.is_firing or not outbox.is_open(entry.record.key))
         ]
         return sorted(posts, key=lambda post: bodies.order(post.entry))
 

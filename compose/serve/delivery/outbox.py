@@ -75,10 +75,8 @@ class Outbox:
         """Take over the alerts that a peer, an earlier process, the relay or a fall-back has sent."""
         self._fallbacks = [alert for alert in listed if DECIDED_BY in alert.labels]
         self._muted = {fingerprint_of(alert.labels) for alert in listed if alert.is_muted}
-        announced = defaultdict[RecordKey, set[str]](set)
-        for theirs in self._stamped(listed):
-            if self._adopt(theirs, now) and not theirs.record.ended_at:
-                announced[theirs.record.key] |= theirs.audiences
+        adopted = [theirs for theirs in self._stamped(listed) if self._adopt(theirs, now)]
+        self._drop_superseded(adopted, {fingerprint_of(alert.labels) for alert in listed})
         relayed = {
             (alert.annotations.get("summary"), alert.labels.get(INCIDENT)): alert
             for alert in listed
@@ -91,9 +89,7 @@ class Outbox:
             if relayed and earlier is None:
                 summary = self.messages.message(entry.record, Place(), self.instance).annotations["summary"]
                 earlier = relayed.get((summary, entry.labels.get(INCIDENT)))
-            if entry.audiences <= announced[entry.record.key]:
-                del self.entries[fingerprint]
-            elif earlier is not None:
+            if earlier is not None:
                 del self.entries[fingerprint]
                 self._continue(earlier, entry.record, now)
 
@@ -130,10 +126,15 @@ class Outbox:
 
     def end_all(self, now: float) -> None:
         """Resolve every entry, because the region has been removed from the settings."""
+        self._open = set()
         for entry in self.entries.values():
             if entry.resolved_at is None:
                 entry.record = replace(entry.record, ended_at=now, ending=Ending.REMOVED)
                 entry.resolved_at = now
+
+    def is_open(self, key: RecordKey) -> bool:
+        """Return whether this process or a peer has an open record with *key*."""
+        return key in self._open
 
     def is_down(self, entry: Entry) -> bool:
         """Return whether the subject of *entry* is in this outage or a later one, or another group of its job is."""
@@ -168,6 +169,21 @@ class Outbox:
                 self.entries[fingerprint] = entry
             else:
                 known.record = record  # Nobody has been told of the recovery in between.
+
+    def _drop_superseded(self, adopted: Iterable[Entry], listed: Collection[Fingerprint]) -> None:
+        """Forget the entries that would page a second time for the outages in *adopted*."""
+        by_key = defaultdict[RecordKey, list[Entry]](list)
+        for theirs in adopted:
+            if not theirs.record.ended_at:
+                by_key[theirs.record.key].append(theirs)
+        for fingerprint, mine in list(self.entries.items()):
+            if fingerprint in listed or mine.record.ended_at:
+                continue
+            newer = (
+                theirs for theirs in by_key[mine.record.key] if mine.is_waiting or mine.starts_at < theirs.starts_at
+            )
+            if mine.audiences <= {audience for theirs in newer for audience in theirs.audiences}:
+                del self.entries[fingerprint]
 
     def _continue(self, earlier: ListedAlert, record: Record, now: float) -> None:
         """Fire in the group of an alert that has notified already, so that a pager opens no second incident."""

@@ -57,16 +57,14 @@ class RegionDelivery:
         """Use *settings* from now on."""
         self._settings = settings
         source = self._source
-        urls = [watcher(address).url for address in settings.description.alertmanagers]
+        apis = alertmanagers_of(settings)
         messages = self._messages()
         with source.lock:
             source.outbox.messages = messages
-            source.alertmanagers = urls
-        credentials = _login(settings).credentials()
+            source.alertmanagers = list(apis)
         earlier = self._senders
         senders = {}
-        for url in urls:
-            api = Alertmanagers([url], credentials)
+        for url, api in apis.items():
             senders[url] = earlier.get(url) or Sender(source, url, api)
             senders[url].api = api
         self._senders = senders
@@ -124,10 +122,7 @@ class RegionDelivery:
             yield Sampled(ALERT_FIRING, 1.0, labels)
 
     def _messages(self) -> Messages:
-        description = self._settings.description
-        external = {
-            name: value for name, value in description.external_labels.items() if name != description.replica_label
-        }
+        external = self._settings.external_alert_labels
         return Messages(self._settings.rules, self._state.cluster, self._state.region, external)
 
     def _has(self, sender: Sender) -> bool:
@@ -175,6 +170,12 @@ class RegionDelivery:
                     timer.wait(RETRY_SECONDS)
 
         threading.Thread(target=run, name="delivery", daemon=True).start()
+
+
+def alertmanagers_of(settings: Settings) -> dict[str, Alertmanagers]:
+    """Return a client for each Alertmanager, by its URL."""
+    urls = (watcher(address).url for address in settings.description.alertmanagers)
+    return {url: Alertmanagers([url], _login(settings).credentials()) for url in urls}
 
 
 def _login(settings: Settings) -> Login:
