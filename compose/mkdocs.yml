@@ -38,6 +38,7 @@ nav:
       - Secure: operate/secure.md
       - Size: operate/size.md
       - Run serve: operate/serve.md
+      - Delivery: operate/delivery.md
       - Your own Prometheus: operate/merge.md
       - Scraping: operate/scraping.md
       - Other back ends: operate/back-ends.md
