@@ -122,8 +122,8 @@ services:
   alertmanager:
     <<: *hardened
     image: prom/alertmanager:v0.33.1
-    # After a restart it waits until Prometheus has repeated every alert; else it could call an open page resolved.
-    entrypoint: [sh, -c, 'exec alertmanager "$$@" $$(test -s /alertmanager/nflog && echo --dispatch.start-delay=70s)', sh]
+    # After a restart it waits until `serve` has repeated its alerts; else it could call an open page resolved.
+    entrypoint: [sh, -c, 'exec alertmanager "$$@" $$(test -s /alertmanager/nflog && echo --dispatch.start-delay=5s)', sh]
     command:
       - --config.file=/etc/outrider/alertmanager.yml
       - --storage.path=/alertmanager

@@ -76,14 +76,20 @@ def credentials_for(url: str, settings: Settings | None) -> Credentials:
     return settings.login.credentials() if settings is not None and is_named(url, settings) else Credentials()
 
 
-def alertmanagers_for(url: str | None, settings: Settings | None) -> Alertmanagers:
-    """Return the Alertmanager at *url*, or else those in *settings*.
+def alertmanager_credentials(url: str | None, settings: Settings | None) -> Credentials | None:
+    """Return the login of *settings* for their own Alertmanagers. Another *url* does not get it."""
+    if settings is None or (url and url.rstrip("/") not in _alertmanager_urls(settings)):
+        return None
+    return settings.alertmanager_login.credentials()
 
-    The login is sent only to Alertmanagers that the settings list.
-    """
-    listed = [watcher(address).url for address in settings.description.alertmanagers] if settings else []
-    login = settings.alertmanager_login.credentials() if settings and (not url or url.rstrip("/") in listed) else None
-    return Alertmanagers([url] if url else listed, login)
+
+def alertmanagers_for(url: str | None, settings: Settings | None) -> Alertmanagers:
+    """Return the Alertmanager at *url*, or else those in *settings*."""
+    return Alertmanagers([url] if url else _alertmanager_urls(settings), alertmanager_credentials(url, settings))
+
+
+def _alertmanager_urls(settings: Settings | None) -> list[str]:
+    return [watcher(address).url for address in settings.description.alertmanagers] if settings else []
 
 
 def named(given: ApiSettings, server_name: str) -> ApiSettings:

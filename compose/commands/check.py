@@ -25,6 +25,7 @@ from compose.inspection.check.alerts import verdicts
 from compose.inspection.check.architecture import ARCHITECTURE_CHECKS, unmeasured
 from compose.inspection.check.check import looked_at
 from compose.inspection.check.checks import CHECKS
+from compose.inspection.check.delivery import step_to_direct
 from compose.inspection.check.expected_agents import agents_of, expected_of, regions_with_exporter
 from compose.inspection.check.facts import (
     AgentFacts,
@@ -134,7 +135,7 @@ def check_group(
         click.echo(report.as_json(findings, things, answering, unasked=unasked, cannot_fire=cannot_fire, **further))
     else:
         say(*(each.text for each in alerts), *notified(facts).lines, *report.lines(findings, things, answering))
-        for note in _notes(facts, silent, file or DEFAULT_FILE):
+        for note in _notes(facts, silent, file or DEFAULT_FILE, settings):
             say(f"note: {note}", err=True)
     if not answering:
         sys.exit(report.COULD_NOT_LOOK)
@@ -174,13 +175,14 @@ def _discovering(
     return () if addresses or is_listed else _asked_prometheus(settings, urls)
 
 
-def _notes(facts: Facts, silent: Sequence[Silent], file: Path) -> Iterator[str]:
+def _notes(facts: Facts, silent: Sequence[Silent], file: Path, settings: Settings | None) -> Iterator[str]:
     """Yield what was not checked, and the alerts that cannot fire on this version of Nomad."""
     for region in facts.regions:
         yield from (f"not checked: {reason}" for reason in region.errors)
     yield from (each.text for each in silent)
     yield from unscraped_watchers(facts)
     yield from open_serve(facts)
+    yield from step_to_direct(facts, settings)
     if facts.backend.kind is Kind.GRAFANA:
         yield "the alert rules in Grafana were not checked; review them in Grafana under Alerting > Alert rules"
     if lacks_switch(facts) and not (facts.job and facts.job.copies == 1):
@@ -230,6 +232,7 @@ def gathered(
     wanted = _wanted(settings, file, api, addresses, prometheus_facts)
     agents = ask_each(wanted)
     rules = settings.rules if settings is not None else _shipped(agents)
+    sending = prometheus_facts[0].sending if prometheus_facts else None
     return Facts(
         agents=agents,
         regions=_regions(agents, wanted),
@@ -247,6 +250,7 @@ def gathered(
         alertmanagers=_asked_alertmanagers(settings),
         pages=pages_of(rules) if settings is not None else (),
         fingerprint=mark_in(alertmanager_fragment(settings)) if settings is not None else "",
+        delivery_steps=tuple(sending.differences(settings)) if sending and settings else (),
         has_outrider_texts=settings is not None and settings.outrider_texts,
         has_unrouted_pages=settings is not None and _leaves_pages(settings, file),
         token_files={} if settings is None else prometheus_token_files(settings.description),
@@ -279,7 +283,7 @@ def _asked_alertmanagers(settings: Settings | None) -> tuple[AlertmanagerFacts, 
     if settings is None or "alertmanager" not in settings.named_watchers:
         return ()
     return tuple(
-        ask_alertmanager(watcher(address).url, settings.deploy.login.credentials())
+        ask_alertmanager(watcher(address).url, settings.alertmanager_login.credentials())
         for address in settings.description.alertmanagers
     )
 

@@ -8,10 +8,11 @@ import click
 from alert_rules.alertmanager.fragment import OWN_LABEL, OWN_VALUE
 from alert_rules.alertmanager.routes import place_labels
 from alert_rules.output.yaml_files import write_if_changed
-from compose.api_access import is_named, named, prometheus_token_files
+from compose.api_access import alertmanager_credentials, is_named, named, prometheus_token_files
 from compose.commands.cluster_options import Asked, asks_around
 from compose.install.configure.ask_nomad import ask_nomad, with_aliases
 from compose.install.configure.ask_watchers import ask_alertmanager, ask_grafana, ask_prometheus
+from compose.install.configure.delivery import choose_delivery
 from compose.install.configure.found import ConfigureError, Found, FoundPrometheus
 from compose.install.configure.identity import name_in_file, regions_by_cluster, shares_server
 from compose.install.configure.remembered import remembered
@@ -38,7 +39,8 @@ from telemetry.shared.whole_files import NotWritten
 def configure_command(asked: Asked, file: Path) -> None:
     """Write outrider.yaml from a running cluster and its monitoring. Run `outrider build` afterwards.
 
-    The command connects only to the addresses that you give and to the cluster's servers. It changes nothing in the
+    The command connects only to the addresses that you give, to the cluster's servers, and to the Alertmanagers
+    of your Prometheus. It changes nothing in the
     cluster unless you pass --create-token. A second run keeps your edits to the file. With ACLs, the token needs
     agent:read and node:read. The option --create-token needs a management token.
 
@@ -167,8 +169,12 @@ def _with_watchers(asked: Asked, found: Found, old: Settings | None) -> Found:
     if asked.prometheus:
         found = replace(found, prometheus=_prometheus(asked, found, old))
     if asked.alertmanager:
-        alertmanager = ask_alertmanager(asked.alertmanager, found.name, (), asked.receiver, _alert_labels(found, old))
+        login = alertmanager_credentials(asked.alertmanager, old)
+        alertmanager = ask_alertmanager(
+            asked.alertmanager, found.name, (), asked.receiver, _alert_labels(found, old), login
+        )
         found = replace(found, alertmanager=alertmanager)
+    found = replace(found, delivery=choose_delivery(found, old))
     return replace(found, grafana=ask_grafana(asked.grafana) if asked.grafana else "")
 
 
@@ -179,6 +185,8 @@ def _alert_labels(found: Found, old: Settings | None) -> list[dict[str, str]]:
     if old is not None:
         shared = {**old.description.external_labels, **old.rules.alert_labels}
         names = dict(old.rules.label_names)
+    elif found.prometheus and found.prometheus.sending:
+        shared = {**found.prometheus.sending.external_labels, **shared}
     if found.prometheus and found.prometheus.scraping:
         names = dict(found.prometheus.scraping.labels)
     places = [(cluster_name(found), region.name) for region in found.cluster.regions]

@@ -203,7 +203,7 @@ def _of_cluster(
         ]
     except SettingsError as error:
         raise CannotExplain(str(error)) from None
-    login = settings.deploy.login.credentials() if settings and not alertmanager else None
+    login = settings.alertmanager_login.credentials() if settings and not alertmanager else None
     return explain_cluster(
         reader, AlertSources(alertmanagers, clients, cluster, settings.rules if settings else None, login), place, flags
     )

@@ -5,16 +5,14 @@ from compose.settings.backend import Login, read_login
 from compose.settings.serve import ServeSettings
 from compose.settings.yaml_reader import Section
 from telemetry.judging.alerts import BY_NAME
+from telemetry.scrape.description import ClusterDescription
 
 _LOGIN = "alertmanager_login"
 
 
-def read_delivery(top: Section, serve: ServeSettings | None) -> Delivery:
+def read_delivery(top: Section) -> Delivery:
     """Return the way of delivery. Raises SettingsError."""
-    delivery = top.choice("delivery", {each.value: each for each in Delivery}, Delivery.RELAY)
-    if delivery is Delivery.DIRECT and serve is None:
-        raise top.error("delivery", "is direct, which needs `outrider serve`; add a `serve` section, or write `relay`")
-    return delivery
+    return top.choice("delivery", {each.value: each for each in Delivery}, Delivery.RELAY)
 
 
 def read_alertmanager_login(top: Section) -> Login | None:
@@ -27,22 +25,17 @@ def read_alertmanager_login(top: Section) -> Login | None:
     return login
 
 
-def templated_label(rules: RuleSettings) -> tuple[str, str] | None:
-    """Return the name and value of a label that only Prometheus can fill in, on an alert that `serve` decides."""
+def obstacle_in(rules: RuleSettings, description: ClusterDescription, serve: ServeSettings | None) -> str:
+    """Return what in the settings prevents direct delivery, with its remedy; empty if there is nothing."""
+    if serve is None:
+        return "only `outrider serve` can send alerts; add a `serve` section"
+    for region in description.regions:
+        for target in region.exporters:
+            if target.address not in serve.addresses:
+                return f"the separate exporter {target.name} cannot send its alerts; remove it from `exporters`"
     chosen = (choice.labels for alert, choice in rules.choices.items() if alert in BY_NAME)
-    for labels in (rules.alert_labels, *chosen):
+    for labels in (rules.alert_labels, *chosen, description.external_labels):
         for name, value in labels.items():
-            if "{{" in value:
-                return name, value
-    return None
-
-
-def refuse_templated_labels(top: Section, rules: RuleSettings) -> None:
-    """Raise SettingsError if `serve` would send a template as the value of a label."""
-    if rules.is_direct and (label := templated_label(rules)):
-        name, value = label
-        raise top.error(
-            "delivery",
-            f"is direct, but the label {name} is the template {value!r}, which only Prometheus can fill in; write a"
-            " plain value, or `delivery: relay`",
-        )
+            if ("{{" in value or "${" in value) and name != description.replica_label:
+                return f"only Prometheus can fill in the value {value!r} of the label {name}; write a plain value"
+    return ""

@@ -13,7 +13,7 @@ from alert_rules.output.kubernetes import Manifest
 from alert_rules.queries.dialect import INSTANCE
 from alert_rules.rule_set import rule_set
 from compose.settings.backend import Login, read_backend, with_form
-from compose.settings.delivery import read_alertmanager_login, read_delivery, refuse_templated_labels
+from compose.settings.delivery import obstacle_in, read_alertmanager_login, read_delivery
 from compose.settings.deploy import DeploySettings, read_deploy
 from compose.settings.jobs import read_job_defaults
 from compose.settings.receivers import read_mute_times, read_receivers, read_version
@@ -114,9 +114,10 @@ def parse_settings(text: str, file: str = "outrider.yaml") -> Settings:
         alertmanagers=len(description.alertmanagers),
         has_serve=all(region.has_exporter for region in regions),
         backend=with_form(backend, times, regions),
-        delivery=read_delivery(top, serve),
+        delivery=read_delivery(top),
     )
-    refuse_templated_labels(top, rules)
+    if rules.is_direct and (obstacle := obstacle_in(rules, description, serve)):
+        raise top.error("delivery", f"is direct, but {obstacle}, or write `delivery: relay`")
     alertmanager_login = read_alertmanager_login(top) or deploy.login
     manifest, outrider_texts = manifest_of(top), top.boolean("outrider_texts", default=False)
     follow_routes = top.boolean("follow_routes", default=True)
@@ -143,7 +144,7 @@ _WATCHERS = {"prometheus": "127.0.0.1:9090", "alertmanager": "127.0.0.1:9093"}
 
 def _with_watchers(top: Section, description: ClusterDescription) -> ClusterDescription:
     watchers = {name: _addresses(top, name, default) for name, default in _WATCHERS.items()}
-    external_labels = label_values(top, "external_labels")
+    external_labels = label_values(top, "external_labels", is_external=True)
     return replace(
         description,
         prometheus=watchers["prometheus"][0],

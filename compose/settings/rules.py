@@ -161,13 +161,13 @@ def _read(text: str, number: Number) -> float | None:
         return None
 
 
-def label_values(top: Section, name: str) -> dict[str, str]:
-    """Return labels with their values, such as `{team: platform}`."""
+def label_values(top: Section, name: str, *, is_external: bool = False) -> dict[str, str]:
+    """Return labels with their values, such as `{team: platform}`. An external label never replaces one of ours."""
     section = top.fields(name)
     values = {}
     for label in section.names():
         _check_label(section, label, label)
-        if label in _RESERVED:
+        if label in _RESERVED and not is_external:
             raise section.error(label, "is a label that Outrider's rules already set; choose another name")
         values[label] = section.text(label)
     return values

@@ -6,6 +6,7 @@ from pathlib import Path
 from compose.inspection.check.agents import AGENT_CHECKS
 from compose.inspection.check.architecture import ARCHITECTURE_CHECKS
 from compose.inspection.check.check import Check
+from compose.inspection.check.delivery import DELIVERY_CHECKS
 from compose.inspection.check.exporters import EXPORTER_CHECKS
 from compose.inspection.check.installation import INSTALLATION_CHECKS
 from compose.inspection.check.jobs import JOB_CHECKS
@@ -22,7 +23,7 @@ SUBJECTS: tuple[tuple[str, tuple[Check, ...]], ...] = (
     ("Each agent", AGENT_CHECKS),
     ("Each region", REGION_CHECKS),
     ("Prometheus", (*PROMETHEUS_CHECKS, *TARGET_CHECKS, *ZONE_CHECKS, *RECEIVED_CHECKS)),
-    ("Notifications", NOTIFICATION_CHECKS),
+    ("Notifications", (*NOTIFICATION_CHECKS, *DELIVERY_CHECKS)),
     ("The loaded files", OUTDATED_CHECKS),
     ("Jobs", (*EXPORTER_CHECKS, *JOB_CHECKS)),
 )

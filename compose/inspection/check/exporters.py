@@ -16,6 +16,7 @@ from telemetry.apis.prometheus_api import Result
 from telemetry.catalogue import conditions, exporter, outrider, verdicts, workload
 from telemetry.catalogue.catalogue import metrics_of
 from telemetry.catalogue.metric import Metric
+from telemetry.catalogue.verdicts import DELIVERY_FAILING
 from telemetry.exporting.polling.check_readers import ROUND_SECONDS_MAX
 from telemetry.exporting.polling.state_file import StateWriter
 from telemetry.judging.alerts import BY_NAME
@@ -41,7 +42,7 @@ _OF_ITS_VIEW = (
 _OF_ITS_RELEASE = (workload.LEFT_OUT, verdicts.ALERT_JUDGED, verdicts.ALERT_SETTING, exporter.INFO)
 _UNSAVED = f'{outrider.TASK_FAILURES_TOTAL.name}{{task="{StateWriter.task}"}}'
 VIEW_QUERY = (
-    f'{{__name__=~"{"|".join(metric.name for metric in (*_OF_ITS_VIEW, *_OF_ITS_RELEASE, exporter.SOURCE_DENIED))}"}}'
+    f'{{__name__=~"{"|".join(metric.name for metric in (*_OF_ITS_VIEW, *_OF_ITS_RELEASE, exporter.SOURCE_DENIED, DELIVERY_FAILING))}"}}'
     f" or ({_UNSAVED} unless {_UNSAVED} == {_UNSAVED} offset 1m)"
 )
 """Selects the metrics that show what each exporter can see, and any recent failures to save its state."""

@@ -15,6 +15,7 @@ from alert_rules.queries.dialect import SELECTORS_WITH_BOTH, SHIPPED_SELECTORS, 
 from alert_rules.queries.promql import canonical
 from compose.alertmanager.api import Silence
 from compose.alertmanager.notified import Routing
+from compose.alertmanager.sending import Sending
 from compose.settings.deploy import DeploySettings
 from telemetry.apis.certificate import Validity
 from telemetry.apis.prometheus_api import Result
@@ -283,6 +284,7 @@ class PrometheusFacts:
     """How far its clock is ahead of ours."""
     alertmanagers: int | None = None
     """The number of Alertmanagers that it sends alerts to; None if unknown."""
+    sending: Sending | None = None
     job_problems: tuple[tuple[str, str, str], ...] = ()
     """Invalid alert settings in jobs, as namespace, job and problem."""
     exporter_views: tuple[Result, ...] = ()
@@ -380,6 +382,8 @@ class Facts:
     """The labels of one critical alert of each region, as Alertmanager sees them."""
     fingerprint: str = ""
     """The fingerprint of an Alertmanager configuration built from these settings."""
+    delivery_steps: tuple[str, ...] = ()
+    """What the settings lack, so that `serve` sends its alerts as Prometheus does."""
     has_outrider_texts: bool = False
     """The setting `outrider_texts`."""
     has_unrouted_pages: bool = False

@@ -15,6 +15,7 @@ from alert_rules.choices.backend import Kind
 from alert_rules.choices.settings import WATCHDOG
 from compose.alertmanager.api import AlertmanagerError, Alertmanagers
 from compose.alertmanager.notified import read_routing
+from compose.alertmanager.sending import ask_sending
 from compose.api_access import named
 from compose.inspection.check.arriving import alertmanagers_of, kind_of, listed_targets, targets_of
 from compose.inspection.check.exporters import VIEW_QUERY
@@ -157,6 +158,7 @@ def ask_prometheus(
             kind=kind_of(client),
             targets=targets_of(client, [ScrapeTarget.from_body(body) for body in listed or ()], now),
             lists_targets=listed is not None,
+            sending=ask_sending(client),
             head_series=_head_series(client),
             clock_seconds=clock_seconds,
             **_rules(Prometheus(ruler, credentials=credentials) if ruler else client),

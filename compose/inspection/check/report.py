@@ -21,6 +21,7 @@ _WORST = (
     "prometheus",
     "alertmanagers",
     "receivers",
+    "serve-sends",
     "delivery",
     "own-certificate",
     "rules",

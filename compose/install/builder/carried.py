@@ -13,6 +13,8 @@ from dataclasses import dataclass
 from pathlib import PurePosixPath
 from urllib.parse import urlsplit
 
+from alert_rules.choices.receivers import Existing
+from alert_rules.choices.settings import Delivery, Receiver
 from compose.install.builder.document import Document
 from compose.settings.deploy import ALERTMANAGER, FILES, GRAFANA, PROMETHEUS, SERVE, DeploySettings
 from compose.settings.file import parse_settings
@@ -38,6 +40,7 @@ _WITH_FILES = (
     "clusters",
     "deploy",
     "serve",
+    "alertmanager_login",
 )
 _DASHBOARD = "/d/outrider-cluster"
 
@@ -50,6 +53,11 @@ class Carried:
     items: Mapping[str, str]
     has_own_tokens: bool = False
     """Whether each cluster's token is among the items. The job's token is valid in only one cluster, and is not used."""
+
+    @property
+    def is_direct(self) -> bool:
+        """Whether `serve` sends its alerts to Alertmanager itself."""
+        return Document(self.text).text_at("delivery").lower() == Delivery.DIRECT.value
 
     def item_of(self, path: str) -> str:
         """Return the variable item for the file at *path* in outrider.yaml."""
@@ -96,8 +104,20 @@ def for_serve(source: str, deploy: DeploySettings) -> Carried:
     document = Document(source)
     document.drop("deploy")
     document.drop("receivers")
+    rules = parse_settings(source).rules
+    for receiver in rules.receivers if rules.is_direct else ():
+        if receiver.severities:
+            document.append("receivers", _without_secrets(receiver))
     document.drop("serve", "token_file")
     return _carried(source, document, deploy)
+
+
+def _without_secrets(receiver: Receiver) -> dict[str, object]:
+    """Return the part of a receiver that `serve` needs to pace an incident: who gets which alerts."""
+    severities = [severity.value for severity in receiver.severities]
+    chosen = {"severities": severities, "teams": list(receiver.teams), "clusters": list(receiver.clusters)}
+    entry: dict[str, object] = {"name": receiver.name, Existing.kind: {"receiver": receiver.name}}
+    return entry | {name: values for name, values in chosen.items() if values}
 
 
 def place(document: Document, addresses: Mapping[str, str]) -> None:

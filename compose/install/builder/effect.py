@@ -12,6 +12,7 @@ from compose.install.builder.handover import Handover
 from compose.install.builder.installed import installed
 from compose.install.builder.leftovers import end_silences, silence_leftovers
 from compose.install.builder.merged import PROMETHEUS, Merged
+from compose.install.builder.switch import await_takeover, is_switch
 from compose.settings.file import Settings
 from compose.settings.topology import read_text
 from compose.settings.yaml_loader import load_values
@@ -36,7 +37,7 @@ def load(settings: Settings, merged: Merged, on_wait: Callable[[str], object], *
     urls, login = urls_of(settings, merged.program), settings.login.credentials()
     if merged.program != PROMETHEUS:
         with silence_leftovers(settings, merged, urls, on_wait):
-            yield from apply(merged, urls, on_wait)
+            yield from apply(merged, urls, on_wait, settings.alertmanager_login.credentials())
         end_silences(settings, merged, urls)
         return
     original, rules = merged.original or b"", merged.theirs.parent / merged.sign
@@ -46,6 +47,9 @@ def load(settings: Settings, merged: Merged, on_wait: Callable[[str], object], *
         merged = replace(merged, original=merged.text.encode())
         list(apply(merged, urls, on_wait, login))
     else:
+        if verifies and is_switch(settings, read_text(rules)):
+            await_takeover(settings)
+            yield "verified: `outrider serve` sends its alerts to Alertmanager"
         if verifies and (added := _added_clusters(settings, merged)):
             yield from _load_targets(settings, merged, read_text(rules), added, on_wait)
             merged = replace(merged, original=merged.text.encode())

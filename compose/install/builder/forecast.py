@@ -21,12 +21,23 @@ from telemetry.apis.job_login import own_login
 from telemetry.apis.nomad_api import ApiFailure, ApiSettings, NomadApi
 from telemetry.apis.prometheus_api import Prometheus
 from telemetry.catalogue.verdicts import ALERT, ALERT_JUDGED, SUBJECTS
+from telemetry.scrape.description import Region, Target
 from telemetry.shared.address import watcher
-from telemetry.shared.scraped import NotAnExposition, read_exposition
+from telemetry.shared.scraped import NotAnExposition, Scrape, read_exposition
 
 _ANSWER_SECONDS = 5.0
 _OF_EVERY_TARGET = re.compile(r"up|(scrape|go|process|promhttp)_.+|")
 _TARGET_LABELS = ("job", "instance", "cluster", "region", "role")
+
+
+def scrape_of(settings: Settings, region: Region, target: Target) -> Scrape:
+    """Return the series of one `serve`. Raises ApiFailure, NotAnExposition or ValueError."""
+    login = own_login(settings.description.serve_password_file)
+    place = {"cluster": region.cluster or settings.cluster, "region": region.name}
+    with NomadApi(
+        ApiSettings(address=f"http://{target.address}", timeout_seconds=_ANSWER_SECONDS, http_auth=login)
+    ) as api:
+        return read_exposition(api.get_text("/metrics", place))
 
 
 def firing(settings: Settings) -> Iterator[str]:
@@ -36,9 +47,7 @@ def firing(settings: Settings) -> Iterator[str]:
         where, reason = "/".join(place.values()), "`outrider serve` is not in the settings"
         for target in region.exporters:
             try:
-                address, login = f"http://{target.address}", own_login(settings.description.serve_password_file)
-                with NomadApi(ApiSettings(address=address, timeout_seconds=_ANSWER_SECONDS, http_auth=login)) as api:
-                    scrape = read_exposition(api.get_text("/metrics", place))
+                scrape = scrape_of(settings, region, target)
             except (ApiFailure, NotAnExposition, ValueError) as error:
                 reason = f"`outrider serve` does not answer ({error})"
                 continue

@@ -249,4 +249,4 @@ def _silence(matchers: tuple[Matcher, ...], span: timedelta) -> Silence:
 
 def _alertmanagers(settings: Settings) -> Alertmanagers:
     urls = (watcher(each).url for each in settings.description.alertmanagers)
-    return Alertmanagers(urls, settings.deploy.login.credentials())
+    return Alertmanagers(urls, settings.alertmanager_login.credentials())

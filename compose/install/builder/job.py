@@ -14,7 +14,7 @@ Source: Nomad, client/allocrunner/taskrunner and client/widmgr.
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
-from alert_rules.alertmanager.routes import PEER_WAIT_SECONDS
+from alert_rules.alertmanager.routes import PEER_WAIT_SECONDS, start_delay
 from compose.install.builder import carried
 from compose.install.builder.carried import SECRETS, TOKEN_ITEM, Carried
 from compose.install.builder.hcl import Block, Code, Lines, interpolated
@@ -46,7 +46,7 @@ STAMP = "reload"
 _PRIORITY = 80
 """Above the default of 50, so that ordinary jobs cannot preempt it."""
 _SETTLED = "90s"
-"""Time until a new copy can page, given Alertmanager's start delay of 70 s. Only then may the other copy stop."""
+"""Time until a new copy can page, given Alertmanager's start delay of up to 70 s. Only then may the other copy stop."""
 _RELOADING = (
     f"seen=$(cat {CONFIG}/{STAMP}); while sleep 1 && kill -0 $$; do now=$(cat {CONFIG}/{STAMP});"
     ' test "$now" = "$seen" || kill -HUP $$; seen=$now; done & exec "$0" "$@"'
@@ -56,10 +56,6 @@ _RELOADING = (
 It is needed because tasks cannot signal each other. Prometheus's reload endpoint is no alternative: enabling it also
 enables the quit endpoint.
 """
-_START_DELAY = "--dispatch.start-delay"
-_ALERTMANAGER_SCRIPT = (
-    f'{_RELOADING} $(test -s "$NFLOG" && "$0" --help 2>&1 | grep -q -e {_START_DELAY} && echo {_START_DELAY}=70s)'
-)
 _GRAFANA_SCRIPT = 'exec "$0" server --homepath "$(dirname "$(readlink -f "$(command -v "$0")")")/.."'
 
 
@@ -86,7 +82,7 @@ def monitoring_job(inside: Carried, deploy: DeploySettings) -> str:
     tasks = {
         SERVE.name: _serve(inside, deploy, interpolated("--listen=${NOMAD_ADDR_serve}"), password),
         PROMETHEUS.name: _prometheus(deploy),
-        ALERTMANAGER.name: _alertmanager(deploy),
+        ALERTMANAGER.name: _alertmanager(deploy, start_delay(is_direct=inside.is_direct)),
         GRAFANA.name: _grafana(deploy, inside, password),
     }
     client = _variable(
@@ -355,7 +351,7 @@ def _prometheus(deploy: DeploySettings) -> Block:
     return _task(PROMETHEUS.name, deploy, PROMETHEUS, words, script=_RELOADING)
 
 
-def _alertmanager(deploy: DeploySettings) -> Block:
+def _alertmanager(deploy: DeploySettings, delay: str) -> Block:
     words = [
         f"--config.file={CONFIG}/alertmanager.yml",
         interpolated("--storage.path=${local.data}/alertmanager"),
@@ -365,9 +361,11 @@ def _alertmanager(deploy: DeploySettings) -> Block:
         *_web(ALERTMANAGER, deploy),
     ]
     env = Block("env", {"NFLOG": interpolated("${local.data}/alertmanager/nflog")} | _heap_limit(ALERTMANAGER))
-    task = _task(ALERTMANAGER.name, deploy, ALERTMANAGER, words, env, script=_ALERTMANAGER_SCRIPT)
+    flag, _, _ = delay.partition("=")
+    script = f'{_RELOADING} $(test -s "$NFLOG" && "$0" --help 2>&1 | grep -q -e {flag} && echo {delay})'
+    task = _task(ALERTMANAGER.name, deploy, ALERTMANAGER, words, env, script=script)
     why = (
-        "After a restart, Alertmanager waits until Prometheus has sent every alert again. Otherwise, Alertmanager "
+        "After a restart, Alertmanager waits until the open pages have been sent again. Otherwise, Alertmanager "
         "could resolve an open page by mistake."
     )
     return replace(task, comment=why)

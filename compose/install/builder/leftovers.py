@@ -31,7 +31,7 @@ def silence_leftovers(
     settings: Settings, merged: Merged, urls: Sequence[str], say: Callable[[str], object]
 ) -> Iterator[None]:
     """Silence alerts that our routes match now but not in *merged*. Expire the silences if the block fails."""
-    prefix, api, made = prefix_of(settings.rules), Alertmanagers(urls), []
+    prefix, api, made = prefix_of(settings.rules), Alertmanagers(urls, settings.alertmanager_login.credentials()), []
     before, after = (_our_routes(text, prefix) for text in (read_text(merged.theirs), merged.text))
     try:
         for alert in api.alerts() or () if before else ():
@@ -57,7 +57,7 @@ def silence_leftovers(
 
 def end_silences(settings: Settings, merged: Merged, urls: Sequence[str]) -> None:
     """Expire each silence from `silence_leftovers` whose alert *merged* routes again. Raises AlertmanagerError."""
-    prefix, api = prefix_of(settings.rules), Alertmanagers(urls)
+    prefix, api = prefix_of(settings.rules), Alertmanagers(urls, settings.alertmanager_login.credentials())
     routes = _our_routes(merged.text, prefix)
     for silence in api.silences():
         labels = {each.name: each.value for each in silence.matchers}

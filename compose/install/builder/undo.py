@@ -31,7 +31,6 @@ from compose.settings.yaml_lists import (
 )
 from compose.settings.yaml_loader import load_nodes
 from compose.settings.yaml_reader import read_nodes
-from telemetry.apis.prometheus_api import Credentials
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,7 +60,7 @@ def remove(settings: Settings, planned: Removal, say: Callable[[str], object]) -
     """Carry out *planned*, and yield a line for each step. Raises NotApplied, OSError, and the APIs' errors."""
     rest = planned.rest
     urls = urls_of(settings, rest.program)
-    login = settings.login.credentials() if rest.program == PROMETHEUS else Credentials()
+    login = settings.login.credentials() if rest.program == PROMETHEUS else settings.alertmanager_login.credentials()
     with silence_leftovers(settings, rest, urls, say):
         yield from apply(rest, urls, say, login)
     prefix = prefix_of(settings.rules)

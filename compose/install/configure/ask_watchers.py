@@ -12,6 +12,7 @@ from alert_rules.choices.backend import DELAY_SECONDS, Kind
 from alert_rules.choices.settings import NOTIFYING, PREFIX
 from compose.alertmanager.api import AlertmanagerError, Alertmanagers
 from compose.alertmanager.notified import ALERT, Routing, read_routing
+from compose.alertmanager.sending import ask_sending
 from compose.inspection.check.arriving import alertmanagers_of, kind_of, listed_targets, targets_of
 from compose.inspection.check.facts import ScrapeTarget
 from compose.install.configure.found import ConfigureError, FoundAlertmanager, FoundCluster, FoundPrometheus
@@ -19,7 +20,7 @@ from compose.install.configure.scraping import Fleet, scraping_of, selector
 from compose.settings.backend import Login
 from compose.settings.yaml_loader import YamlError, load_values
 from telemetry.apis.answer_time import cause_of, new_session
-from telemetry.apis.prometheus_api import Prometheus, PrometheusFailure
+from telemetry.apis.prometheus_api import Credentials, Prometheus, PrometheusFailure
 from telemetry.nomad.bodies import go_seconds
 from telemetry.scrape.configuration import JOB_CLIENTS, JOB_SERVERS
 from telemetry.scrape.duration import format_duration, parse_duration
@@ -65,6 +66,7 @@ def ask_prometheus(
         scraping=scraping_of(cluster, [target for target in targets if not target.pool.startswith(ours)], fleet),
         selectors={name: selector("job", found) for name, found in jobs.items() if found and found != [name]},
         alertmanagers=tuple(urlsplit(each).netloc.rpartition("@")[2] for each in alertmanagers),
+        sending=ask_sending(client) if kind is Kind.PROMETHEUS else None,
         unscraped=tuple(
             name for name, found in jobs.items() if not found and (kind is Kind.PROMETHEUS or name != "prometheus")
         ),
@@ -122,7 +124,12 @@ def _jobs(client: Prometheus, series: str) -> list[str]:
 
 
 def ask_alertmanager(
-    url: str, cluster: str, regions: Sequence[str], receiver: str = "", places: Sequence[Mapping[str, str]] = ()
+    url: str,
+    cluster: str,
+    regions: Sequence[str],
+    receiver: str = "",
+    places: Sequence[Mapping[str, str]] = (),
+    credentials: Credentials | None = None,
 ) -> FoundAlertmanager:
     """Return the receivers of the Alertmanager at *url*, and which should get the alerts of *cluster*.
 
@@ -131,7 +138,7 @@ def ask_alertmanager(
     """
     _check_url("--alertmanager", url, "http://127.0.0.1:9093")
     try:
-        routing = read_routing(Alertmanagers([url]).status())
+        routing = read_routing(Alertmanagers([url], credentials).status())
     except AlertmanagerError as error:
         raise ConfigureError(f"--alertmanager {url}: {error}") from None
     except YamlError as error:

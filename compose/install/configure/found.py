@@ -3,6 +3,7 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
+from compose.alertmanager.sending import Sending
 from telemetry.scrape.access import Access
 from telemetry.scrape.description import Region
 
@@ -88,6 +89,7 @@ class FoundPrometheus:
     """The host:port of each Alertmanager that it sends alerts to."""
     unscraped: tuple[str, ...] = ()
     """The programs that this Prometheus does not scrape: `prometheus`, `alertmanager` or both."""
+    sending: Sending | None = None
 
     @property
     def takes_merged_file(self) -> bool:
@@ -109,6 +111,16 @@ class FoundAlertmanager:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class FoundDelivery:
+    """The settings for direct delivery, or the *obstacle* that calls for the relay."""
+
+    obstacle: str = ""
+    external_labels: Mapping[str, str] = field(default_factory=dict)
+    alertmanagers: tuple[str, ...] = ()
+    """If empty, the Alertmanager is the one that the operator has named."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Found:
     """All results. A field is None if that program's address was not given."""
 
@@ -116,6 +128,7 @@ class Found:
     prometheus: FoundPrometheus | None = None
     alertmanager: FoundAlertmanager | None = None
     grafana: str = ""
+    delivery: FoundDelivery | None = None
     password_file: str = ""
     token_file: str = ""
     """The file of --create-token; empty without that option."""

@@ -50,6 +50,11 @@ def notes(found: Found, *, has_receivers: bool = False) -> Iterator[str]:
         if server.problem:
             yield f"note: server {server.name}: {server.problem}"
     yield from _about_prometheus(found)
+    if found.delivery and found.delivery.obstacle:
+        yield (
+            f"note: the alerts of `outrider serve` go through Prometheus, because {found.delivery.obstacle}."
+            " docs/operate/delivery.md shows how to send them directly"
+        )
     if found.others and found.alertmanager and not found.alertmanager.follows_routes:
         yield f"note: {', '.join(found.alertmanager.notified)} is notified for every cluster, as chosen with --receiver"
     if has_receivers or (found.alertmanager and found.alertmanager.notified):

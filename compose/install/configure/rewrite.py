@@ -28,6 +28,8 @@ def rewritten(old: str, before: Settings | None, found: Found, command: str, *, 
         texts |= _texts([OWN_ALERTS])
     if not old.strip():
         return Renewal(first(texts, command), {})
+    if is_generated(old) and (top := parts_of(old)).is_unedited("delivery"):
+        texts["delivery"] = top.blocks["delivery"]
     return renewed(old, texts, command, overwritten)
 
 
@@ -82,7 +84,7 @@ def _with_shared(text: str, found: Found, command: str) -> Renewal:
     if not is_generated(text):
         return Renewal(text, texts)
     top = parts_of(text)
-    for key in ("scrape", OWN_ALERTS.key):
+    for key in ("scrape", "delivery", OWN_ALERTS.key):
         if top.is_unedited(key):
             texts[key] = top.blocks[key]
     return renewed(text, {"clusters": top.blocks["clusters"], **texts}, shared_part(command))

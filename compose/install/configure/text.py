@@ -11,7 +11,7 @@ import yaml
 from alert_rules.alertmanager.fragment import OWN_LABEL, OWN_VALUE
 from alert_rules.choices.backend import SLOWEST_SECONDS
 from alert_rules.choices.receivers import Existing
-from alert_rules.choices.settings import NOBODY, NOTIFYING
+from alert_rules.choices.settings import NOBODY, NOTIFYING, Delivery
 from alert_rules.choices.versions import OLDEST, parse_version
 from compose.install.configure.found import Found, FoundAlertmanager, FoundCluster, FoundRegion, Scraping
 from compose.settings.serve import DEFAULT_ADDRESS, DEFAULT_PORT
@@ -100,6 +100,7 @@ def shared_blocks(found: Found, token_file: str) -> Iterator[Block]:
             "The label matchers that Outrider uses to find its targets in your Prometheus.",
         )
     yield from _watchers(found)
+    yield from _delivery(found)
     yield _receivers(found.alertmanager)
     if found.alertmanager and not found.alertmanager.follows_routes:
         about = "You chose the receiver with --receiver, so your routes for a cluster or region do not change it."
@@ -248,8 +249,14 @@ def _watchers(found: Found) -> Iterator[Block]:
                 " for different back ends. If the back end needs a login, set the login under `backend`."
             )
             yield Block("backend", dict(found.prometheus.backend), about)
+    listed = found.delivery.alertmanagers if found.delivery else ()
     if found.alertmanager is not None:
-        yield _watcher("alertmanager", found.alertmanager.url, "The Alertmanager that receives alerts from Prometheus")
+        if listed:
+            yield Block("alertmanager", list(listed), "The Alertmanagers that receive alerts from Prometheus.")
+        else:
+            yield _watcher(
+                "alertmanager", found.alertmanager.url, "The Alertmanager that receives alerts from Prometheus"
+            )
         version = _minor(found.alertmanager.version)
         if version != str(OLDEST):
             yield Block(
@@ -257,13 +264,26 @@ def _watchers(found: Found) -> Iterator[Block]:
                 version,
                 "Your Alertmanager's version. Outrider uses only features that this version supports.",
             )
-    elif found.prometheus is not None and found.prometheus.alertmanagers:
-        addresses = list(found.prometheus.alertmanagers)
+    elif found.prometheus is not None and (listed or found.prometheus.alertmanagers):
+        addresses = list(listed or found.prometheus.alertmanagers)
         about = (
             "The Alertmanager that receives alerts from your Prometheus. To use Alertmanager's existing receivers, "
             "run `outrider configure` with --alertmanager."
         )
         yield Block("alertmanager", addresses[0] if len(addresses) == 1 else addresses, about)
+
+
+def _delivery(found: Found) -> Iterator[Block]:
+    if (delivery := found.delivery) is None:
+        return
+    if delivery.obstacle:
+        about = f"The alerts of `outrider serve` go through Prometheus, because {delivery.obstacle}. See docs/operate/delivery.md."
+        yield Block("delivery", Delivery.RELAY.value, about)
+        return
+    yield Block("delivery", Delivery.DIRECT.value, "`outrider serve` sends its alerts to Alertmanager itself.")
+    if delivery.external_labels:
+        about = "The labels that your Prometheus adds to its alerts. `outrider serve` adds them too."
+        yield Block("external_labels", dict(delivery.external_labels), about)
 
 
 def _watcher(key: str, url: str, about: str) -> Block:

@@ -1,6 +1,7 @@
 """The direct delivery of one region: its threads, its file, and what it reports about itself."""
 
 import logging
+import math
 import os
 import socket
 import threading
@@ -106,7 +107,7 @@ class RegionDelivery:
 
     def _samples(self) -> Iterator[Sampled]:
         for url, sender in self._senders.items():
-            yield Sampled(DELIVERY_FAILING, round(sender.failing_seconds), (url,))
+            yield Sampled(DELIVERY_FAILING, math.ceil(sender.failing_seconds), (url,))
         rules = self._source.outbox.messages.rules
         for record in self._source.board.ledger.records():
             if record.ended_at or record.alert not in rules:

@@ -9,6 +9,7 @@ import pytest
 from click.testing import CliRunner
 
 from compose.commands.configure import configure_command
+from compose.install.configure.found import FoundDelivery
 from compose.settings.file import load_settings
 from tests.certificates import Authority, plain_context
 from tests.compose.check.fakes import Answer, agent_paths, golden, serving
@@ -60,6 +61,18 @@ def configure(folder, *flags):
     return CliRunner().invoke(
         configure_command, ["-f", str(folder / "outrider.yaml"), *flags], env={"NOMAD_ADDR": None}
     )
+
+
+def test_a_new_file_sends_directly_and_an_existing_one_keeps_its_delivery(nomad, tmp_path, monkeypatch):
+    url, file = nomad(), tmp_path / "outrider.yaml"
+    for first, is_direct in ((FoundDelivery(), True), (FoundDelivery(obstacle="of reasons"), False), (None, False)):
+        file.unlink(missing_ok=True)
+        with monkeypatch.context() as patch:
+            patch.setattr("compose.commands.configure.choose_delivery", lambda *_, first=first: first)
+            configure(tmp_path, "--nomad", url)
+
+        assert "is up to date" in configure(tmp_path).output
+        assert is_direct == load_settings(file).rules.is_direct
 
 
 def test_a_cluster_becomes_settings_that_build(nomad, tmp_path):

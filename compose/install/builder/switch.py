@@ -1,0 +1,58 @@
+"""Keeps the relay's rules loaded until `outrider serve` has taken over. Otherwise open pages would expire."""
+
+import threading
+
+from compose.alertmanager.sending import ask_sending
+from compose.install.builder.apply import NotApplied
+from compose.install.builder.forecast import scrape_of
+from compose.settings.file import Settings
+from telemetry.apis.nomad_api import ApiFailure
+from telemetry.apis.prometheus_api import Prometheus
+from telemetry.catalogue.verdicts import DELIVERY_FAILING
+from telemetry.shared.address import watcher
+from telemetry.shared.clock import SystemClock
+from telemetry.shared.scraped import NotAnExposition
+
+RELOAD_SECONDS = 20.0
+"""`serve` reads a changed file within 10 s."""
+FAILURE_SECONDS = 5.0
+"""By then, a `serve` that has just switched has noticed that it reaches no Alertmanager."""
+_RELAY_RULE = "record: outrider:open_"
+
+
+def is_switch(settings: Settings, loaded_rules: str) -> bool:
+    """Return whether *settings* replace the relay's rules."""
+    return settings.rules.is_direct and _RELAY_RULE in loaded_rules
+
+
+def await_takeover(settings: Settings) -> None:
+    """Return once `serve` sends its alerts as Prometheus does. Raises NotApplied."""
+    prometheus = Prometheus(watcher(settings.description.prometheus).url, credentials=settings.login.credentials())
+    if sending := ask_sending(prometheus):
+        if sending.obstacle:
+            raise NotApplied(f"{sending.obstacle}. Set `delivery: relay`, or add --no-verify if that does not matter")
+        if steps := list(sending.differences(settings)):
+            raise NotApplied(f"`outrider serve` would not send alerts as Prometheus does; {', and '.join(steps)}")
+    clock = SystemClock()
+    pause = threading.Event().wait
+    deadline = clock.monotonic() + RELOAD_SECONDS
+    while _problem(settings) and clock.monotonic() < deadline:
+        pause(1.0)
+    pause(FAILURE_SECONDS)
+    if problem := _problem(settings):
+        raise NotApplied(f"Prometheus keeps relaying the alerts, because {problem}")
+
+
+def _problem(settings: Settings) -> str:
+    for region in settings.description.regions:
+        for target in region.exporters:
+            name = f"`outrider serve` at {target.address}"
+            try:
+                series = list(scrape_of(settings, region, target).of(DELIVERY_FAILING.name))
+            except (ApiFailure, NotAnExposition, ValueError) as error:
+                return f"{name} does not answer ({error}); start it"
+            if not series:
+                return f"{name} does not run with `delivery: direct`; give it this outrider.yaml and this release"
+            if failing := [each.labels["alertmanager"] for each in series if each.value]:
+                return f"{name} cannot send to {', '.join(failing)}; its log has the reason"
+    return ""
