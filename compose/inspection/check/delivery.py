@@ -39,12 +39,12 @@ def _with_direct(facts: Facts) -> Sequence[PrometheusFacts]:
 def _sends(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
     cluster, instance = facts.dialect.label("cluster"), facts.dialect.label("instance")
     views = [each for each in prometheus.exporter_views if each.labels.get(cluster, "") in {"", *facts.clusters}]
-    watching = {each.labels.get(instance, "") for each in views if each.labels.get("__name__") == LEFT_OUT.name}
+    watching = {each.labels.get(instance, "serve") for each in views if each.labels.get("__name__") == LEFT_OUT.name}
     sending = [each for each in views if each.labels.get("__name__") == DELIVERY_FAILING.name]
-    for name in sorted(watching - {each.labels.get(instance, "") for each in sending}):
+    for name in sorted(watching - {each.labels.get(instance, "serve") for each in sending}):
         remedy = "Give `outrider serve` the current outrider.yaml, and restart it with the current release."
         yield Seen(Weight.ERROR, name, "`outrider serve` does not run with `delivery: direct`", remedy=remedy)
-    failing = {(each.labels.get(instance, ""), each.labels.get("alertmanager", "")) for each in sending if each.last}
+    failing = {(each.labels.get(instance, "serve"), each.labels.get("alertmanager", "")) for each in sending if each.last}
     for name, url in sorted(failing):
         yield Seen(Weight.ERROR, name, f"`outrider serve` cannot send alerts to the Alertmanager at {url}")
 
