@@ -73,7 +73,7 @@ drill: tools ## Every fault on clusters of our agent, and which alerts arrive. O
 drill-nomad: tools ## The same on a real Nomad. VERSION=1.11.3 ONLY=kill-leader
 	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/outrider drill $(ONLY) --nomad "$$program" $(ARGS)
 
-drill-random: MINUTES := 30
+drill-random: MINUTES := 35
 drill-random: newer-tools ## Random jobs, operations and faults on a real Nomad, against the promises. SEED=7 MINUTES=10
 	@compose/fetch-nomad 1.7.3 consul >/dev/null || true
 	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/outrider drill --random $(SEED) --minutes $(MINUTES) --nomad "$$program" --tools .outrider/stacks $(ARGS)

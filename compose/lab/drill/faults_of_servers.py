@@ -5,6 +5,8 @@ three servers puts the quorum at risk; losing one of five reports a server down.
 one page. All other alerts are inhibited by their cause.
 """
 
+from dataclasses import replace
+
 from agent.leader.heartbeats import HeartbeatSettings
 from compose.lab.drill.actions import (
     Again,
@@ -164,7 +166,7 @@ KILLED = (
         name="kill-majority",
         what="A majority is killed, the leader survives.",
         action=Kill(MAJORITY),
-        arrives=on(SIZES, LOST),
+        arrives=on(SIZES, replace(LOST, needs_rule=True)),
         in_containers=True,
     ),
     Fault(

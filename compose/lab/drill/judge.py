@@ -26,7 +26,7 @@ class Grade(Enum):
     UNEXPECTED = "unexpected"
     """The notification was not expected, arrived too often, or was resolved while the fault lasted."""
     MISSING = "missing"
-    """The notification did not arrive."""
+    """The notification did not arrive, or a required rule did not fire."""
     SKIPPED = "skipped"
     """The fault could not be tried here; the note says why."""
 
@@ -46,6 +46,7 @@ class Arrival:
     *needs_seconds* is how long the fault takes to meet the alert's condition, such as a client's heartbeat TTL.
     *at_most* limits the notifications with new alerts. It exceeds 1 if several subjects may be detected in separate
     evaluations. An empty *region* means the first region. *ends_by_itself* allows a "resolved" before the fault is healed.
+    *needs_rule* demands that the alert's rule fires in Prometheus, even if `serve` sends the notification.
     """
 
     alerts: tuple[str, ...]
@@ -53,6 +54,7 @@ class Arrival:
     at_most: int = 1
     region: str = ""
     ends_by_itself: bool = False
+    needs_rule: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -68,6 +70,7 @@ class Expected:
     within_seconds: float
     at_most: int
     ends_by_itself: bool = False
+    needs_rule: bool = False
 
 
 class Trace(msgspec.Struct, frozen=True, kw_only=True):
@@ -82,6 +85,8 @@ class Trace(msgspec.Struct, frozen=True, kw_only=True):
     severity: str = ""
     pending_at: float | None = None
     firing_at: float | None = None
+    rule_fired_at: float | None = None
+    """When a rule fired. `firing_at` also counts the alerts that `serve` sends itself."""
     received_at: tuple[float, ...] = ()
     resolved_at: float | None = None
 
@@ -137,6 +142,7 @@ def promised(
         within_seconds=promise + arrival.needs_seconds,
         at_most=arrival.at_most,
         ends_by_itself=arrival.ends_by_itself,
+        needs_rule=arrival.needs_rule,
     )
 
 
@@ -196,6 +202,8 @@ def _verdict(one: Expected, trace: Trace | None, healed_at: float) -> Grade:
     if not one.alerts:
         return Grade.OK
     if trace is None or not trace.received_at:
+        return Grade.MISSING
+    if one.needs_rule and trace.rule_fired_at is None:
         return Grade.MISSING
     if len(trace.received_at) > one.at_most or (trace.is_resolved_before(healed_at) and not one.ends_by_itself):
         return Grade.UNEXPECTED

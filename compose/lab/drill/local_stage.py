@@ -12,7 +12,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from alert_rules.choices.settings import RuleSettings, Times
+from alert_rules.choices.settings import Delivery, RuleSettings, Times
 from compose.lab.drill.autopilot import Autopilot
 from compose.lab.drill.certificates import Certificates
 from compose.lab.drill.disks import Disks
@@ -87,6 +87,7 @@ class StageSettings:
     """Whether to run `outrider serve` and turn ACLs on, even if the setup needs neither."""
     rules: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
     """Settings for `rules` in outrider.yaml."""
+    delivery: Delivery = Delivery.DIRECT
     keep: bool = False
     ended: Callable[[], None] = lambda: None
     """Called once the stage's ports are free."""
@@ -117,7 +118,7 @@ class LocalStage(Watched):
         self.network = Network(plain, agents_end, self._pids)
         routes = self.network.routes
         complete = replace(plain, rpc_routes=routes.rpc, scrape_routes=routes.scrapes, launchers=self._launchers(plain))
-        self.cluster = LocalCluster(watched_by(settings.stacks, complete), clock, pause)
+        self.cluster = LocalCluster(watched_by(settings.stacks, complete, settings.stack_ports), clock, pause)
         self.stacks = [
             RunningStack(each, pause, clock) for each in layouts(settings.stacks, complete, settings.stack_ports)
         ]
@@ -533,6 +534,7 @@ def _plain_settings(settings: StageSettings) -> LocalSettings:
         receiver_port=settings.ports + 6,
         exporter_token_file=settings.directory / "token" if has_token else None,
         exporter_port=settings.ports + 7 if has_token or settings.stacks or settings.setup in WITH_EXPORTER else None,
+        delivery=settings.delivery,
         has_test_job=settings.setup in {Setup.TEST_JOB, Setup.TEST_JOB_ACLS},
         chroot_files=chroot_files() if settings.setup in {Setup.EXEC, Setup.LIMITS} else {},
         scrape_interval_seconds=times.scrape_interval_seconds,

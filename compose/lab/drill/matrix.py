@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from alert_rules.choices.settings import Choice, ExpectedRegion, RuleSettings
+from alert_rules.choices.settings import Choice, Delivery, ExpectedRegion, RuleSettings
 from compose.lab.drill.fault import Fault, Later, Setup
 from compose.lab.drill.faults_of_capacity import CAPACITY_FAULTS
 from compose.lab.drill.faults_of_certificates import CERTIFICATE_FAULTS
@@ -48,12 +48,13 @@ def find(name: str) -> Fault:
     return {fault.name: fault for fault in FAULTS}[name]
 
 
-def rule_settings(fault: Fault, servers: int) -> RuleSettings:
+def rule_settings(fault: Fault, servers: int, delivery: Delivery = Delivery.DIRECT) -> RuleSettings:
     """Return the settings that decide the deadlines of *fault* with the default intervals."""
     holds = {alert: parse_duration(chosen["for"]) for alert, chosen in fault.rules.items() if "for" in chosen}
     return RuleSettings(
         cluster="drill",
         regions=(ExpectedRegion(name="global", expected_servers=servers),),
         has_serve=fault.has_serve,
+        delivery=delivery if fault.has_serve else Delivery.RELAY,
         choices={alert: Choice(hold_seconds=seconds) for alert, seconds in holds.items()},
     )

@@ -1,4 +1,4 @@
-"""Builds a fault's traces from Prometheus's alerts, polled several times a second, and the receiver's record.
+"""Builds a fault's traces from the polled alerts of Prometheus and `serve`, and from the receiver's record.
 
 Only alerts that notify count. Watchdog and informational alerts are ignored.
 """
@@ -7,7 +7,7 @@ import threading
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
-from datetime import datetime
+from datetime import UTC, datetime
 from pathlib import Path
 
 import msgspec
@@ -16,9 +16,11 @@ import requests
 from alert_rules.alertmanager import WATCHDOG
 from alert_rules.alerts import silenced_by
 from alert_rules.choices.settings import Severity
+from alert_rules.queries.dialect import DECIDED_BY
 from alert_rules.queries.series import BY_METRICS
 from compose.lab.drill.judge import Trace
-from compose.lab.local.receiver import Record
+from compose.lab.local.receiver import Alert, Record
+from telemetry.catalogue.verdicts import ALERT_FIRING
 from telemetry.judging.alerts import BY_NAME as JUDGED
 from telemetry.shared.clock import Clock
 
@@ -37,6 +39,8 @@ class ActiveAlert(msgspec.Struct, frozen=True, rename="camel"):
     labels: dict[str, str]
     state: str
     active_at: datetime
+    is_rule: bool = True
+    """False for an alert that `serve` sends itself."""
 
 
 class _Alerts(msgspec.Struct, frozen=True):
@@ -54,6 +58,19 @@ def active_alerts(url: str, session: requests.Session) -> list[ActiveAlert] | No
         return msgspec.json.decode(answer.content, type=_Answer).data.alerts if answer.ok else None
     except (requests.RequestException, msgspec.MsgspecError, UnicodeDecodeError):
         return None
+
+
+def direct_alerts(url: str, session: requests.Session, now: float) -> list[ActiveAlert] | None:
+    """Return the open alerts that `serve` sends itself; None when the storage at *url* does not answer."""
+    query = {"query": f"{ALERT_FIRING.name} == 1"}
+    try:
+        answer = session.get(f"{url}/api/v1/query", params=query, timeout=_ASK_TIMEOUT_SECONDS)
+        answer.raise_for_status()
+        result = answer.json()["data"].get("result", ())
+    except requests.RequestException:
+        return None
+    seen_at = datetime.fromtimestamp(now, UTC)
+    return [ActiveAlert(series["metric"], "firing", seen_at, is_rule=False) for series in result]
 
 
 def is_any_waiting(url: str, session: requests.Session, active: Sequence[ActiveAlert]) -> bool:
@@ -100,9 +117,12 @@ class _Seen:
     severity: str = ""
     pending_at: float | None = None
     firing_at: float | None = None
+    rule_fired_at: float | None = None
     received_at: list[float] = field(default_factory=list)
     open: set[str] = field(default_factory=set)
     resolved_at: float | None = None
+    fall_backs: dict[str, str] = field(default_factory=dict)
+    """The subject of each notified fall-back, by its `_takeover_key`."""
 
 
 class Traces:
@@ -134,6 +154,8 @@ class Traces:
             seen.pending_at = since if seen.pending_at is None else min(seen.pending_at, since)
             if alert.state == "firing" and seen.firing_at is None:
                 seen.firing_at = at
+            if alert.state == "firing" and alert.is_rule and seen.rule_fired_at is None:
+                seen.rule_fired_at = at
 
     def received(self, record: Record) -> None:
         """Record one notification."""
@@ -147,6 +169,13 @@ class Traces:
                 self._received.add((subject, alert.starts_at))
                 seen.open.add(subject)
                 seen.resolved_at = None
+                takeover = _takeover_key(record, alert)
+                if DECIDED_BY in alert.labels:
+                    seen.fall_backs[takeover] = subject
+                elif seen.fall_backs.get(takeover) in seen.open:
+                    # This is the same page. The inhibited fall-back gets no "resolved".
+                    seen.open.remove(seen.fall_backs.pop(takeover))
+                    continue
                 news.add(key_of(alert.labels))
             elif alert.status == "resolved" and subject in seen.open:
                 seen.open.remove(subject)
@@ -166,9 +195,10 @@ class Traces:
                 alert=alert,
                 region=region,
                 severity=seen.severity,
-                pending_at=since(seen.pending_at),
+                pending_at=since(seen.pending_at and min([seen.pending_at, *seen.received_at])),
                 # A notification can come before the poll that sees the alert fire.
                 firing_at=since(seen.firing_at and min([seen.firing_at, *seen.received_at])),
+                rule_fired_at=since(seen.rule_fired_at),
                 received_at=tuple(round(moment - self._began, 3) for moment in seen.received_at),
                 resolved_at=since(seen.resolved_at),
             )
@@ -187,6 +217,12 @@ class Traces:
         return seen
 
 
+def _takeover_key(record: Record, alert: Alert) -> str:
+    """Return what a fall-back shares with the alert of `serve` that continues it: the group and the other labels."""
+    labels = sorted((name, value) for name, value in alert.labels.items() if name != DECIDED_BY)
+    return f"{record.notification.group_key} {labels}"
+
+
 def key_of(labels: dict[str, str]) -> Key:
     """Return the alert and the region of *labels*; the region is empty for an alert about no region."""
     return labels.get("alertname", ""), labels.get("region", "")
@@ -201,8 +237,16 @@ class Observer:
     """Polls Prometheus and reads the receiver's record in a background thread, from `start` to `stop`."""
 
     def __init__(
-        self, prometheus: str, records: Callable[[], list[Record]], clock: Clock, poll_seconds: float = POLL_SECONDS
+        self,
+        prometheus: str,
+        records: Callable[[], list[Record]],
+        clock: Clock,
+        poll_seconds: float = POLL_SECONDS,
+        *,
+        storage: str = "",
     ) -> None:
+        """*storage* is the URL for queries, if *prometheus* only evaluates rules."""
+        self._storage = storage or prometheus
         self._poll_seconds = poll_seconds
         self._url = prometheus
         self._records = records
@@ -262,8 +306,10 @@ class Observer:
         self._poll()
 
     def _poll(self) -> None:
-        alerts = active_alerts(self._url, self._session)
+        of_rules = active_alerts(self._url, self._session)
         now = self._clock.wall()
+        of_serve = direct_alerts(self._storage, self._session, now)
+        alerts = None if of_rules is None or of_serve is None else [*of_rules, *of_serve]
         is_waiting = alerts is None or is_any_waiting(self._url, self._session, alerts)
         records = self._records()
         with self._lock:

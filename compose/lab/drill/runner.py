@@ -89,6 +89,7 @@ class _View:
         self.name = name
         self.observer = observer
         self.times = times = settings.times
+        self.is_direct = settings.is_direct
         self._settings = settings
         self._rules = rule_set(settings)
         self.settled_seconds = budget.promised_seconds(budget.SCRAPE, 0.0, times)
@@ -102,6 +103,11 @@ class _View:
     def has_received(self, expected: tuple[Expected, ...]) -> bool:
         received = {trace.alert for trace in self.observer.traces() if trace.received_at}
         return all(received.intersection(one.alerts) for one in expected if one.alerts)
+
+    def has_fired(self, expected: Expected) -> bool:
+        return any(
+            trace.rule_fired_at is not None for trace in self.observer.traces() if trace.alert in expected.alerts
+        )
 
     def is_decided(self) -> bool:
         """Return whether all pending alerts have fired or cleared, and Alertmanager has had time to notify."""
@@ -154,6 +160,7 @@ class FaultRunner:
         try:
             fault.action.inject(stage)
             self._wait_arrived(expected, began)
+            self._wait_for_duplicates(expected)
             if fault.limit:
                 waiting = (view for view in self._views if not view.has_received(expected[view]))
                 self._wait_arrived({view: view.expected(fault.limit.arrives) for view in waiting}, began)
@@ -257,6 +264,17 @@ class FaultRunner:
             promise = max((one.within_seconds for one in its if one.alerts), default=0.0)
             left = began + promise * _OVERTIME + _OVERTIME_SECONDS - self._clock.wall()
             self._stage.until(partial(view.has_received, its), left)
+
+    def _wait_for_duplicates(self, expected: dict[_View, tuple[Expected, ...]]) -> None:
+        """Wait until each required rule fires, and then until its alert would arrive if nothing inhibited it."""
+        intervals = []
+        for view, its in expected.items():
+            for one in its:
+                if one.needs_rule and view.is_direct:
+                    self._stage.until(partial(view.has_fired, one), view.settled_seconds + _DECIDE_SECONDS_MAX)
+                    intervals.append(view.times.group_interval_seconds)
+        if intervals:
+            self._stage.wait(max(intervals))
 
     def _wait_quiet(self, seconds: float) -> bool:
         return self._stage.until(lambda: all(view.is_quiet() for view in self._views), seconds)

@@ -17,7 +17,7 @@ from pathlib import Path
 import psutil
 
 from agent.shared import mounts
-from alert_rules.alertmanager.routes import START_DELAY
+from alert_rules.alertmanager.routes import start_delay
 from compose.lab.local.config import options_of, recall, remember, write_configuration
 from compose.lab.local.probes import Probes
 from compose.lab.local.processes import POLL_SECONDS, ProcessTable, Running, Sleep
@@ -178,12 +178,8 @@ class LocalCluster:
             command = self._table.get(name).command
             if nomad is not None:
                 command = tuple(str(nomad) if word == str(self.settings.nomad) else word for word in command)
-            if (
-                name == LocalRole.ALERTMANAGER.value
-                and START_DELAY not in command
-                and has_start_delay(Path(command[0]))
-            ):
-                command = (*command, START_DELAY)
+            if name == LocalRole.ALERTMANAGER.value:
+                command = with_start_delay(command, self.settings)
             self._table.restart(name, command)
 
     def restart_with(self, name: str, words: Mapping[str, str]) -> None:
@@ -357,6 +353,15 @@ class LocalCluster:
             except BlockingIOError as error:
                 raise LocalError(f"another outrider command is running in {self.settings.directory}") from error
             yield
+
+
+def with_start_delay(command: tuple[str, ...], settings: LocalSettings) -> tuple[str, ...]:
+    """Return the *command* of an Alertmanager that restarts, which must get its alerts back before it notifies."""
+    flag = start_delay(is_direct=settings.is_direct)
+    name = flag.partition("=")[0]
+    if any(word.startswith(name) for word in command) or not has_start_delay(Path(command[0])):
+        return command
+    return (*command, flag)
 
 
 def tasks_below(folder: Path) -> list[psutil.Process]:

@@ -28,6 +28,7 @@ _NOT_REMEMBERED = {
     "acl_token",
     "exporter_token_file",
     "second_exporter_port",
+    "delivery",
     "discovers_clients",
     "receivers",
     "more_settings",
@@ -144,7 +145,10 @@ def _serve(settings: LocalSettings) -> dict[str, Any]:
     serve: dict[str, Any] = {"name": LocalRole.EXPORTER.value, "address": addresses if addresses[1:] else addresses[0]}
     if settings.has_test_job:
         serve["test_job"] = {"namespace": "default", "driver": "raw_exec", "datacenters": list(settings.zones)}
-    return {"serve": serve, **({"discovery": "http"} if settings.discovers_clients else {})}
+    keys = {"serve": serve, "delivery": settings.delivery.value}
+    if settings.discovers_clients:
+        keys["discovery"] = "http"
+    return keys
 
 
 def _scrape(settings: LocalSettings) -> dict[str, Any]:

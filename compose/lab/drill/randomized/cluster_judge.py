@@ -3,16 +3,16 @@
 import math
 import re
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from itertools import pairwise
 
 from alert_rules.promised import AFTER_MARKED_SECONDS, PROMISES
 from compose.lab.drill.randomized.cluster_truth import ManyClients, zones_down
 from compose.lab.drill.randomized.incidents import Incident
 from compose.lab.drill.randomized.pages import JOB_DOWN, UPDATE
-from compose.lab.drill.randomized.record import CRITICAL, Kind, Record
+from compose.lab.drill.randomized.record import CRITICAL, NO_QUORUM, Kind, Record
 from compose.lab.drill.randomized.spans import Spans
-from compose.lab.drill.randomized.truth import MARGIN, RECOVERY, Sight, during, surely_during
+from compose.lab.drill.randomized.truth import MARGIN, RECOVERY, RESOLVED_WITHIN, Sight, during, promised, surely_during
 from compose.lab.drill.randomized.violations import Excuse, Promise, Violation
 
 QUORUM_LOST, ZONE_DOWN, BLIND = "NomadQuorumLost", "NomadZoneDown", "OutriderBlind"
@@ -20,12 +20,8 @@ ABOUT_LEADER = (QUORUM_LOST, "NomadNoLeader")
 WARNED_WITHIN = PROMISES["OutriderJobsUnwatched"].seconds + MARGIN
 BLIND_PAGE = 900.0
 GROUP_INTERVAL = 60.0
-EXPIRY = 240.0
-"""Alertmanager keeps an alert this long, if Prometheus forgets it in a restart."""
 _DELIVERY = 30.0
 """A page may arrive this long after its cause has ended."""
-_LINGERS = 100.0
-"""The promised time for a page to resolve, including `group_interval`."""
 _NEW_OUTAGE = 20.0
 """If the cluster recovers for less than this, the previous outage's page may stay open."""
 _PROBE = 1.0
@@ -56,6 +52,8 @@ class Duty:
     """Periods in which another page reports the outage."""
     cut_off: Spans = field(default_factory=Spans)
     """Periods in which `alerts[0]` may page, provided that its text warns that the monitoring may be cut off."""
+    fall_back_blind: Spans | None = None
+    """If set, a fall-back must keep the relay's promise, not counting these periods."""
 
 
 def _duties(record: Record, sight: Sight, pages: Sequence[Incident]) -> list[Duty]:
@@ -63,14 +61,17 @@ def _duties(record: Record, sight: Sight, pages: Sequence[Incident]) -> list[Dut
     if Excuse.HIDDEN_SERVERS not in sight.excuses:
         hidden = Spans()
     zone_pages = Spans((page.opened, page.closed) for page in pages if page.alert == ZONE_DOWN)
+    rules_blind = sight.rules_mute | sight.cut.moved(0, RECOVERY)
+    serve_blind = sight.mute | sight.serves_blind.moved(0, RECOVERY)
     return [
         Duty(
             alerts=ABOUT_LEADER,
             certain=sight.leaderless.moved(_PROBE, 0),
             possible=sight.leaderless.moved(MARGIN, 0),
-            within=max(PROMISES[alert].seconds for alert in ABOUT_LEADER),
-            urgent=surely_during(record, Kind.QUORUM_LOST),
-            blind=sight.mute | sight.cut.moved(0, RECOVERY),
+            within=max(promised(alert, is_direct=record.is_direct) for alert in ABOUT_LEADER),
+            urgent=surely_during(record, *NO_QUORUM),
+            blind=serve_blind if record.is_direct else rules_blind,
+            fall_back_blind=rules_blind if record.is_direct else None,
             cut_off=during(record, Kind.MONITORING_CUT) | (hidden & sight.no_serve.moved(0, RECOVERY)),
         ),
         Duty(
@@ -83,9 +84,9 @@ def _duties(record: Record, sight: Sight, pages: Sequence[Incident]) -> list[Dut
         ),
         Duty(
             alerts=(ZONE_DOWN,),
-            certain=zones_down(record, is_certain=True) - during(record, Kind.QUORUM_LOST),
+            certain=zones_down(record, is_certain=True) - during(record, *NO_QUORUM),
             possible=zones_down(record, is_certain=False),
-            within=PROMISES[ZONE_DOWN].seconds,
+            within=promised(ZONE_DOWN, is_direct=record.is_direct),
             blind=sight.mute | sight.leaderless | sight.serves_blind.moved(0, RECOVERY),
         ),
         # Allow this page, because `judge` requires it when Outrider stays blind.
@@ -97,6 +98,16 @@ def _duties(record: Record, sight: Sight, pages: Sequence[Incident]) -> list[Dut
             blind=sight.blind,
         ),
     ]
+
+
+def _deadline(duty: Duty, start: float, end: float, slower: float, *, is_direct: bool) -> float:
+    """Return when the page about an outage must have arrived; infinity if the outage is too short."""
+    due = duty.blind.after(start, duty.within)
+    for first, last in duty.urgent.within(start, end):
+        sooner = duty.blind.after(first, promised(duty.alerts[0], is_direct=is_direct))
+        if sooner <= last:
+            due = min(due, sooner)
+    return duty.blind.after(due, slower) if due <= end else math.inf
 
 
 def _is_raised_warning(record: Record, sight: Sight, page: Incident) -> bool:
@@ -123,6 +134,7 @@ class ClusterJudge:
     def __init__(self, record: Record, sight: Sight, incidents: Sequence[Incident]) -> None:
         self._end, self._slower, self._ends_later = record.seconds, record.slower, record.ends_later
         self._sight = sight
+        self._rules_slower = record.rules_slower
         self._shared = [each for each in record.notices if each.is_shared]
         pages = (each for each in incidents if (each.is_page or each.alert == _RULES_FAIL) and each.alert != JOB_DOWN)
         self._pages = [each for each in pages if not _is_raised_warning(record, sight, each)]
@@ -132,7 +144,8 @@ class ClusterJudge:
         """Return the broken promises. A page that belongs to no duty is a false page."""
         for page in self._pages:
             duty = next((duty for duty in self._duties if page.alert in duty.alerts), None)
-            if duty is None or not self._after(duty, self._causes(duty, page), _DELIVERY).has(page.opened):
+            delivery = _DELIVERY + self._rules_slower if page.first.is_fall_back else _DELIVERY
+            if duty is None or not self._after(duty, self._causes(duty, page), delivery).has(page.opened):
                 what = f"{page.alert} came without its cause"
                 yield Violation(Promise.NO_FALSE_PAGE, page.opened - _DELIVERY, page.opened, what, page.first.job)
             else:
@@ -151,6 +164,10 @@ class ClusterJudge:
             if duty.within
         }
 
+    def causes(self, alert: str) -> Spans | None:
+        """Return when *alert* may fire; None if it is no page about the cluster."""
+        return next((duty.possible | duty.cut_off for duty in self._duties if alert in duty.alerts), None)
+
     def _of(self, duty: Duty) -> list[Incident]:
         return [page for page in self._pages if page.alert in duty.alerts]
 
@@ -164,19 +181,19 @@ class ClusterJudge:
     def _musts(self, duty: Duty) -> Iterator[tuple[float, float, float]]:
         """Return the start, the end and the deadline of each outage that had to page."""
         for start, end in duty.certain - duty.covered:
-            due = duty.blind.after(start, duty.within)
-            for first, last in duty.urgent.within(start, end):
-                if (sooner := duty.blind.after(first, PROMISES[duty.alerts[0]].seconds)) <= last:
-                    due = min(due, sooner)
-            deadline = duty.blind.after(due, self._slower)
-            if due <= end and deadline <= self._end:
+            deadline = _deadline(duty, start, end, self._slower, is_direct=self._sight.is_direct)
+            if duty.fall_back_blind is not None:
+                within = max(promised(alert, is_direct=False) for alert in duty.alerts)
+                fall_back = replace(duty, blind=duty.fall_back_blind, within=within)
+                deadline = min(deadline, _deadline(fall_back, start, end, self._rules_slower, is_direct=False))
+            if deadline <= self._end:
                 yield start, end, deadline
 
     def _paged(self, duty: Duty, start: float, end: float) -> float:
         """Return when an outage was first notified. A page that is left over from an earlier outage does not count."""
         joined = (duty.possible | duty.certain | duty.cut_off.moved(0, RECOVERY)).moved(0, _NEW_OUTAGE)
         since = next(first for first, last in joined if first <= start <= last)
-        until = duty.blind.after(end, _DELIVERY + self._slower)
+        until = duty.blind.after(end, _DELIVERY + self._slower + self._rules_slower)
         times = (notice.at for page in self._of(duty) if page.closed > start for notice in page.notices)
         # Count the first message of a shared incident too. It names the cause, even if the alert for that cause joins
         # the incident later.
@@ -217,7 +234,7 @@ class ClusterJudge:
                 yield Violation(Promise.NO_FALSE_RESOLVED, start, page.closed, what)
 
     def _unresolved(self, duty: Duty, page: Incident) -> Iterator[Violation]:
-        lingers = _LINGERS + EXPIRY * bool(self._sight.prometheus_away.within(page.opened, page.closed))
+        lingers = RESOLVED_WITHIN + self._sight.expiry(page.opened, page.closed, is_fall_back=page.is_fall_back)
         lingers += UPDATE * page.first.is_shared + self._ends_later
         explained = self._after(duty, duty.possible | duty.cut_off, lingers) | duty.covered
         until = min(page.closed, self._end, self._sight.end_is_lost_at(page.opened, duty.certain))

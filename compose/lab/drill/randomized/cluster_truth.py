@@ -12,7 +12,7 @@ from operator import and_
 
 from msgspec.structs import replace
 
-from compose.lab.drill.randomized.record import WITH_LEADER, Host, Kind, Listing, Record
+from compose.lab.drill.randomized.record import NO_QUORUM, WITH_LEADER, Host, Kind, Listing, Record
 from compose.lab.drill.randomized.spans import Spans, union
 from compose.lab.drill.randomized.truth import MARGIN, RECOVERY, Sight, during, surely_during
 
@@ -135,7 +135,7 @@ def with_collected(record: Record, *, is_certain: bool) -> tuple[Listing, ...]:
 
 def _with_unlisted_losses(record: Record, *, is_certain: bool) -> Record:
     """Return the record with dead clients marked as down, even while a new leader still listed them as ready."""
-    elections = during(record, Kind.LEADER_KILLED, Kind.SERVER_KILLED, Kind.QUORUM_LOST).moved(0, _FAILOVER_TTL)
+    elections = during(record, Kind.LEADER_KILLED, Kind.SERVER_KILLED, *NO_QUORUM).moved(0, _FAILOVER_TTL)
     together = Spans((act.made + _HEARTBEAT, act.ended) for act in record.acts if act.part == WITH_LEADER)
     absent, listings = {host.name: _absent(record, host) for host in record.hosts}, []
     for each in record.listings:

@@ -9,7 +9,7 @@ from compose.lab.drill.randomized.record import CRITICAL, Notice
 
 @dataclass(slots=True)
 class Incident:
-    """The firing notices with one key, alert, job, group and client."""
+    """The firing notices with one key, alert, job, group and client. `serve` continues a fall-back's incident."""
 
     notices: list[Notice] = field(default_factory=list)
     closed: float = math.inf
@@ -38,6 +38,11 @@ class Incident:
     def is_flapping(self) -> bool:
         """Whether any of its notices says so."""
         return any(notice.is_flapping for notice in self.notices)
+
+    @property
+    def is_fall_back(self) -> bool:
+        """Whether Prometheus decided it, and `serve` has not taken it over."""
+        return all(notice.is_fall_back for notice in self.notices)
 
     @property
     def is_page(self) -> bool:

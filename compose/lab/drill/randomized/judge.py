@@ -5,27 +5,33 @@ from dataclasses import dataclass, replace
 from enum import Enum
 from itertools import chain
 
+from alert_rules.choices.settings import Delivery
 from alert_rules.promised import PROMISES
 from compose.lab.drill.randomized import flapping, job_incidents, report_judge, warning_judge
+from compose.lab.drill.randomized.blindness import BLIND_SHARE
 from compose.lab.drill.randomized.cluster_judge import (
     ABOUT_LEADER,
     BLIND,
-    EXPIRY,
     GROUP_INTERVAL,
     WARNED_WITHIN,
     ClusterJudge,
 )
+from compose.lab.drill.randomized.direct_judge import DirectJudge
 from compose.lab.drill.randomized.incidents import Incident, incidents_of
 from compose.lab.drill.randomized.pages import JOB_DOWN, UPDATE, Page, Reader, Thread, names, silenced_labels, words
 from compose.lab.drill.randomized.record import OPERATORS, OWNERS, TEAM, Job, Kind, Record
+from compose.lab.drill.randomized.scenes import ROUND_SECONDS
 from compose.lab.drill.randomized.spans import Spans
 from compose.lab.drill.randomized.truth import (
     EXPORTER_BLIND,
     MARGIN,
     ONE_SERVE_AWAY,
+    RESOLVED_WITHIN,
+    STEADY,
     GroupTruth,
     Outage,
     Sight,
+    promised,
     surely_during,
 )
 from compose.lab.drill.randomized.violations import EXCUSES, Excuse, Promise, Violation
@@ -38,6 +44,8 @@ MUST_PAGE = DUE + 2 * MARGIN
 """An outage of this length must page. It has a second margin because clients report changes a few seconds late."""
 _DELIVERY = PAGED_WITHIN - DUE
 """Time for a scrape, an evaluation and `group_wait`."""
+_FIRST_JOIN = 60.0
+"""With direct delivery, the first job that joins an incident later is announced within this time."""
 _SEEN_DOWN = 2.0
 """A client reports changes in batches, so Nomad may never show a shorter break."""
 _SERVE_DOWN = "OutriderExporterDown"
@@ -73,20 +81,36 @@ class Judgement:
         """Whether any outage had to page."""
         return Fate.STRICT in self.fates or Fate.DELAYED in self.fates
 
+    def is_too_blind(self, record: Record) -> bool:
+        """Return whether a direct drill of full length was blind for too long to count as a proof."""
+        is_full = record.is_direct and record.seconds >= ROUND_SECONDS[Delivery.DIRECT]
+        return is_full and self.blind_seconds > BLIND_SHARE * record.seconds
+
     def passes(self, record: Record) -> bool:
-        """Return whether the drill ran to its end, had an outage that had to page, and has no violation."""
-        return self.has_proof and not self.violations and not record.failure
+        """Return whether the drill ran to its end, proved enough, and has no violation."""
+        return self.has_proof and not self.violations and not record.failure and not self.is_too_blind(record)
 
 
 def limits(record: Record, judgement: Judgement) -> Iterator[tuple[Excuse, Violation]]:
     """Yield the violations that *judgement* leaves out only because of a known limit."""
-    for excuse in Excuse:
+    allowed = Sight(record).excuses
+    for excuse in (excuse for excuse in Excuse if excuse in allowed):
         found = judge(record, EXCUSES - {excuse}).violations
         yield from ((excuse, violation) for violation in found if violation not in judgement.violations)
 
 
 def judge(record: Record, excuses: frozenset[Excuse] = EXCUSES) -> Judgement:
     """Return the violations in *record*, oldest first, with statistics about the judged outages and pages."""
+    judgement = _judge(record, excuses)
+    if not record.is_direct:
+        return judgement
+    kept = [found for found in judgement.violations if found.promise is not Promise.NO_FALSE_RESOLVED]
+    unexcused = _judge(record, frozenset()).violations
+    kept += [found for found in unexcused if found.promise is Promise.NO_FALSE_RESOLVED]
+    return replace(judgement, violations=tuple(sorted(kept, key=lambda violation: violation.at)))
+
+
+def _judge(record: Record, excuses: frozenset[Excuse]) -> Judgement:
     sight = Sight(record, excuses)
     serving = [job for job in record.jobs if not job.is_periodic]
     truths = {job.key: [GroupTruth(record, job, group, sight) for group in job.groups] for job in serving}
@@ -102,7 +126,7 @@ def judge(record: Record, excuses: frozenset[Excuse] = EXCUSES) -> Judgement:
                 return [truth.group.name for truth in paging]
         return []
 
-    is_careful = Excuse.LATE_RESOLVED in excuses
+    is_careful = Excuse.LATE_RESOLVED in sight.excuses
     readers = {name: Reader(record.jobs, may_page, is_careful=is_careful) for name in (OPERATORS, OWNERS)}
     for message in sorted(record.messages, key=lambda message: message.at):
         readers[message.receiver].read(message)
@@ -116,6 +140,8 @@ def judge(record: Record, excuses: frozenset[Excuse] = EXCUSES) -> Judgement:
         *warning_judge.violations(record, sight, incidents),
         *report_judge.violations(record),
     ]
+    if record.is_direct:
+        violations += DirectJudge(record, sight, incidents, cluster, held).violations()
     fates: list[Fate] = []
     delays: list[float] = []
     for truth in chain.from_iterable(truths.values()):
@@ -152,16 +178,19 @@ def judge(record: Record, excuses: frozenset[Excuse] = EXCUSES) -> Judgement:
     )
 
 
-def _deadline(truth: GroupTruth, outage: Outage, slower: float) -> float | None:
+def _deadline(sight: Sight, truth: GroupTruth, outage: Outage, slower: float) -> float | None:
     """Return when the page about a certain outage must have arrived; None if the outage does not last that long.
 
     A stack that is *slower* must page for the same outages, only later.
     """
-    seen = (outage.down - truth.blind).within(truth.blind.after(outage.start, MUST_PAGE - _SEEN_DOWN), outage.end)
+    seen = (outage.down - truth.undecided).within(
+        truth.undecided.after(outage.start, MUST_PAGE - _SEEN_DOWN), outage.end
+    )
     due = next((start + _SEEN_DOWN for start, end in seen if end - start >= _SEEN_DOWN), None)
     if due is None:
         return None
-    deadline = truth.blind.after(due, PAGED_WITHIN - MUST_PAGE)
+    within = promised(JOB_DOWN, is_direct=sight.is_direct)
+    deadline = sight.delivered(truth.undecided.after(due, within - MUST_PAGE))
     return truth.blind.after(deadline, slower) if deadline <= outage.end else None
 
 
@@ -237,7 +266,7 @@ class _Case:
 
     def _musts(self) -> list[tuple[Outage, float]]:
         """Return the outages that had to page, each with its deadline."""
-        deadlines = ((outage, _deadline(self.truth, outage, self.slower)) for outage in self.truth.certain)
+        deadlines = ((outage, _deadline(self.sight, self.truth, outage, self.slower)) for outage in self.truth.certain)
         return [(outage, deadline) for outage, deadline in deadlines if deadline is not None and deadline <= self.end]
 
     def _is_strict(self, outage: Outage, deadline: float) -> bool:
@@ -285,6 +314,12 @@ class _Case:
             is_named = each.named.get(self.truth.job.key, self.end) <= named_by
             is_in_time = self._began(outage) - PAGED_WITHIN * has_cause <= each.first.at <= deadline
             is_in_time |= self.relapses.continues(each.named.get(self.truth.job.key, self.end), outage)
+            if self.sight.is_direct and has_cause:
+                named = each.named.get(self.truth.job.key, self.end)
+                joined = deadline - promised(JOB_DOWN, is_direct=True) + DUE
+                announced_by = self.sight.blind.after(joined, _FIRST_JOIN)
+                is_named &= min(named, each.first_join) <= max(announced_by, deadline)
+                is_in_time |= each.first.at <= outage.start <= named <= announced_by
             if is_named and is_in_time and each.closed >= outage.end:
                 return True
         return False
@@ -298,9 +333,8 @@ class _Case:
             what = f"a page came without an outage of {DUE - MARGIN:.0f} s"
             yield self._violation(Promise.NO_FALSE_PAGE, page.opened - PAGED_WITHIN, page.opened, what)
             return
-        lingers = (
-            _DELIVERY + GROUP_INTERVAL + EXPIRY * bool(self.sight.prometheus_away.within(page.opened, page.closed))
-        )
+        lingers = RESOLVED_WITHIN - STEADY if self.sight.is_direct else _DELIVERY + GROUP_INTERVAL
+        lingers += self.sight.expiry(page.opened, page.closed)
         lingers += UPDATE * page.is_listed + self.ends_later
         truths = self.of_job if page.is_listed else [self.truth]
         causes = [(each.start, each.end) for truth in truths for each in truth.possible]
@@ -314,7 +348,7 @@ class _Case:
     def _falsely_resolved(self, page: Page) -> Iterator[Violation]:
         for outage in self.truth.unresolvable:
             # Alertmanager may report the end of an earlier outage when the next has begun.
-            deadline = _deadline(self.truth, outage, self.slower)
+            deadline = _deadline(self.sight, self.truth, outage, self.slower)
             is_due = deadline is not None and deadline < page.closed
             is_its_page = outage.start + DUE - MARGIN <= page.opened and not page.is_listed
             if (
@@ -393,9 +427,9 @@ def _silent_blindness(record: Record, sight: Sight, got: Sequence[Page | Inciden
         ("a serve process is dead", dead, PROMISES[_SERVE_DOWN].seconds + MARGIN, {_SERVE_DOWN}),
     )
     for fact, spans, seconds, alerts in demands:
-        for start, end in spans.within(0.0, record.seconds) - sight.mute:
+        for start, end in spans.within(0.0, record.seconds) - sight.rules_mute:
             deadline = start + seconds
-            latest = sight.mute.after(deadline, record.slower)
+            latest = sight.rules_mute.after(deadline, record.slower + record.rules_slower)
             is_told = any(p.alert in alerts and p.opened <= latest and deadline < p.closed for p in got)
             if deadline <= end and latest <= record.seconds and not is_told:
                 what = f"{fact} from {start:.0f} s, and nothing says so after {seconds:.0f} s"

@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
+from alert_rules.queries.dialect import AUDIENCE, DECIDED_BY, FOR_TEAM
 from compose.lab.drill.randomized.record import CLIENT_DOWN, CRITICAL, FLAPPING, WARNING, Notice
 from compose.lab.local.receiver import read_records
 
@@ -27,6 +28,8 @@ def read_notices(files: Mapping[str, Path], began: float) -> Iterator[Notice]:
                         text=""
                         if job
                         else " ".join(alert.annotations.get(part, "") for part in ("summary", "description")),
+                        is_fall_back=DECIDED_BY in labels,
+                        is_for_team=labels.get(AUDIENCE) == FOR_TEAM,
                         stack=stack,
                         client=labels.get("instance", "") if labels["alertname"] == CLIENT_DOWN else "",
                         is_flapping=any(FLAPPING in text for text in alert.annotations.values()),

@@ -58,6 +58,11 @@ class Thread:
     pages: dict[Key, Page] = field(default_factory=dict)
     closed: float = math.inf
 
+    @property
+    def first_join(self) -> float:
+        """When an update first named a further job."""
+        return min((at for at in self.named.values() if at > self.first.at), default=math.inf)
+
 
 def incident_of(message: Message) -> str:
     """Return the incident number if the message is about a whole shared incident; otherwise ""."""
@@ -131,7 +136,9 @@ class Reader:
         down = self._named(
             "".join(line for line in text.splitlines() if line.startswith(("*Down:", "*Confirmed down:")))
         )
-        thread.named = {job.key: message.at for job in self._named(text)} | thread.named
+        # "Affected", "Down" and "New" announce a job. A job that only "Over" names was never announced.
+        announced = "\n".join(line for line in text.splitlines() if not line.startswith("*Over:"))
+        thread.named = {job.key: message.at for job in self._named(announced)} | thread.named
         thread.closed = math.inf if is_firing else min(thread.closed, message.at)
         for key in [key for key in thread.pages if all(key[1] != job.key for job in down)]:
             self._closed.append(replace(thread.pages.pop(key), closed=message.at))

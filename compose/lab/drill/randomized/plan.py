@@ -11,7 +11,8 @@ from itertools import cycle, islice
 
 from msgspec.structs import replace
 
-from compose.lab.drill.randomized import lasting
+from alert_rules.choices.settings import Delivery
+from compose.lab.drill.randomized import blindness, lasting
 from compose.lab.drill.randomized.record import (
     CLIENTS,
     CRITICAL,
@@ -27,6 +28,7 @@ from compose.lab.drill.randomized.record import (
     Step,
 )
 from compose.lab.drill.randomized.scenes import cluster_steps
+from compose.lab.drill.randomized.spans import Spans
 
 NAMESPACES = ("default", "prod", "prod-eu")
 LATE_NAMESPACE = "late"
@@ -38,6 +40,10 @@ _CALM_SECONDS = 60.0
 """If a scene breaks a job, no other step touches that job for this long before and after."""
 _WHOLE_SECONDS = 1_800.0
 """A plan of this length has every kind of step."""
+_JUDGED_SECONDS = 55.0
+"""An outage is judged strictly if Outrider is not blind for this long after its start."""
+_AVOIDING_SHARE = 0.75
+"""The share of a job's faults that wait for such a time."""
 _LATE_SECONDS = 200.0
 NAMES = (
     "billing", "search", "mailer", "ledger", "gateway", "resizer", "indexer", "checkout", "catalog", "reports",
@@ -101,7 +107,7 @@ class Plan:
     """The jobs of `lasting`, which have no tracks."""
 
 
-def draw(seed: int, seconds: float, abilities: Abilities) -> Plan:
+def draw(seed: int, seconds: float, abilities: Abilities, delivery: Delivery = Delivery.DIRECT) -> Plan:
     """Return the plan of a drill of *seconds*. The same arguments give the same plan."""
     rng = random.Random(seed)
     jobs = _jobs(rng, abilities)
@@ -109,16 +115,23 @@ def draw(seed: int, seconds: float, abilities: Abilities) -> Plan:
     old_fault = _crash(old, Kind.OLD_BROKEN_JOB, 0.0, _seconds(rng, Kind.OLD_BROKEN_JOB))
     is_long = seconds >= lasting.LEAST_SECONDS
     others = lasting.jobs(has_checks=abilities.checks, has_consul=abilities.consul) if is_long else ()
-    drawn = cluster_steps(rng, WARM_UP_SECONDS, seconds, lambda scenes: lasting.steps(seed, others, scenes, seconds))
+    drawn = cluster_steps(
+        rng, WARM_UP_SECONDS, seconds, lambda scenes: lasting.steps(seed, others, scenes, seconds), delivery
+    )
     steps = [step for step in drawn if abilities.cuts or step.kind not in CUTS]
     free = [job for job in jobs if job is not old and job.namespace != LATE_NAMESPACE and not job.auto_revert]
     steps += [each for step in steps if step.kind is Kind.STATE_LOST for each in _changes_while_paged(rng, free, step)]
+    avoided = Spans()
+    if delivery is Delivery.DIRECT:
+        steps = blindness.within_share(steps, seconds)
+        steps += _crashes_during_outages(rng, free, steps)
+        avoided = blindness.predicted(steps).moved(-_JUDGED_SECONDS, 0)
     for job in jobs:
         registered = min(seconds / 5, 120.0) if job.namespace == LATE_NAMESPACE else 0.0
         first = registered + WARM_UP_SECONDS
         taken = [step for step in (old_fault, *steps) if step.target == job.key]
         own = [
-            *_track(rng, job, _faults(job), (first + rng.uniform(0, 120), seconds), (60, 200)),
+            *_track(rng, job, _faults(job), (first + rng.uniform(0, 120), seconds), (60, 200), avoided),
             *_track(rng, job, _operations(job), (first + rng.uniform(0, 300), seconds), (60, 330)),
         ]
         own = [step for step in own if not is_long or step.at + step.seconds < seconds]
@@ -154,6 +167,22 @@ def _changes_while_paged(rng: random.Random, jobs: Sequence[Job], restart: Step)
     for job, severity in zip(rng.sample(jobs, 2), (CRITICAL, WARNING), strict=True):
         yield _crash(job, Kind.CRASH, max(restart.at - 65, WARM_UP_SECONDS), 150)
         yield Step(at=restart.at - 10, kind=Kind.SEVERITY, seconds=100, target=job.key, part=severity)
+
+
+def _crashes_during_outages(rng: random.Random, jobs: Sequence[Job], steps: Sequence[Step]) -> list[Step]:
+    """Return three crashes for each outage of the monitoring: one ends in it, one begins in it, and one spans it."""
+    added: list[Step] = []
+    for outage in steps:
+        if outage.kind not in {Kind.PROMETHEUS_FROZEN, Kind.PROMETHEUS_FULL, Kind.DELIVERY_CUT}:
+            continue
+        near = (step for step in (*steps, *added) if step.is_near(outage, 2 * _CALM_SECONDS))
+        busy = {step.target for step in near}
+        idle = [job for job in jobs if job.key not in busy]
+        rng.shuffle(idle)
+        times = ((-60, 65), (3, 110), (-35, outage.seconds + 45))
+        for job, (offset, seconds) in zip(idle, times, strict=False):
+            added.append(_crash(job, Kind.CRASH, outage.at + offset, seconds))
+    return added
 
 
 def _jobs(rng: random.Random, abilities: Abilities) -> tuple[Job, ...]:
@@ -226,9 +255,14 @@ def _track(
     choices: list[tuple[Kind, Group]],
     times: tuple[float, float],
     pauses: tuple[float, float],
+    avoided: Spans | None = None,
 ) -> Iterator[Step]:
     at, end = times
     for kind, group in cycle(rng.sample(choices, len(choices))):
+        if avoided and rng.random() < _AVOIDING_SHARE:
+            # The random wait keeps the postponed faults from looking like one incident.
+            while avoided.has(at):
+                at += rng.uniform(0, 90)
         if at >= end:
             return
         parts = {Kind.CHECK_FAILS: group.services, Kind.SIDECAR_CRASH: (SIDECAR,), Kind.SEVERITY: (CRITICAL, WARNING)}

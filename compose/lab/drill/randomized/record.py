@@ -4,6 +4,8 @@ from enum import Enum
 
 import msgspec
 
+from alert_rules.choices.settings import Delivery
+
 OPERATORS = "operators"
 OWNERS = "owners"
 """The two receivers. The second gets only the alerts of jobs whose team is `TEAM`."""
@@ -136,6 +138,11 @@ class Kind(Enum):
     MONITORING_CUT = "monitoring cut from all agents"
     CLIENTS_CUT = "clients cut from the servers"
 
+    QUORUM_FROZEN = "majority of the servers frozen"
+    PROMETHEUS_FROZEN = "Prometheus frozen"
+    PROMETHEUS_FULL = "disk of Prometheus full"
+    DELIVERY_CUT = "serve cut from Alertmanager"
+
     SERVER_KILLED = "server killed"
     CLIENT_TERMINATED = "client terminated"
 
@@ -151,8 +158,12 @@ MIXED = frozenset(Kind) - {Kind.CASCADE, Kind.REBOOT, Kind.ROLLING_RESTART, Kind
 """The kinds of the default plan."""
 CUTS = frozenset({
     Kind.SERVERS_HIDDEN, Kind.CLIENTS_HIDDEN, Kind.ANSWERS_DROPPED, Kind.PACKET_LOSS, Kind.MONITORING_CUT,
-    Kind.CLIENTS_CUT,
+    Kind.CLIENTS_CUT, Kind.DELIVERY_CUT,
 })  # fmt: skip
+ONLY_DIRECT = frozenset({Kind.QUORUM_FROZEN, Kind.PROMETHEUS_FROZEN, Kind.PROMETHEUS_FULL, Kind.DELIVERY_CUT})
+"""The kinds that a plan for the relay leaves out."""
+NO_QUORUM = (Kind.QUORUM_LOST, Kind.QUORUM_FROZEN)
+PROMETHEUS_AWAY = (Kind.PROMETHEUS_RESTARTED, Kind.PROMETHEUS_FROZEN, Kind.PROMETHEUS_FULL)
 
 
 class Group(msgspec.Struct, frozen=True, kw_only=True):
@@ -310,6 +321,10 @@ class Notice(msgspec.Struct, frozen=True, kw_only=True):
     """Set only for NomadClientDown."""
     is_flapping: bool = False
     """Whether its text says so."""
+    is_fall_back: bool = False
+    """Whether Prometheus decided it in place of `serve`. Set only with direct delivery."""
+    is_for_team: bool = False
+    """Whether it is the team's copy of a page in a shared incident."""
 
     @property
     def is_shared(self) -> bool:
@@ -363,11 +378,22 @@ class Record(msgspec.Struct, frozen=True, kw_only=True):
     story: Story = Story.MIXED
     is_settled: bool = False
     """Whether the drill repaired everything, and then waited as long as any "resolved" may take."""
+    delivery: Delivery = Delivery.RELAY
+    rules_slower: float = 0.0
+    """With direct delivery, a slow stack delays only the alerts of its rules. This then replaces `slower`."""
+
+    @property
+    def is_direct(self) -> bool:
+        """Whether `serve` posted its alerts to Alertmanager."""
+        return self.delivery is Delivery.DIRECT
 
     @property
     def ends_later(self) -> float:
         """The extra delay of a "resolved" notification, in seconds.
 
         vmalert can hold a resolved alert back until its next resend; see docs/operate/back-ends.md.
+        With direct delivery, `serve` holds an end until the rules have caught up.
         """
+        if self.is_direct:
+            return self.rules_slower
         return 60.0 if self.stack == "victoriametrics-resend" else 0.0

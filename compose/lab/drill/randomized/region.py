@@ -2,7 +2,9 @@
 
 import shutil
 import signal
-from collections.abc import Callable, Collection
+import subprocess
+from collections.abc import Callable, Collection, Iterator
+from contextlib import contextmanager
 from dataclasses import replace
 
 from compose.lab.drill.pause import Pause
@@ -10,6 +12,7 @@ from compose.lab.drill.randomized.consul import Consul, ConsulPorts
 from compose.lab.drill.randomized.firewall import Caller
 from compose.lab.drill.randomized.record import CLIENTS, SERVES, ZONES, Host, Story
 from compose.lab.drill.randomized.stage import EXPORTER, Stage, StageSettings
+from compose.lab.drill.stacks.layout import ALERTMANAGER
 from compose.lab.local.cluster import LocalError
 from compose.lab.local.settings import CLIENTS_MAX, LOOPBACK, LocalRole, LocalSettings
 from telemetry.apis.nomad_api import ApiSettings
@@ -142,6 +145,33 @@ class Region(Stage):
             self.restart_serves(SERVES)
         else:
             super().restart(name)
+
+    @property
+    def alertmanager_ports(self) -> list[int]:
+        """The port of each Alertmanager."""
+        return [stack.layout.port(ALERTMANAGER) for stack in self.stacks] or [self.local.alertmanager_port]
+
+    @contextmanager
+    def full_storage(self) -> Iterator[None]:
+        """Let no file of Prometheus grow, as on a full disk. A storage that exits meanwhile is restarted afterwards."""
+        self._limit_storage("1")
+        yield
+        if None in self._storage_pids():
+            self.restart(LocalRole.PROMETHEUS.value)
+        else:
+            self._limit_storage("unlimited")
+
+    def _storage_pids(self) -> list[int | None]:
+        return [stack.storage_pid() for stack in self.stacks] or [self._cluster.pid(LocalRole.PROMETHEUS.value)]
+
+    def _limit_storage(self, file_bytes: str) -> None:
+        # Only a process with the same user and group may change a limit without privileges.
+        launcher = self.local.launchers.get(LocalRole.PROMETHEUS.value, ())
+        for pid in self._storage_pids():
+            command = [*launcher, "prlimit", f"--pid={pid}", f"--fsize={file_bytes}:"]
+            done = subprocess.run(command, capture_output=True, text=True, check=False)
+            if done.returncode:
+                raise LocalError(f"cannot limit the files of Prometheus: {done.stderr.strip()}")
 
     def kill_serve(self, name: str, *, loses_state: bool) -> None:
         """Kill one serve process."""

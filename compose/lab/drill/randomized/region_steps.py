@@ -7,14 +7,12 @@ from compose.lab.drill.pause import Pause
 from compose.lab.drill.randomized.firewall import Caller, Firewall
 from compose.lab.drill.randomized.record import CLIENTS, NEW_FIRST, WITH_LEADER, Kind, Step
 from compose.lab.drill.randomized.region import Region
+from compose.lab.drill.randomized.scenes import BACK_SECONDS, FIRST_LOSS_SECONDS
 from compose.lab.drill.randomized.steps import Change, Steps
 
 _AT_ONCE = 2
 """How many clients are added or removed together. Losing this many must page."""
 _LOSS_PERCENT = 20
-_FIRST_LOSS_SECONDS = 48.0
-_BACK_SECONDS = 25.0
-"""The wait between the restart of the monitoring and the second quorum loss."""
 _MONITORING = (Caller.PROMETHEUS, Caller.SERVE)
 
 
@@ -44,6 +42,7 @@ class RegionSteps:
             Kind.ONE_SERVE_KILLED: self._kill_serve,
             Kind.STATE_LOST: self._kill_serve,
             Kind.MONITORING_RESTARTED: lambda _: self._without_monitoring(),
+            Kind.PROMETHEUS_FULL: lambda _: self._region.full_storage(),
             Kind.QUORUM_LOST_TWICE: self._lose_quorum_twice,
             **(self._cuts(self._firewall) if self._firewall else {}),
         }
@@ -59,6 +58,7 @@ class RegionSteps:
             Kind.ANSWERS_DROPPED: lambda _: firewall.cut([Caller.PROMETHEUS], servers, only_answers=True),
             Kind.PACKET_LOSS: lambda _: firewall.cut(_MONITORING, everyone, percent=_LOSS_PERCENT),
             Kind.MONITORING_CUT: lambda _: firewall.cut(_MONITORING, everyone),
+            Kind.DELIVERY_CUT: lambda _: firewall.cut([Caller.SERVE], self._region.alertmanager_ports),
             Kind.CLIENTS_CUT: lambda _: firewall.cut([Caller.CLIENT], [agent.rpc for agent in local.server_agents]),
         }
 
@@ -138,16 +138,16 @@ class RegionSteps:
         return self._parts((kind, "") for kind in kinds)
 
     @contextmanager
-    def _lose_quorum_twice(self, _: Step) -> Iterator[None]:
+    def _lose_quorum_twice(self, step: Step) -> Iterator[None]:
         """Lose the quorum, restore it while the monitoring is stopped, and lose it again.
 
-        The step's duration applies to the second loss only.
+        The step's duration is that of the second loss. The first is never longer.
         """
         with ExitStack() as stopped:
             with self._steps.part(Kind.QUORUM_LOST):
-                self._pause(_FIRST_LOSS_SECONDS)
+                self._pause(min(FIRST_LOSS_SECONDS, step.seconds))
                 stopped.enter_context(self._without_monitoring())
             self._region.leader()
-        self._pause(_BACK_SECONDS)
+        self._pause(BACK_SECONDS)
         with self._steps.part(Kind.QUORUM_LOST):
             yield

@@ -9,7 +9,7 @@ from statistics import median
 from compose.lab.drill.randomized import report_judge
 from compose.lab.drill.randomized.judge import Fate, Judgement, limits
 from compose.lab.drill.randomized.pages import JOB_DOWN, names, words
-from compose.lab.drill.randomized.record import MIXED, PRESTART, Job, Kind, Message, Record
+from compose.lab.drill.randomized.record import MIXED, ONLY_DIRECT, PRESTART, Job, Kind, Message, Record
 from compose.lab.drill.randomized.truth import Sight
 from compose.lab.drill.randomized.violations import Violation
 from compose.lab.drill.randomized.warning_judge import still_open
@@ -93,7 +93,9 @@ def _summary(record: Record, judgement: Judgement) -> Iterator[str]:
     if record.stack:
         yield f"stack {record.stack}: notifications may take {record.slower:.0f} s longer than on the default settings"
     yield f"seed {record.seed}, {record.seconds / 60:.1f} minutes on {agents}: {len(record.jobs)} jobs, {len(record.acts)} steps"
-    missing = [kind.value for kind in Kind if kind in MIXED - {act.kind for act in record.acts}]
+    yield f"delivery: {record.delivery.value}"
+    planned = MIXED if record.is_direct else MIXED - ONLY_DIRECT
+    missing = [kind.value for kind in Kind if kind in planned - {act.kind for act in record.acts}]
     if missing:
         yield f"not made: {', '.join(missing)}"
     fates = Counter(judgement.fates)
@@ -114,5 +116,7 @@ def _summary(record: Record, judgement: Judgement) -> Iterator[str]:
     yield f"violations: {len(judgement.violations)}" + (f" ({counts})" if counts else "")
     if record.failure:
         yield f"The drill broke off {record.failure}"
+    if judgement.is_too_blind(record):
+        yield "This drill proves too little: it was blind for more than a third of its time. Run it with less load."
     if not judgement.has_proof:
         yield "This drill proves nothing: no outage had to page. Run it for longer."

@@ -10,7 +10,7 @@ from typing import Any
 
 import msgspec
 
-from alert_rules.choices.settings import RuleSettings
+from alert_rules.choices.settings import Delivery, RuleSettings
 from alert_rules.rule_set import rule_set
 from compose.lab.drill.pause import Pause, Stopped
 from compose.lab.drill.randomized import jobspec, lasting
@@ -71,7 +71,7 @@ class RandomDrill:
         consul = find_consul() if version else None
         abilities = replace(abilities_of(version), cuts=settings.firewall is not None, consul=consul is not None)
         self._plan = (
-            draw(seed, seconds, abilities)
+            draw(seed, seconds, abilities, settings.delivery)
             if settings.story is Story.MIXED
             else draw_story(settings.story, seed, seconds)
         )
@@ -230,6 +230,7 @@ class RandomDrill:
             notes=tuple(self._notes),
             failure=self._failure,
             story=self._settings.story,
+            delivery=self._settings.delivery,
             is_settled=self._is_settled,
         )
         for each in self.by_stack(record):
@@ -251,8 +252,12 @@ def of_stack(record: Record, stack: str, settings: RuleSettings) -> Record:
     messages = tuple(msgspec.structs.replace(each, receiver=receivers[each.receiver]) for each in own)
     notices = tuple(notice for notice in record.notices if notice.stack == stack)
     default = RuleSettings(cluster=settings.cluster, regions=settings.regions)
-    slower = _page_seconds(settings) - _page_seconds(default)
-    return msgspec.structs.replace(record, stack=stack, messages=messages, notices=notices, slower=max(slower, 0.0))
+    relayed = replace(settings, delivery=Delivery.RELAY)
+    slower = max(_page_seconds(relayed) - _page_seconds(default), 0.0)
+    record = msgspec.structs.replace(record, stack=stack, messages=messages, notices=notices)
+    if record.is_direct:
+        return msgspec.structs.replace(record, rules_slower=slower)
+    return msgspec.structs.replace(record, slower=slower)
 
 
 def _page_seconds(settings: RuleSettings) -> float:

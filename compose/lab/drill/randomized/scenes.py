@@ -12,15 +12,21 @@ from itertools import count
 
 from msgspec.structs import replace
 
+from alert_rules.choices.settings import Delivery
 from compose.lab.drill.randomized.record import CLIENTS, NEW_FIRST, OLD_FIRST, SERVES, WITH_LEADER, ZONES, Kind, Step
 
-_ROUND_SECONDS = 1_800
+ROUND_SECONDS = {Delivery.RELAY: 1_800, Delivery.DIRECT: 2_100}
 """Every kind of step is drawn within this time."""
+FIRST_LOSS_SECONDS = 48.0
+BACK_SECONDS = 25.0
+"""For QUORUM_LOST_TWICE: the longest first loss, and the wait between the restart and the second loss."""
 _SCALING_ROUNDS = 3
 """A round adds four clients, and a local cluster has ports for 20."""
 _SCALING = {Kind.SCALE_OUT, Kind.SCALE_IN, Kind.CLIENTS_REPLACED}
 _APART_SECONDS = 15.0
 """Time for a restarted process to recover before another step changes it."""
+_RESTART_SECONDS = 27.0
+"""The longest time for an election and a restart of all monitoring."""
 _TRIES = 500
 _RETIRED_SECONDS = 180.0
 """No scene blinds Outrider for long before this time."""
@@ -38,12 +44,13 @@ class Claim(Enum):
     )  # fmt: skip
     SERVERS = (
         Kind.LEADER_KILLED, Kind.QUORUM_LOST, Kind.ZONE_LOST, Kind.QUORUM_LOST_TWICE, Kind.CLIENTS_LOST,
-        Kind.MACHINE_LOST,
+        Kind.MACHINE_LOST, Kind.QUORUM_FROZEN,
     )  # fmt: skip
     MONITORING = (
         Kind.TOKEN_REVOKED, Kind.TOKEN_STRIPPED, Kind.EXPORTER_KILLED, Kind.EXPORTER_RESTARTED, Kind.EXPORTER_RELOADED,
         Kind.PROMETHEUS_RESTARTED, Kind.ALERTMANAGER_RESTARTED, Kind.ONE_SERVE_KILLED, Kind.STATE_LOST,
-        Kind.MONITORING_RESTARTED, Kind.QUORUM_LOST_TWICE,
+        Kind.MONITORING_RESTARTED, Kind.QUORUM_LOST_TWICE, Kind.PROMETHEUS_FROZEN, Kind.PROMETHEUS_FULL,
+        Kind.DELIVERY_CUT,
     )  # fmt: skip
     HEARTBEATS = (Kind.LEADER_KILLED, Kind.CLIENTS_LOST, Kind.CLIENTS_CUT, Kind.CLIENTS_REPLACED)
     """A new leader waits five minutes for missing clients, so it would not list them as down in time."""
@@ -56,15 +63,16 @@ def claims(kind: Kind) -> list[Claim]:
 
 
 def cluster_steps(
-    rng: random.Random, first: float, end: float, beside: Callable[[list[Step]], list[Step]]
+    rng: random.Random, first: float, end: float, beside: Callable[[list[Step]], list[Step]], delivery: Delivery
 ) -> list[Step]:
     """Return the steps between *first* and *end*. *beside* adds steps to the scenes, before small steps take the room."""
-    steps = list(_scenes(rng, first, end))
+    round_seconds = ROUND_SECONDS[delivery]
+    steps = list(_scenes(rng, first, end, delivery))
     steps += beside(steps)
-    for start in range(0, round(end), _ROUND_SECONDS):
-        last = min(start + _ROUND_SECONDS, end)
-        for step in _small_steps(rng):
-            if rng.random() < (last - start) / _ROUND_SECONDS and start + first + step.seconds < last:
+    for start in range(0, round(end), round_seconds):
+        last = min(start + round_seconds, end)
+        for step in _small_steps(rng, delivery):
+            if rng.random() < (last - start) / round_seconds and start + first + step.seconds < last:
                 tries = (replace(step, at=rng.uniform(start + first, last - step.seconds)) for _ in range(_TRIES))
                 if found := next((each for each in tries if fits(each, steps)), None):
                     steps.append(found)
@@ -82,14 +90,18 @@ def fits(step: Step, others: list[Step]) -> bool:
 def _whole(step: Step) -> Step:
     """Return *step* with its full duration.
 
-    QUORUM_LOST_TWICE takes twice its `seconds`, because the first loss and the restart come before the timed loss.
+    QUORUM_LOST_TWICE takes longer than its `seconds`, because the first loss and the restart come before the timed loss.
     """
-    return replace(step, seconds=2 * step.seconds) if step.kind is Kind.QUORUM_LOST_TWICE else step
+    if step.kind is not Kind.QUORUM_LOST_TWICE:
+        return step
+    before = min(FIRST_LOSS_SECONDS, step.seconds) + _RESTART_SECONDS + BACK_SECONDS
+    return replace(step, seconds=before + step.seconds)
 
 
-def _scenes(rng: random.Random, at: float, end: float) -> Iterator[Step]:
+def _scenes(rng: random.Random, at: float, end: float, delivery: Delivery) -> Iterator[Step]:
+    blinding = _blinding_direct if delivery is Delivery.DIRECT else _blinding_relay
     for number in count():
-        decks = [rng.sample(deck, len(deck)) for deck in (_seeing(rng), _blinding(rng))]
+        decks = [rng.sample(deck, len(deck)) for deck in (_seeing(rng), blinding(rng))]
         for length, steps in (scene for i in range(0, len(decks[0]), 2) for deck in decks for scene in deck[i : i + 2]):
             if at + length > end:
                 return
@@ -124,7 +136,38 @@ def _seeing(rng: random.Random) -> list[Scene]:
     ]
 
 
-def _blinding(rng: random.Random) -> list[Scene]:
+def _blinding_direct(rng: random.Random) -> list[Scene]:
+    """Return the faults of the monitoring, each little longer than its promise. Some share one recovery."""
+    between = rng.uniform
+    short, long = rng.sample((Kind.TOKEN_REVOKED, Kind.TOKEN_STRIPPED), 2)
+    tokens = [_step(long, 92), _step(Kind.PACKET_LOSS, 60, at=between(0, 40)), _step(short, 10, at=93)]
+    # Alertmanager drops the alerts of a silent Prometheus after four minutes.
+    frozen = [_step(Kind.PROMETHEUS_FROZEN, rng.choice((120, 255, 270)), at=10)]
+    full = [_step(Kind.PROMETHEUS_FULL, 130, at=10)]
+    quorum = _step(Kind.QUORUM_FROZEN, 25, at=between(70, 90), part=rng.choice(("", WITH_LEADER)))
+    rng.choice((frozen, full)).append(quorum)
+    cut = [_step(Kind.DELIVERY_CUT, 102, at=10)]
+    if rng.random() < 2 / 3:
+        # The loss ends during the cut, or `serve` must take over the page of the fall-back.
+        cut.append(_step(Kind.QUORUM_LOST, 40, at=rng.choice((40, 78))))
+    restarts = [
+        _step(Kind.MONITORING_RESTARTED, between(0, 3)),
+        _step(Kind.ALERTMANAGER_RESTARTED, between(0, 3), at=15),
+        _step(Kind.PROMETHEUS_RESTARTED, between(0, 40), at=30),
+    ]
+    return [
+        (120, tokens),
+        (75, [_step(Kind.EXPORTER_KILLED, 50), _step(Kind.QUORUM_LOST, 31, at=18)]),
+        (100, [_step(Kind.SERVERS_HIDDEN, 33), _step(Kind.MONITORING_CUT, 30, at=33)]),
+        (135, [_step(Kind.QUORUM_LOST_TWICE, 24, at=15)]),
+        (90, restarts),
+        (300, frozen),
+        (160, full),
+        (145, cut),
+    ]
+
+
+def _blinding_relay(rng: random.Random) -> list[Scene]:
     between = rng.uniform
     restarts = [
         _step(Kind.ALERTMANAGER_RESTARTED, between(0, 20)),
@@ -143,14 +186,15 @@ def _blinding(rng: random.Random) -> list[Scene]:
     ]
 
 
-def _small_steps(rng: random.Random) -> Iterator[Step]:
+def _small_steps(rng: random.Random, delivery: Delivery) -> Iterator[Step]:
     between = rng.uniform
     yield _step(Kind.ONE_SERVE_KILLED, between(92, 115), target=rng.choice(SERVES))
     yield _step(Kind.EXPORTER_RELOADED)
-    for _ in range(2):
+    for number in range(2):
         yield _step(Kind.ONE_SERVE_KILLED, between(0, 40), target=rng.choice(SERVES))
         yield _step(Kind.MASS_CRASH, between(70, 90))
-        yield _step(Kind.LEADER_KILLED, between(10, 40))
+        if number == 0 or delivery is Delivery.RELAY:
+            yield _step(Kind.LEADER_KILLED, between(10, 40))
         yield _step(Kind.CLIENT_KILLED, between(40, 100), target=rng.choice(CLIENTS))
         yield _step(Kind.CLIENT_PAUSED, between(15, 90), target=rng.choice(CLIENTS))
         for _ in range(2):

@@ -11,6 +11,7 @@ from typing import Any
 
 import psutil
 
+from alert_rules.choices.settings import Delivery
 from compose.lab.drill.pause import Pause
 from compose.lab.drill.randomized.firewall import Firewall
 from compose.lab.drill.randomized.jobspec import Ports
@@ -65,6 +66,7 @@ class StageSettings:
     stack_ports: int = 0
     firewall: Firewall | None = None
     """None if the drill has no network namespace."""
+    delivery: Delivery = Delivery.DIRECT
     story: Story = Story.MIXED
     stand_ins: StandIns | None = None
     """The fake Docker and Vault servers. Every story except the mixed story needs them."""
@@ -90,7 +92,7 @@ class Stage:
         # Threads queue on this lock, because the lock of `LocalCluster` raises an error instead of waiting.
         self._lock = threading.Lock()
         local = self._local_settings()
-        self._cluster = LocalCluster(watched_by(settings.stacks, local), clock, pause)
+        self._cluster = LocalCluster(watched_by(settings.stacks, local, settings.stack_ports), clock, pause)
         self.stacks = [
             RunningStack(
                 replace(each, cluster=replace(local, receivers=self._receivers(each.stack.name))), pause, clock
@@ -117,6 +119,7 @@ class Stage:
             alertmanager_port=settings.ports + 5,
             receiver_port=settings.ports + 6,
             exporter_port=settings.ports + 7,
+            delivery=settings.delivery,
             exporter_token_file=self._secrets / "token",
             receivers=self._receivers(""),
             # Use a long interval, because each executor scans all processes of the machine once per interval.

@@ -17,7 +17,7 @@ import msgspec
 from compose.lab.drill.pause import Pause
 from compose.lab.drill.randomized.jobspec import Release
 from compose.lab.drill.randomized.plan import LATE_NAMESPACE
-from compose.lab.drill.randomized.record import CLIENTS, PRESTART, Act, Job, JobType, Kind, Step
+from compose.lab.drill.randomized.record import CLIENTS, PRESTART, WITH_LEADER, Act, Job, JobType, Kind, Step
 from compose.lab.drill.randomized.scenes import Claim, claims
 from compose.lab.drill.randomized.stage import EXPORTER, Stage
 from compose.lab.drill.randomized.witness import Witness
@@ -93,7 +93,9 @@ class Steps:
             Kind.DRAIN: self._drain,
             Kind.GC: lambda _: nullcontext(stage.ask(lambda api: api.put("/v1/system/gc", {}))),
             Kind.CLIENT_KILLED: self._kill_client,
-            Kind.CLIENT_PAUSED: self._pause_client,
+            Kind.CLIENT_PAUSED: lambda step: self._frozen([step.target]),
+            Kind.PROMETHEUS_FROZEN: lambda _: self._frozen([LocalRole.PROMETHEUS.value]),
+            Kind.QUORUM_FROZEN: self._freeze_majority,
             Kind.LEADER_KILLED: self._kill_servers,
             Kind.SERVER_KILLED: lambda step: self._without(step.target, signal.SIGKILL),
             Kind.QUORUM_LOST: self._kill_servers,
@@ -338,10 +340,17 @@ class Steps:
         self._stage.restart(step.target)
 
     @contextmanager
-    def _pause_client(self, step: Step) -> Iterator[None]:
-        self._stage.send(step.target, signal.SIGSTOP)
+    def _frozen(self, names: Sequence[str]) -> Iterator[None]:
+        for name in names:
+            self._stage.send(name, signal.SIGSTOP)
         yield
-        self._stage.send(step.target, signal.SIGCONT)
+        for name in names:
+            self._stage.send(name, signal.SIGCONT)
+
+    def _freeze_majority(self, step: Step) -> AbstractContextManager[None]:
+        leader = self._stage.leader()
+        followers = [name for name in self._stage.servers if name != leader]
+        return self._frozen([leader, followers[0]] if step.part == WITH_LEADER else followers)
 
     @contextmanager
     def _kill_servers(self, step: Step) -> Iterator[None]:

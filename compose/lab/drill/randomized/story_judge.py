@@ -5,7 +5,6 @@ from collections.abc import Iterator
 from itertools import combinations, pairwise
 from typing import NamedTuple
 
-from alert_rules.promised import PROMISES
 from compose.lab.drill.randomized.pages import JOB_DOWN, UPDATE, incident_of, names, words
 from compose.lab.drill.randomized.record import (
     CLIENTS,
@@ -22,13 +21,15 @@ from compose.lab.drill.randomized.record import (
     Story,
 )
 from compose.lab.drill.randomized.spans import Spans
+from compose.lab.drill.randomized.truth import RESOLVED_WITHIN, promised
 
 SHARE = 19 / 20
 """The share of cascades that must open exactly one incident that names the cause."""
 _DOWN = 45.0
 """A job counts as down if it runs nowhere for this long."""
 _SLACK = 10.0
-_PAGED_WITHIN = PROMISES[JOB_DOWN].seconds + _SLACK
+_EARLY_UPDATES = 2
+"""With direct delivery, the first joins and the first further job do not wait for five minutes."""
 _BEFORE_STEPS = {Kind.REGISTER, Kind.OLD_BROKEN_JOB, Kind.OLD_DEAD_CLIENT, Kind.CLIENT_TERMINATED}
 _CAUSES = [each for each in Cascade if each is not Cascade.WAVE]
 
@@ -133,9 +134,12 @@ class _Case:
     def faults(self) -> Iterator[str]:
         for thread in self._threads:
             yield from self._wrong_causes(thread[0])
-            if any(later.at - earlier.at < UPDATE - _SLACK for earlier, later in pairwise(thread)):
+            if self._is_too_frequent(thread):
                 yield f"two messages within five minutes: {thread[0].title}"
-            is_due = incident_of(thread[0]) and thread[0].at + UPDATE + _SLACK < self._record.seconds
+            resolved_by = self._resolved_by(thread)
+            is_due = incident_of(thread[0]) and resolved_by < self._record.seconds
+            if is_due and self._record.is_direct and thread[-1].at > resolved_by:
+                yield f'the "resolved" was due by {resolved_by:.0f} s: {thread[0].title}'
             if is_due and (sum(map(_is_end, thread)) != 1 or "Lasted" not in thread[-1].text):
                 yield f'not one "resolved" with the duration: {thread[0].title}'
         text = "\n".join(words(f"{each.title} {each.text}") for thread in self._threads for each in thread)
@@ -145,8 +149,27 @@ class _Case:
                 yield f"{job.key} was down, and no message names it"
             if starts and job.team == TEAM and self._is_kept_from_owners(job.key):
                 yield f"the owners of {job.key} got no page"
-        if self._first is None or self._first.at > self._act.made + _PAGED_WITHIN:
+        within = promised(JOB_DOWN, is_direct=self._record.is_direct) + _SLACK
+        if self._first is None or self._first.at > self._act.made + within:
             yield "the first message is late or missing"
+
+    def _is_too_frequent(self, thread: list[Message]) -> bool:
+        early = [later for earlier, later in pairwise(thread) if later.at - earlier.at < UPDATE - _SLACK]
+        if not self._record.is_direct:
+            return bool(early)
+        return sum(not _is_end(message) for message in early) > _EARLY_UPDATES
+
+    def _resolved_by(self, thread: list[Message]) -> float:
+        """Return when the incident must have ended. A job that the next cascade breaks keeps it open."""
+        if not self._record.is_direct:
+            return thread[0].at + UPDATE + _SLACK
+        text = words(" ".join(message.text for message in thread))
+        causes = [(self._act.began, max(self._act.ended, thread[0].at))]
+        for job in self._record.jobs:
+            if names(text, job.key):
+                causes += _outages(self._record, job.key)
+        explained = Spans(causes).moved(0, RESOLVED_WITHIN)
+        return next(end for _, end in explained if end > thread[0].at)
 
     def _is_kept_from_owners(self, job: str) -> bool:
         keys = {each.key for each in self._opened}

@@ -10,10 +10,13 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from itertools import pairwise
 
+from alert_rules.promised import PROMISES
 from compose.lab.drill.randomized.record import (
     CHECK_SECONDS,
     CLIENTS,
+    NO_QUORUM,
     PRIMARY,
+    PROMETHEUS_AWAY,
     REPLICA,
     SERVES,
     SIDECAR,
@@ -25,7 +28,7 @@ from compose.lab.drill.randomized.record import (
     Record,
 )
 from compose.lab.drill.randomized.spans import Spans, union
-from compose.lab.drill.randomized.violations import EXCUSES, Excuse
+from compose.lab.drill.randomized.violations import DIRECT_EXCUSES, EXCUSES, Excuse
 
 MARGIN = 5.0
 """Tolerance for clocks and load, on either side of a promised limit."""
@@ -38,10 +41,18 @@ RECOVERY = 15.0
 A group counts as working once it has served for SERVED. An outage ends once the group has served for STEADY. The loss
 of an allocation is backdated by LOST_BEFORE. After a fault, Outrider needs RECOVERY to see the cluster again.
 """
-LOST_WITH_LEADER = 40.0
-"""A job that died with the leader pages within 100 s, which is the usual promise from this long after the death."""
+LOST_WITH_LEADER = 100.0
+"""A job that died with the leader pages within this time."""
 RESEND = 65.0
 """Prometheus resends an alert after a minute plus an evaluation, even if Alertmanager did not accept it."""
+REPOSTED = 5.0
+"""With direct delivery, Alertmanager has every alert this long after its restart, or after a cut."""
+_NOTIFIED = 15.0
+"""Alertmanager then notifies within this time: `group_wait` or the `group_interval` of jobs."""
+RESOLVED_WITHIN = 100.0
+"""The promised time for a "resolved", including `group_interval`."""
+_EXPIRY = 240.0
+"""Alertmanager keeps an alert this long, if Prometheus forgets it in a restart."""
 _WRITE_GAP = 2.5
 """The longest normal gap between two writes of the prober, which writes every second."""
 _CHECK_LAG = 2 * CHECK_SECONDS
@@ -93,24 +104,50 @@ def surely_during(record: Record, *kinds: Kind, target: str | None = None) -> Sp
     return Spans((act.made, act.undoing) for act in record.acts if act.kind in kinds and target in {None, act.target})
 
 
+def promised(alert: str, *, is_direct: bool) -> float:
+    """Return the promised seconds of *alert* in the drill's region."""
+    return PROMISES[alert].of(servers=3, has_serve=True, is_direct=is_direct)
+
+
 class Sight:
     """When Outrider could not see or could not notify. One serve process is enough to see."""
 
     def __init__(self, record: Record, excuses: frozenset[Excuse] = EXCUSES) -> None:
-        self.excuses = excuses
+        self.is_direct = record.is_direct
+        self.excuses = excuses & DIRECT_EXCUSES if record.is_direct else excuses
         gaps = pairwise((0.0, *record.writes, record.seconds))
         self.leaderless = Spans((last, first) for last, first in gaps if first - last > _WRITE_GAP)
-        self.prometheus_away = during(record, Kind.PROMETHEUS_RESTARTED)
-        self.mute = (self.prometheus_away | Spans([(0.0, record.watched)])).moved(0, RECOVERY)
-        self.mute |= during(record, Kind.ALERTMANAGER_RESTARTED).moved(0, RESEND)
+        self.prometheus_away = during(record, *PROMETHEUS_AWAY)
+        starting = Spans([(0.0, record.watched)]).moved(0, RECOVERY)
+        self.rules_mute = starting | self.prometheus_away.moved(0, RECOVERY)
+        """When the alerts of Prometheus could not arrive."""
+        self.rules_mute |= during(record, Kind.ALERTMANAGER_RESTARTED).moved(0, RESEND)
+        self.mute = self.rules_mute
+        """When the alerts of `serve` could not arrive."""
+        self._undelivered = Spans()
+        if record.is_direct:
+            self._undelivered = during(record, Kind.ALERTMANAGER_RESTARTED, Kind.DELIVERY_CUT).moved(0, REPOSTED)
+            self.mute = starting | self._undelivered
         one, other = (during(record, *ONE_SERVE_AWAY, target=name).moved(0, RECOVERY) for name in SERVES)
         self.no_serve = during(record, Kind.EXPORTER_KILLED, Kind.EXPORTER_RESTARTED) | (one & other)
         self.cut = during(record, Kind.SERVERS_HIDDEN, Kind.MONITORING_CUT, Kind.PACKET_LOSS)
         self.serves_blind = self.no_serve | self.cut | during(record, *EXPORTER_BLIND)
         self.unseen = (self.leaderless | self.serves_blind).moved(0, RECOVERY)
         self.blind = self.mute | self.unseen
+        self.undecided = starting | self.unseen if record.is_direct else self.blind
+        """When the time to page does not run. `serve` keeps deciding while it cannot deliver."""
         self.serve_restarts = during(record, Kind.EXPORTER_KILLED, Kind.EXPORTER_RESTARTED, *ONE_SERVE_AWAY)
         self._both_forget = self.prometheus_away & during(record, Kind.ALERTMANAGER_RESTARTED).moved(0, RESEND)
+
+    def delivered(self, deadline: float) -> float:
+        """Return *deadline*, postponed if `serve` could not reach Alertmanager at that time."""
+        late = self._undelivered.moved(0, _NOTIFIED)
+        return next((end for start, end in late if start <= deadline <= end), deadline)
+
+    def expiry(self, opened: float, closed: float, *, is_fall_back: bool = False) -> float:
+        """Return the extra time for the "resolved" of an alert that Prometheus may have forgotten."""
+        is_of_prometheus = is_fall_back or not self.is_direct
+        return _EXPIRY if is_of_prometheus and self.prometheus_away.within(opened, closed) else 0.0
 
     def end_is_lost_at(self, opened: float, outages: Spans) -> float:
         """Return the time at which a page may lose its "resolved" notification; infinity if there is no such time.
@@ -140,6 +177,7 @@ class GroupTruth:
         marked = Spans((mark.start - LOST_BEFORE, mark.end + RECOVERY) for mark in record.marks)
         self.blind = sight.blind | (marked if job.disconnects else Spans())
         """Periods in which the group need not page: Outrider is blind, or the allocations' status may be `unknown`."""
+        self.undecided = sight.undecided | (marked if job.disconnects else Spans())
         self.alerts_off = Spans((act.made, act.undoing) for act in self.acts if act.kind is Kind.ALERTS_OFF)
         self.released = Spans((act.began, act.ended) for act in self.acts if act.kind in {*_UNWANTED, Kind.ALERTS_OFF})
         """When a person may have ended the group's alerts."""
@@ -383,11 +421,12 @@ def _lost_with_leader(record: Record, sight: Sight) -> dict[str, Spans]:
     leaders = [act.made for act in servers if sight.leaderless.within(act.began, act.made + _WRITE_GAP)]
     leaders += [act.made for act in record.acts if act.kind is Kind.LEADER_KILLED]
     # The promise includes the election that follows, but no other blindness.
-    blind = (sight.serves_blind | during(record, Kind.QUORUM_LOST)).moved(0, RECOVERY)
+    blind = (sight.serves_blind | during(record, *NO_QUORUM)).moved(0, RECOVERY)
+    unnoticed = LOST_WITH_LEADER - promised("NomadJobDown", is_direct=record.is_direct)
     lost: dict[str, Spans] = defaultdict(Spans)
     for act in record.acts:
         if act.kind is Kind.CLIENT_KILLED and any(abs(act.made - at) <= MARGIN for at in leaders):
-            lost[act.target] |= Spans([(blind.after(act.made, LOST_WITH_LEADER), act.ended + RECOVERY)])
+            lost[act.target] |= Spans([(blind.after(act.made, unnoticed), act.ended + RECOVERY)])
     return dict(lost)
 
 

@@ -35,6 +35,8 @@ class Excuse(Enum):
 
 
 EXCUSES = frozenset(Excuse)
+DIRECT_EXCUSES = frozenset({Excuse.DEAD_CLIENT, Excuse.UNREAD_CHECK, Excuse.HIDDEN_SERVERS})
+"""With direct delivery, only what `serve` cannot know is excused, and never a false "resolved"."""
 
 
 @dataclass(frozen=True, slots=True)

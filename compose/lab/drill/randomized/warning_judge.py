@@ -4,13 +4,13 @@ import math
 from collections.abc import Iterator, Sequence
 
 from compose.lab.drill.randomized import warning_truth
-from compose.lab.drill.randomized.cluster_judge import EXPIRY, ZONE_DOWN
+from compose.lab.drill.randomized.cluster_judge import ZONE_DOWN
 from compose.lab.drill.randomized.flapping import RELAPSE, is_relapse, until_steady
 from compose.lab.drill.randomized.incidents import Incident, incidents_of
 from compose.lab.drill.randomized.pages import UPDATE, names, words
 from compose.lab.drill.randomized.record import CLIENT_DOWN, Kind, Record
 from compose.lab.drill.randomized.spans import Spans
-from compose.lab.drill.randomized.truth import Sight
+from compose.lab.drill.randomized.truth import RESOLVED_WITHIN, Sight
 from compose.lab.drill.randomized.violations import Promise, Violation
 from compose.lab.drill.randomized.warning_truth import BATCH_FAILED, SYSTEM_MISSING, Faults
 
@@ -25,8 +25,6 @@ _MUST_END = _MUST_STAY | {
 }  # fmt: skip
 _INHIBITORS = (ZONE_DOWN, "NomadManyClientsDown")
 """Alertmanager sends nothing about NomadClientDown while one of these fires, not even its end."""
-_LINGERS = 100.0
-"""The promised time for a "resolved"."""
 _LOOP_OVER = 300.0
 """A crash loop ends once the task has run for this long."""
 _HANDOVER = 30.0
@@ -46,6 +44,16 @@ def violations(record: Record, sight: Sight, incidents: Sequence[Incident]) -> I
     for each in still_open(record) if record.is_settled else ():
         what = f"{_name(each)} of {each.opened:.0f} s is still open at the end, although everything is repaired"
         yield Violation(Promise.PAGES_END, record.seconds, record.seconds, what, each.first.job)
+
+
+def may_fire(record: Record, sight: Sight, incidents: Sequence[Incident], warning: Incident) -> Spans | None:
+    """Return when *warning* may be open; None if the drill cannot know."""
+    if warning.first.client:
+        return warning_truth.of_client(record, warning.first.client).possible
+    job = next((job for job in record.jobs if job.key == warning.first.job), None)
+    if job is None or warning.alert not in _MUST_END:
+        return None
+    return _Subject(record, sight, warning_truth.of_job(record, job, sight), incidents, job.key).may_fire(warning)
 
 
 def still_open(record: Record) -> list[Incident]:
@@ -108,15 +116,20 @@ class _Subject:
 
     def _delivery(self, warning: Incident) -> float:
         """Return how long after the end of the alert its "resolved" may arrive."""
-        restarted = bool(self._sight.prometheus_away.within(warning.opened, warning.closed))
+        expiry = self._sight.expiry(warning.opened, warning.closed, is_fall_back=warning.is_fall_back)
         later = self._record.slower + self._record.ends_later
-        return _LINGERS + UPDATE * warning.first.is_shared + EXPIRY * restarted + later
+        return RESOLVED_WITHIN + UPDATE * warning.first.is_shared + expiry + later
 
-    def _unresolved(self, warning: Incident) -> Iterator[Violation]:
+    def may_fire(self, warning: Incident) -> Spans:
+        """Return when a fault or a true relapse may keep *warning* open."""
         causes = self._causes(warning)
         if warning.is_flapping and self._is_relapse(warning):
             causes |= self._faults.unsteady if warning.alert == BATCH_FAILED else until_steady(causes, self._sight)
-        elif warning.is_flapping:
+        return causes
+
+    def _unresolved(self, warning: Incident) -> Iterator[Violation]:
+        causes = self.may_fire(warning)
+        if warning.is_flapping and not self._is_relapse(warning):
             what = f'{_name(warning)} says "is flapping" without a relapse'
             yield Violation(Promise.NAMES_WHAT_BROKE, warning.opened - RELAPSE, warning.opened, what, self._job)
         explained = Spans((start, self._sight.blind.after(end, self._delivery(warning))) for start, end in causes)

@@ -76,7 +76,7 @@ class Layout:
 
     def url(self, process: str) -> str:
         """Return the URL of a process."""
-        return f"http://{self._address(process)}"
+        return f"http://{self.address(process)}"
 
     def outrider_yaml(self) -> str:
         """Return the settings that an operator of this stack would write."""
@@ -112,14 +112,14 @@ class Layout:
             RECEIVER: (
                 *self.cluster.agent_command,
                 "receiver",
-                f"--listen={self._address(RECEIVER)}",
+                f"--listen={self.address(RECEIVER)}",
                 f"--record={self.record}",
             ),
             ALERTMANAGER: (
                 str(find("alertmanager")),
                 f"--config.file={self.folder}/alertmanager.yml",
                 f"--storage.path={self._data(ALERTMANAGER)}",
-                f"--web.listen-address={self._address(ALERTMANAGER)}",
+                f"--web.listen-address={self.address(ALERTMANAGER)}",
                 f"--web.external-url={self.url(ALERTMANAGER)}/",
                 "--cluster.listen-address=",
             ),
@@ -131,7 +131,7 @@ class Layout:
     def _prometheus(self, program: str) -> dict[str, Command]:
         def command(name: str, *flags: str) -> Command:
             config = f"--config.file={self.folder}/{name}.yml"
-            return (program, config, f"--web.listen-address={self._address(name)}", *flags)
+            return (program, config, f"--web.listen-address={self.address(name)}", *flags)
 
         receives = ["--web.enable-remote-write-receiver"] if self.hosts else []
         return {STORAGE: command(STORAGE, f"--storage.tsdb.path={self._data(STORAGE)}", *receives)} | {
@@ -168,7 +168,7 @@ class Layout:
                 *self.stack.vmalert_flags,
             ),
         }
-        return {name: (*map(str, words), f"-httpListenAddr={self._address(name)}") for name, words in flags.items()}
+        return {name: (*map(str, words), f"-httpListenAddr={self.address(name)}") for name, words in flags.items()}
 
     def _scraping(self, whole: Mapping[str, Any], host: str) -> Document:
         """Return the configuration of the scraper on *host*."""
@@ -190,7 +190,8 @@ class Layout:
     def _write_url(self, host: str) -> str:
         return f"http://{LOOPBACK}:{self.first_relay_port + self.hosts.index(host)}/api/v1/write"
 
-    def _address(self, process: str) -> str:
+    def address(self, process: str) -> str:
+        """Return the host and port of a process."""
         return f"{LOOPBACK}:{self.port(process)}"
 
     def _data(self, process: str) -> Path:

@@ -7,11 +7,9 @@ from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
-from pathlib import Path
 
 import requests
 
-from alert_rules.alertmanager.routes import START_DELAY
 from compose.lab.drill.network import PROMETHEUS, ScrapeRelays
 from compose.lab.drill.observe import Observer, RecordTail
 from compose.lab.drill.pause import Pause
@@ -27,11 +25,10 @@ from compose.lab.drill.stacks.layout import (
 )
 from compose.lab.drill.stacks.programs import find_program
 from compose.lab.drill.stacks.table import Stack
-from compose.lab.local.cluster import LocalError
+from compose.lab.local.cluster import LocalError, with_start_delay
 from compose.lab.local.links import Cut
 from compose.lab.local.processes import ProcessTable, Running
 from compose.lab.local.settings import LocalSettings
-from compose.tools import has_start_delay
 from telemetry.shared.clock import Clock
 from telemetry.shared.whole_files import File, write_files
 
@@ -49,7 +46,9 @@ class RunningStack:
         self.layout = layout
         self.name = layout.stack.name
         self.rules = layout.settings().rules
-        self.observer = Observer(layout.url(layout.ruler), RecordTail(layout.record), clock, _POLL_SECONDS)
+        self.observer = Observer(
+            layout.url(layout.ruler), RecordTail(layout.record), clock, _POLL_SECONDS, storage=layout.url(STORAGE)
+        )
         self._pause = pause
         self._clock = clock
         self._table = ProcessTable(layout.folder, clock, threading.Event().wait)
@@ -99,6 +98,12 @@ class RunningStack:
         names = [name for name in self._processes_of(target) if name in {STORAGE, VMALERT, ALERTMANAGER}]
         self._wait(lambda: all(self._answers(name) for name in names), f"{target} does not answer", names)
 
+    def storage_pid(self) -> int | None:
+        """Return the PID of the process that stores the series; None if it has exited."""
+        if self._table.state(STORAGE) is Running.DEAD:
+            return None
+        return self._table.get(STORAGE).pid
+
     def cut_hosts(self, hosts: Iterable[str]) -> None:
         """Keep the scrapers on *hosts* from writing, as a pulled cable does."""
         self._writes.cut_pairs([(PROMETHEUS, host) for host in hosts if host in self.layout.hosts], Cut.BLACKHOLE)
@@ -132,8 +137,8 @@ class RunningStack:
 
     def _start_again(self, name: str) -> None:
         command = self._table.get(name).command
-        if name == ALERTMANAGER and START_DELAY not in command and has_start_delay(Path(command[0])):
-            command = (*command, START_DELAY)
+        if name == ALERTMANAGER:
+            command = with_start_delay(command, self.layout.cluster)
         self._table.restart(name, command)
 
     def _wait(self, condition: Callable[[], bool], complaint: str, needs: Sequence[str] = ()) -> None:
@@ -175,12 +180,17 @@ def layouts(stacks: Sequence[Stack], cluster: LocalSettings, first_port: int) ->
     return [Layout(stack, cluster, first_port + PORTS * number) for number, stack in enumerate(stacks)]
 
 
-def watched_by(stacks: Sequence[Stack], cluster: LocalSettings) -> LocalSettings:
+def watched_by(stacks: Sequence[Stack], cluster: LocalSettings, first_port: int = 1) -> LocalSettings:
     """Return *cluster* without built-in monitoring. All stacks scrape one `serve`, which gets the slowest settings."""
     if not stacks:
         return cluster
-    slowest = max(layouts(stacks, cluster, 1), key=lambda each: each.settings().rules.times.scrape_interval_seconds)
-    return replace(cluster, has_watchers=False, more_settings={**cluster.more_settings, **slowest.stack.settings})
+    watching = layouts(stacks, cluster, first_port)
+    slowest = max(watching, key=lambda each: each.settings().rules.times.scrape_interval_seconds)
+    settings = {**cluster.more_settings, **slowest.stack.settings}
+    if cluster.is_direct:
+        settings["alertmanager"] = [layout.address(ALERTMANAGER) for layout in watching]
+        settings["prometheus"] = slowest.address(STORAGE)
+    return replace(cluster, has_watchers=False, more_settings=settings)
 
 
 def wait_watching(stacks: Sequence[RunningStack]) -> None:
