@@ -237,7 +237,8 @@ def drill_command(
         _check_compose(sizes)
         # compose.yaml has three servers, and one copy at a time is enough load for a machine.
         sizes, options["lanes"], options["clients"] = sizes[:1], 1, len(CONTAINER_CLIENTS)
-    jobs = jobs_of([each.for_agents(is_nomad=bool(options["version"])) for each in faults], sizes, options["repeat"])
+    faults = [each.for_agents(is_nomad=bool(options["version"]), is_direct=not options["relay"]) for each in faults]
+    jobs = jobs_of(faults, sizes, options["repeat"])
     if not jobs:
         raise click.UsageError(
             f"none of the selected faults can run in a cluster of {sizes[0]} servers; see `outrider drill --list`"

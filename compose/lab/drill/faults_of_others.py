@@ -220,7 +220,11 @@ WATCHING_FAULTS = (
         what="A majority is killed while Alertmanager is dead for 50 s: the page arrives once all the same.",
         action=Both(Kill(MAJORITY), For(Process(ALERTMANAGER), _ALERTMANAGER_SECONDS)),
         arrives=on(_SMALL, one("NomadQuorumLost", needs_seconds=_ALERTMANAGER_SECONDS)),
-        limit=Limit(number=1, arrives=(one("NomadQuorumLost", needs_seconds=_ALERTMANAGER_SECONDS + _RESEND_SECONDS),)),
+        limit=Limit(
+            number=1,
+            arrives=(one("NomadQuorumLost", needs_seconds=_ALERTMANAGER_SECONDS + _RESEND_SECONDS),),
+            only_through_prometheus=True,
+        ),
     ),
     Fault(
         name="restart-under-page",

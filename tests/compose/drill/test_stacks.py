@@ -23,6 +23,7 @@ from compose.lab.drill.runner import FaultRunner
 from compose.lab.drill.stacks.layout import MONITORING, PORTS, STORAGE, Layout, scraper_of
 from compose.lab.drill.stacks.running import layouts, watched_by
 from compose.lab.drill.stacks.table import STACKS
+from compose.lab.local.config import outrider_yaml
 from compose.lab.local.receiver import Alert, Notification, Record
 from compose.lab.local.settings import LocalSettings
 from telemetry.shared.clock import ManualClock
@@ -69,7 +70,7 @@ def test_the_shared_service_gets_the_settings_of_the_slowest_stack():
     """Its verdicts must last until the slowest scrape. The cluster starts no Prometheus of its own."""
     cluster = watched_by(list(STACKS.values()), CLUSTER)
 
-    assert STACKS["slow"].settings == cluster.more_settings
+    assert STACKS["slow"].settings.items() <= cluster.more_settings.items()
     assert "prometheus" not in cluster.ports
 
 
@@ -150,3 +151,12 @@ def test_options_that_would_ignore_the_stack_are_refused(other):
     assert 2 == done.exit_code
     assert f"{other[0]}" in done.output
     assert "cannot be combined with --stack" in done.output
+
+
+def test_serve_posts_to_the_alertmanager_of_every_stack():
+    stacks = list(STACKS.values())
+    of_serve = yaml.safe_load(outrider_yaml(watched_by(stacks, CLUSTER, 30_000)))
+    of_stacks = [yaml.safe_load(layout.outrider_yaml()) for layout in layouts(stacks, CLUSTER, 30_000)]
+
+    assert [settings["alertmanager"] for settings in of_stacks] == of_serve["alertmanager"]
+    assert {"direct"} == {settings["delivery"] for settings in (of_serve, *of_stacks)}

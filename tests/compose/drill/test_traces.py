@@ -1,7 +1,9 @@
 from datetime import UTC, datetime
 
 import msgspec
+import pytest
 
+from compose.lab.drill.judge import Expected, Grade, Observed, judge
 from compose.lab.drill.observe import ActiveAlert, RecordTail, Traces
 from compose.lab.local.receiver import Alert, Notification, Record
 
@@ -123,3 +125,27 @@ def test_a_record_is_read_on_from_where_it_ended(tmp_path):
     path.write_bytes(line + line)
 
     assert ([], 1, 1, 0) == (before, len(first), len(tail()), len(tail()))
+
+
+def test_a_takeover_is_one_page_and_a_late_fall_back_is_a_second():
+    fall_back = alert("A", subject="fall-back")
+    fall_back.labels["decided_by"] = "prometheus"
+    taken_over, doubled = begun(), begun()
+    for notified in (fall_back, alert("A"), alert("A", "resolved")):
+        taken_over.received(told(1_010.0, notified))
+    for notified in (alert("A"), fall_back):
+        doubled.received(told(1_010.0, notified))
+
+    assert (1, False) == (len(taken_over.traces()[0].received_at), taken_over.unresolved())
+    assert 2 == len(doubled.traces()[0].received_at)
+
+
+@pytest.mark.parametrize(("is_rule", "grade"), [(True, Grade.OK), (False, Grade.MISSING)])
+def test_an_alert_of_serve_does_not_prove_that_its_rule_fired(is_rule, grade):
+    traces = begun()
+    traces.polled(1_006.0, [msgspec.structs.replace(active("A", "firing", 1_005.5), is_rule=is_rule)])
+    traces.received(told(1_010.0, alert("A")))
+    traces.received(told(1_100.0, alert("A", "resolved")))
+    expected = Expected(alerts=("A",), absent=(), region="global", within_seconds=20, at_most=1, needs_rule=True)
+
+    assert grade is judge([expected], Observed(traces=traces.traces(), healed_at=50, quiet_at=100)).verdict

@@ -5,7 +5,6 @@ from dataclasses import dataclass, replace
 from enum import Enum
 from itertools import chain
 
-from alert_rules.choices.settings import Delivery
 from alert_rules.promised import PROMISES
 from compose.lab.drill.randomized import flapping, job_incidents, report_judge, warning_judge
 from compose.lab.drill.randomized.blindness import BLIND_SHARE
@@ -83,7 +82,7 @@ class Judgement:
 
     def is_too_blind(self, record: Record) -> bool:
         """Return whether a direct drill of full length was blind for too long to count as a proof."""
-        is_full = record.is_direct and record.seconds >= ROUND_SECONDS[Delivery.DIRECT]
+        is_full = record.is_direct and record.seconds >= ROUND_SECONDS
         return is_full and self.blind_seconds > BLIND_SHARE * record.seconds
 
     def passes(self, record: Record) -> bool:

@@ -11,7 +11,6 @@ from itertools import cycle, islice
 
 from msgspec.structs import replace
 
-from alert_rules.choices.settings import Delivery
 from compose.lab.drill.randomized import blindness, lasting
 from compose.lab.drill.randomized.record import (
     CLIENTS,
@@ -107,7 +106,7 @@ class Plan:
     """The jobs of `lasting`, which have no tracks."""
 
 
-def draw(seed: int, seconds: float, abilities: Abilities, delivery: Delivery = Delivery.DIRECT) -> Plan:
+def draw(seed: int, seconds: float, abilities: Abilities, *, is_direct: bool = True) -> Plan:
     """Return the plan of a drill of *seconds*. The same arguments give the same plan."""
     rng = random.Random(seed)
     jobs = _jobs(rng, abilities)
@@ -116,13 +115,13 @@ def draw(seed: int, seconds: float, abilities: Abilities, delivery: Delivery = D
     is_long = seconds >= lasting.LEAST_SECONDS
     others = lasting.jobs(has_checks=abilities.checks, has_consul=abilities.consul) if is_long else ()
     drawn = cluster_steps(
-        rng, WARM_UP_SECONDS, seconds, lambda scenes: lasting.steps(seed, others, scenes, seconds), delivery
+        rng, WARM_UP_SECONDS, seconds, lambda scenes: lasting.steps(seed, others, scenes, seconds), is_direct=is_direct
     )
     steps = [step for step in drawn if abilities.cuts or step.kind not in CUTS]
     free = [job for job in jobs if job is not old and job.namespace != LATE_NAMESPACE and not job.auto_revert]
     steps += [each for step in steps if step.kind is Kind.STATE_LOST for each in _changes_while_paged(rng, free, step)]
     avoided = Spans()
-    if delivery is Delivery.DIRECT:
+    if is_direct:
         steps = blindness.within_share(steps, seconds)
         steps += _crashes_during_outages(rng, free, steps)
         avoided = blindness.predicted(steps).moved(-_JUDGED_SECONDS, 0)

@@ -4,8 +4,6 @@ from enum import Enum
 
 import msgspec
 
-from alert_rules.choices.settings import Delivery
-
 OPERATORS = "operators"
 OWNERS = "owners"
 """The two receivers. The second gets only the alerts of jobs whose team is `TEAM`."""
@@ -378,14 +376,10 @@ class Record(msgspec.Struct, frozen=True, kw_only=True):
     story: Story = Story.MIXED
     is_settled: bool = False
     """Whether the drill repaired everything, and then waited as long as any "resolved" may take."""
-    delivery: Delivery = Delivery.RELAY
+    is_direct: bool = False
+    """Whether the drill ran with `delivery: direct`, and not with the relay."""
     rules_slower: float = 0.0
     """With direct delivery, a slow stack delays only the alerts of its rules. This then replaces `slower`."""
-
-    @property
-    def is_direct(self) -> bool:
-        """Whether `serve` posted its alerts to Alertmanager."""
-        return self.delivery is Delivery.DIRECT
 
     @property
     def ends_later(self) -> float:

@@ -71,7 +71,7 @@ class RandomDrill:
         consul = find_consul() if version else None
         abilities = replace(abilities_of(version), cuts=settings.firewall is not None, consul=consul is not None)
         self._plan = (
-            draw(seed, seconds, abilities, settings.delivery)
+            draw(seed, seconds, abilities, is_direct=settings.delivery is Delivery.DIRECT)
             if settings.story is Story.MIXED
             else draw_story(settings.story, seed, seconds)
         )
@@ -230,7 +230,7 @@ class RandomDrill:
             notes=tuple(self._notes),
             failure=self._failure,
             story=self._settings.story,
-            delivery=self._settings.delivery,
+            is_direct=self._stage.local.is_direct,
             is_settled=self._is_settled,
         )
         for each in self.by_stack(record):

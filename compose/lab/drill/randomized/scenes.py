@@ -12,10 +12,10 @@ from itertools import count
 
 from msgspec.structs import replace
 
-from alert_rules.choices.settings import Delivery
 from compose.lab.drill.randomized.record import CLIENTS, NEW_FIRST, OLD_FIRST, SERVES, WITH_LEADER, ZONES, Kind, Step
 
-ROUND_SECONDS = {Delivery.RELAY: 1_800, Delivery.DIRECT: 2_100}
+ROUND_SECONDS = 2_100
+_RELAY_ROUND_SECONDS = 1_800
 """Every kind of step is drawn within this time."""
 FIRST_LOSS_SECONDS = 48.0
 BACK_SECONDS = 25.0
@@ -63,15 +63,15 @@ def claims(kind: Kind) -> list[Claim]:
 
 
 def cluster_steps(
-    rng: random.Random, first: float, end: float, beside: Callable[[list[Step]], list[Step]], delivery: Delivery
+    rng: random.Random, first: float, end: float, beside: Callable[[list[Step]], list[Step]], *, is_direct: bool
 ) -> list[Step]:
     """Return the steps between *first* and *end*. *beside* adds steps to the scenes, before small steps take the room."""
-    round_seconds = ROUND_SECONDS[delivery]
-    steps = list(_scenes(rng, first, end, delivery))
+    round_seconds = ROUND_SECONDS if is_direct else _RELAY_ROUND_SECONDS
+    steps = list(_scenes(rng, first, end, is_direct=is_direct))
     steps += beside(steps)
     for start in range(0, round(end), round_seconds):
         last = min(start + round_seconds, end)
-        for step in _small_steps(rng, delivery):
+        for step in _small_steps(rng, is_direct=is_direct):
             if rng.random() < (last - start) / round_seconds and start + first + step.seconds < last:
                 tries = (replace(step, at=rng.uniform(start + first, last - step.seconds)) for _ in range(_TRIES))
                 if found := next((each for each in tries if fits(each, steps)), None):
@@ -98,8 +98,8 @@ def _whole(step: Step) -> Step:
     return replace(step, seconds=before + step.seconds)
 
 
-def _scenes(rng: random.Random, at: float, end: float, delivery: Delivery) -> Iterator[Step]:
-    blinding = _blinding_direct if delivery is Delivery.DIRECT else _blinding_relay
+def _scenes(rng: random.Random, at: float, end: float, *, is_direct: bool) -> Iterator[Step]:
+    blinding = _blinding_direct if is_direct else _blinding_relay
     for number in count():
         decks = [rng.sample(deck, len(deck)) for deck in (_seeing(rng), blinding(rng))]
         for length, steps in (scene for i in range(0, len(decks[0]), 2) for deck in decks for scene in deck[i : i + 2]):
@@ -186,14 +186,14 @@ def _blinding_relay(rng: random.Random) -> list[Scene]:
     ]
 
 
-def _small_steps(rng: random.Random, delivery: Delivery) -> Iterator[Step]:
+def _small_steps(rng: random.Random, *, is_direct: bool) -> Iterator[Step]:
     between = rng.uniform
     yield _step(Kind.ONE_SERVE_KILLED, between(92, 115), target=rng.choice(SERVES))
     yield _step(Kind.EXPORTER_RELOADED)
     for number in range(2):
         yield _step(Kind.ONE_SERVE_KILLED, between(0, 40), target=rng.choice(SERVES))
         yield _step(Kind.MASS_CRASH, between(70, 90))
-        if number == 0 or delivery is Delivery.RELAY:
+        if number == 0 or not is_direct:
             yield _step(Kind.LEADER_KILLED, between(10, 40))
         yield _step(Kind.CLIENT_KILLED, between(40, 100), target=rng.choice(CLIENTS))
         yield _step(Kind.CLIENT_PAUSED, between(15, 90), target=rng.choice(CLIENTS))

@@ -2,16 +2,17 @@
 
 import pytest
 
+from compose.lab.drill.randomized.blindness import predicted
 from compose.lab.drill.randomized.plan import LATE_NAMESPACE, Abilities, draw
 from compose.lab.drill.randomized.record import CUTS, MIXED, PARTS, PRIMARY, TEAM, JobType, Kind
 from compose.lab.drill.randomized.run import abilities_of
 
-HALF_AN_HOUR = 1_800
+FULL_LENGTH = 2_100
 
 
 def test_a_seed_repeats_its_plan():
     """The same seed gives the same jobs and steps, and another seed gives others."""
-    first, again, other = (draw(seed, HALF_AN_HOUR, Abilities()) for seed in (7, 7, 8))
+    first, again, other = (draw(seed, FULL_LENGTH, Abilities()) for seed in (7, 7, 8))
 
     assert first == again
     assert first.jobs != other.jobs
@@ -19,12 +20,13 @@ def test_a_seed_repeats_its_plan():
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_half_an_hour_has_every_kind_and_shape(seed):
+def test_a_full_plan_has_every_kind_and_shape(seed):
     """Each operation, fault and feature of a job is drawn."""
-    plan = draw(seed, HALF_AN_HOUR, Abilities())
+    plan = draw(seed, FULL_LENGTH, Abilities())
     groups = [group for job in plan.jobs for group in job.groups]
 
     assert MIXED - PARTS - {Kind.OLD_DEAD_CLIENT} == {step.kind for step in (plan.old_fault, *plan.steps)}
+    assert predicted(plan.steps).seconds <= FULL_LENGTH / 3
     assert len(plan.jobs) == len({job.key for job in plan.jobs})
     assert {"prod", "prod-eu", LATE_NAMESPACE} <= {job.namespace for job in plan.jobs}
     assert all(
@@ -53,7 +55,7 @@ def test_the_dead_client_is_retired_before_any_collection(seed):
 
 def test_without_consul_its_steps_are_left_out_and_named():
     abilities = Abilities(consul=False)
-    plan = draw(1, HALF_AN_HOUR, abilities)
+    plan = draw(1, FULL_LENGTH, abilities)
 
     assert not any(job.uses_consul for job in plan.others)
     assert Kind.LEAVES_CONSUL not in {step.kind for step in plan.steps}
@@ -64,7 +66,7 @@ def test_without_a_namespace_cuts_are_left_out_and_named():
     """The note says what they need."""
     abilities = Abilities(cuts=False)
 
-    assert not CUTS & {step.kind for step in draw(1, HALF_AN_HOUR, abilities).steps}
+    assert not CUTS & {step.kind for step in draw(1, FULL_LENGTH, abilities).steps}
     assert ["network cuts, which need root, nft, ip and setpriv"] == abilities.left_out
 
 
@@ -74,5 +76,5 @@ def test_what_the_agents_lack_is_left_out_and_named():
 
     assert (["Nomad service checks"], ["disconnect policies"]) == (old.left_out, ours.left_out)
     assert (["primary and replica"], []) == (abilities_of("1.6.3").left_out, abilities_of("1.11.3").left_out)
-    assert not any(group.services for job in draw(1, HALF_AN_HOUR, old).jobs for group in job.groups)
-    assert not any(job.disconnects for job in draw(1, HALF_AN_HOUR, ours).jobs)
+    assert not any(group.services for job in draw(1, FULL_LENGTH, old).jobs for group in job.groups)
+    assert not any(job.disconnects for job in draw(1, FULL_LENGTH, ours).jobs)
