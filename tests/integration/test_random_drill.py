@@ -16,8 +16,8 @@ from tests.tools import newest_nomad
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
-SEED = 26
-"""Eleven jobs break early enough to page, and a zone dies."""
+SEED = 8
+"""Ten jobs break early enough to page, and a zone dies."""
 
 
 def test_three_random_minutes_keep_the_promises(tmp_path, prometheus_tools):

@@ -29,7 +29,9 @@ _PROBE = 1.0
 _CUT_OFF = "cut off"
 _NAMES_LOSS = re.compile(r'\{about="[^"]*\b(client|zone)', re.IGNORECASE)
 _RULES_FAIL = "OutriderRulesFailing"
-"""This alert is only a warning, but it is judged because no fault may make a rule fail."""
+"""This alert is only a warning, but it is judged because only a frozen or full Prometheus may fail a rule."""
+_FAILURES_COUNTED = 300.0
+"""That alert counts the failed and missed evaluations of this time."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -88,6 +90,13 @@ def _duties(record: Record, sight: Sight, pages: Sequence[Incident]) -> list[Dut
             possible=zones_down(record, is_certain=False),
             within=promised(ZONE_DOWN, is_direct=record.is_direct),
             blind=sight.mute | sight.leaderless | sight.serves_blind.moved(0, RECOVERY),
+        ),
+        Duty(
+            alerts=(_RULES_FAIL,),
+            certain=Spans(),
+            possible=during(record, Kind.PROMETHEUS_FROZEN, Kind.PROMETHEUS_FULL).moved(0, _FAILURES_COUNTED),
+            within=0.0,
+            blind=sight.rules_mute,
         ),
         # Allow this page, because `judge` requires it when Outrider stays blind.
         Duty(
@@ -234,10 +243,13 @@ class ClusterJudge:
                 yield Violation(Promise.NO_FALSE_RESOLVED, start, page.closed, what)
 
     def _unresolved(self, duty: Duty, page: Incident) -> Iterator[Violation]:
-        lingers = RESOLVED_WITHIN + self._sight.expiry(page.opened, page.closed, is_fall_back=page.is_fall_back)
+        is_rule = page.is_fall_back or page.alert == _RULES_FAIL
+        lingers = RESOLVED_WITHIN + self._sight.expiry(page.opened, page.closed, is_rule=is_rule)
         lingers += UPDATE * page.first.is_shared + self._ends_later
         explained = self._after(duty, duty.possible | duty.cut_off, lingers) | duty.covered
         until = min(page.closed, self._end, self._sight.end_is_lost_at(page.opened, duty.certain))
+        if page.alert == _RULES_FAIL:
+            until = min(until, self._sight.forgotten_at(page.opened))
         for start, _ in list(Spans([(page.opened, until)]) - explained)[:1]:
             what = f"{page.alert} of {page.opened:.0f} s is still open long after its cause"
             yield Violation(Promise.PAGES_END, page.opened, start, what)

@@ -20,8 +20,8 @@ from compose.lab.drill.randomized.truth import (
 )
 from compose.lab.drill.randomized.violations import Promise, Violation
 
-PROMETHEUS_DOWN = "OutriderPrometheusDown"
-_ABOUT_DELIVERY = ("OutriderJobsUnwatched", "OutriderAlertmanagerDown", "OutriderNotificationsFailing")
+PROMETHEUS_DOWN = "OutriderPrometheusUnavailable"
+_ABOUT_DELIVERY = ("OutriderJobsUnwatched",)
 _COUNTS_AS_BLIND = 10.0
 """A `serve` that has reached no Alertmanager for this long reports itself as blind."""
 
@@ -46,7 +46,8 @@ class DirectJudge:
     def violations(self) -> Iterator[Violation]:
         """Yield the broken promises."""
         record, sight = self._record, self._sight
-        cut = surely_during(record, Kind.DELIVERY_CUT) - sight.rules_mute
+        # Without a leader, the page about the quorum replaces the warning.
+        cut = surely_during(record, Kind.DELIVERY_CUT) - sight.rules_mute - sight.leaderless.moved(MARGIN, 0)
         yield from self._unwarned("serve cannot deliver", cut, _COUNTS_AS_BLIND + WARNED_WITHIN, _ABOUT_DELIVERY)
         away = surely_during(record, *PROMETHEUS_AWAY) - sight.mute - sight.no_serve.moved(0, RECOVERY)
         within = promised(PROMETHEUS_DOWN, is_direct=True) + MARGIN

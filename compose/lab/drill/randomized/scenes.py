@@ -140,16 +140,15 @@ def _blinding_direct(rng: random.Random) -> list[Scene]:
     """Return the faults of the monitoring, each little longer than its promise. Some share one recovery."""
     between = rng.uniform
     short, long = rng.sample((Kind.TOKEN_REVOKED, Kind.TOKEN_STRIPPED), 2)
-    tokens = [_step(long, 92), _step(Kind.PACKET_LOSS, 60, at=between(0, 40)), _step(short, 10, at=93)]
+    tokens = [_step(long, 92), _step(Kind.PACKET_LOSS, 60, at=between(0, 40)), _step(short, 7, at=93)]
     # Alertmanager drops the alerts of a silent Prometheus after four minutes.
-    frozen = [_step(Kind.PROMETHEUS_FROZEN, rng.choice((120, 255, 270)), at=10)]
-    full = [_step(Kind.PROMETHEUS_FULL, 130, at=10)]
+    outages = rng.sample((Kind.PROMETHEUS_FROZEN, Kind.PROMETHEUS_FULL), 2)
+    long_outage = [_step(outages[0], between(255, 270), at=10)]
+    short_outage = [_step(outages[1], 120, at=10)]
     quorum = _step(Kind.QUORUM_FROZEN, 25, at=between(70, 90), part=rng.choice(("", WITH_LEADER)))
-    rng.choice((frozen, full)).append(quorum)
-    cut = [_step(Kind.DELIVERY_CUT, 102, at=10)]
-    if rng.random() < 2 / 3:
-        # The loss ends during the cut, or `serve` must take over the page of the fall-back.
-        cut.append(_step(Kind.QUORUM_LOST, 40, at=rng.choice((40, 78))))
+    rng.choice((long_outage, short_outage)).append(quorum)
+    # The quorum is lost after the warning is due. The fall-back pages, and then `serve` takes its page over.
+    cut = [_step(Kind.DELIVERY_CUT, 128, at=10), _step(Kind.QUORUM_LOST, 31, at=111)]
     restarts = [
         _step(Kind.MONITORING_RESTARTED, between(0, 3)),
         _step(Kind.ALERTMANAGER_RESTARTED, between(0, 3), at=15),
@@ -158,12 +157,12 @@ def _blinding_direct(rng: random.Random) -> list[Scene]:
     return [
         (120, tokens),
         (75, [_step(Kind.EXPORTER_KILLED, 50), _step(Kind.QUORUM_LOST, 31, at=18)]),
-        (100, [_step(Kind.SERVERS_HIDDEN, 33), _step(Kind.MONITORING_CUT, 30, at=33)]),
+        (100, [_step(Kind.SERVERS_HIDDEN, 30), _step(Kind.MONITORING_CUT, 30, at=30)]),
         (135, [_step(Kind.QUORUM_LOST_TWICE, 24, at=15)]),
         (90, restarts),
-        (300, frozen),
-        (160, full),
-        (145, cut),
+        (295, long_outage),
+        (145, short_outage),
+        (175, cut),
     ]
 
 

@@ -144,10 +144,14 @@ class Sight:
         late = self._undelivered.moved(0, _NOTIFIED)
         return next((end for start, end in late if start <= deadline <= end), deadline)
 
-    def expiry(self, opened: float, closed: float, *, is_fall_back: bool = False) -> float:
+    def expiry(self, opened: float, closed: float, *, is_rule: bool = False) -> float:
         """Return the extra time for the "resolved" of an alert that Prometheus may have forgotten."""
-        is_of_prometheus = is_fall_back or not self.is_direct
+        is_of_prometheus = is_rule or not self.is_direct
         return _EXPIRY if is_of_prometheus and self.prometheus_away.within(opened, closed) else 0.0
+
+    def forgotten_at(self, opened: float) -> float:
+        """Return when Prometheus and Alertmanager next both forget the alert of a rule; infinity if they never do."""
+        return next((start for start, _ in self._both_forget if start > opened), math.inf)
 
     def end_is_lost_at(self, opened: float, outages: Spans) -> float:
         """Return the time at which a page may lose its "resolved" notification; infinity if there is no such time.

@@ -116,7 +116,7 @@ class _Subject:
 
     def _delivery(self, warning: Incident) -> float:
         """Return how long after the end of the alert its "resolved" may arrive."""
-        expiry = self._sight.expiry(warning.opened, warning.closed, is_fall_back=warning.is_fall_back)
+        expiry = self._sight.expiry(warning.opened, warning.closed, is_rule=warning.is_fall_back)
         later = self._record.slower + self._record.ends_later
         return RESOLVED_WITHIN + UPDATE * warning.first.is_shared + expiry + later
 

@@ -74,9 +74,9 @@ def test_serve_takes_a_fall_back_over_only_in_its_group():
     ("kind", "alert"), [(Kind.DELIVERY_CUT, "OutriderJobsUnwatched"), (Kind.PROMETHEUS_FULL, PROMETHEUS_DOWN)]
 )
 def test_a_long_outage_of_the_monitoring_needs_a_warning(kind, alert):
-    acts = [act(kind, 100, 220)]
+    acts = [act(kind, 100, 320)]
 
-    assert [] == direct(paged(alert, 180, 280, severity=WARNING), acts)
+    assert [] == direct(paged(alert, 180, 380, severity=WARNING), acts)
     assert [Promise.NEVER_BLIND] == direct([], acts)
 
 
@@ -142,3 +142,10 @@ def test_the_plan_for_the_relay_has_all_other_kinds():
     plan = draw(1, 1_800, Abilities(), is_direct=False)
 
     assert ONLY_DIRECT | {Kind.OLD_DEAD_CLIENT} == MIXED - PARTS - {step.kind for step in (plan.old_fault, *plan.steps)}
+
+
+@pytest.mark.parametrize(("opened", "expected"), [(300, []), (500, [Promise.NO_FALSE_PAGE])])
+def test_rules_may_fail_only_soon_after_a_freeze(opened, expected):
+    notices = paged("OutriderRulesFailing", opened, opened + 60, severity=WARNING)
+
+    assert expected == direct(notices, [act(Kind.PROMETHEUS_FROZEN, 50, 100)])
