@@ -46,6 +46,8 @@ class Messages:
         """The enabled alerts that `serve` decides."""
         self._dialect = settings.dialect
         self._templates = {name: self._templates_of(name) for name in self.rules}
+        self.subject_names = {name: self._dialect.grouping(subject_of(alert)) for name, alert in BY_NAME.items()}
+        """The names of the labels that say what each alert is about."""
         self.own_labels = {self._dialect.label(name) for alert in BY_NAME.values() for name in record_labels(alert)}
         """The names of all labels that can replace an external label."""
         self.own_labels.update(*(rule.labels for rule in self.rules.values()))
@@ -78,7 +80,7 @@ class Messages:
             of_record[CAUSED_BY] = "/".join(record.facts.caused_by)
         layers = (
             self.external_labels,
-            self.subject_labels(record, instance),
+            self._subject_labels(record, instance),
             of_record,
             {"alertname": record.alert, "severity": rule.severity.value},
             rule.labels,
@@ -86,7 +88,7 @@ class Messages:
         )
         return {name: value for layer in layers for name, value in layer.items() if value}
 
-    def subject_labels(self, record: Record, instance: str) -> dict[str, str]:
+    def _subject_labels(self, record: Record, instance: str) -> dict[str, str]:
         """Return the labels that say what *record* is about, under the operator's names."""
         alert = BY_NAME[record.alert]
         of_serve = {CLUSTER: self.cluster, REGION: self.region, INSTANCE: instance}

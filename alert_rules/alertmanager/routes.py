@@ -54,14 +54,13 @@ def start_delay(*, is_direct: bool) -> str:
     return "--dispatch.start-delay=5s" if is_direct else START_DELAY
 
 
-def other_audience(settings: RuleSettings, prefix: str, *, is_team: bool) -> list[dict[str, Any]]:
+def other_audience(prefix: str, *, is_team: bool) -> dict[str, Any]:
     """Return the child route that drops the other copy of a team's page.
 
-    A matcher on the parent would change the key of every group, by which a pager knows its open incidents.
+    A matcher on the parent would change the key of every group, by which a pager knows its open incidents. The relay
+    has this route too, because `serve` and Alertmanager do not switch at the same moment.
     """
-    if not settings.is_direct:
-        return []
-    return [{"receiver": prefix + NOBODY, "matchers": [equal(AUDIENCE, FOR_OPERATORS if is_team else FOR_TEAM)]}]
+    return {"receiver": prefix + NOBODY, "matchers": [equal(AUDIENCE, FOR_OPERATORS if is_team else FOR_TEAM)]}
 
 
 def label(settings: RuleSettings, name: str) -> str:
@@ -157,7 +156,7 @@ def _routes(settings: RuleSettings, receiver: Receiver, prefix: str) -> Iterator
         if mute:
             for each in (route, *children):  # A route inherits its receiver, but no mute times.
                 each["mute_time_intervals"] = [prefix + name for name in mute]
-        yield route | {"routes": [*other_audience(settings, prefix, is_team=bool(receiver.teams)), *children]}
+        yield route | {"routes": [other_audience(prefix, is_team=bool(receiver.teams)), *children]}
 
 
 def _job_routes(settings: RuleSettings, receiver: Receiver) -> Iterator[dict[str, Any]]:

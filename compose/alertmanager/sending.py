@@ -1,18 +1,18 @@
 """How a Prometheus sends its alerts, and whether `outrider serve` can send its own the same way."""
 
-import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from alert_rules.queries.series import record_labels
 from compose.settings.file import Settings
 from compose.settings.yaml_loader import YamlError, load_values
 from telemetry.apis.prometheus_api import Prometheus, PrometheusFailure
+from telemetry.judging.alerts import BY_NAME
 from telemetry.shared.address import Watcher
 
 _LOGINS = ("basic_auth", "authorization", "oauth2", "sigv4", "http_headers", "proxy_url")
 _TLS_FILES = ("ca_file", "cert_file")
-_LABEL_NAME = re.compile(r"\w+", re.ASCII)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -54,11 +54,12 @@ def sending_in(config: Any) -> Sending:
     external = {str(name): str(value) for name, value in (config["global"].get("external_labels") or {}).items()}
     alerting = config.get("alerting") or {}
     entries = alerting.get("alertmanagers") or ()
+    droppable = external.keys() - {label for alert in BY_NAME.values() for label in record_labels(alert)}
     obstacle = ""
     for section in (alerting, *entries):
         for rule in section.get("alert_relabel_configs") or ():
             name = str(rule.get("regex"))
-            if rule.get("action") == "labeldrop" and _LABEL_NAME.fullmatch(name) and section is alerting:
+            if rule.get("action") == "labeldrop" and name in droppable and section is alerting:
                 external.pop(name, None)
             else:
                 obstacle = "Prometheus changes its alerts with `alert_relabel_configs`"

@@ -38,7 +38,7 @@ def team_routes(root: yaml.Node | None, settings: RuleSettings) -> list[dict[str
             "receiver": nobody,
             "matchers": ['exported_job!=""', one_of("severity", severities), *without_own],
             "group_by": ["alertname", *equal_labels(settings), *JOB_LABELS, INCIDENT],
-            "routes": [*other_audience(settings, prefix_of(settings), is_team=True), *copies],
+            "routes": [other_audience(prefix_of(settings), is_team=True), *copies],
         }
         for notified, severities in by_notified.items()
         if (copies := _copies(root, text_at(root, "receiver"), notified, nobody, is_of_team=False))

@@ -14,6 +14,7 @@ from compose.alertmanager.notified import TEST_ALERT
 from telemetry.shared.clock import Clock
 
 TEST_LASTS_SECONDS = 60.0
+_BEGUN = "alertmanager_notifications_total"
 _REQUESTS = "alertmanager_notification_requests_total"
 _FAILURES = "alertmanager_notification_requests_failed_total"
 
@@ -23,10 +24,12 @@ class Requests(NamedTuple):
 
     made: Counter[str]
     failed: Counter[str]
+    begun: Counter[str]
+    """Counts the notifications, including those whose request has not ended."""
 
     def after(self, earlier: "Requests") -> "Requests":
         """Return the requests that *earlier* does not have."""
-        return Requests(self.made - earlier.made, self.failed - earlier.failed)
+        return Requests(self.made - earlier.made, self.failed - earlier.failed, self.begun - earlier.begun)
 
 
 def labels_of_test(rules: RuleSettings, severity: str, further: Mapping[str, str]) -> dict[str, str]:
@@ -54,7 +57,7 @@ def send_test(
 
 def requests_of(alertmanagers: Iterable[Alertmanagers]) -> Requests:
     """Add up the counters of *alertmanagers*. Raises AlertmanagerError."""
-    counters = {_REQUESTS: Counter[str](), _FAILURES: Counter[str]()}
+    counters = {_REQUESTS: Counter[str](), _FAILURES: Counter[str](), _BEGUN: Counter[str]()}
     for alertmanager in alertmanagers:
         lines = [line for line in alertmanager.metrics().splitlines() if line.startswith(tuple(counters))]
         try:
@@ -67,4 +70,4 @@ def requests_of(alertmanagers: Iterable[Alertmanagers]) -> Requests:
             samples = []
         if not samples:
             raise AlertmanagerError(f"{alertmanager.last}/metrics does not have the metric {_REQUESTS}")
-    return Requests(counters[_REQUESTS], counters[_FAILURES])
+    return Requests(counters[_REQUESTS], counters[_FAILURES], counters[_BEGUN])

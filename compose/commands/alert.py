@@ -158,7 +158,8 @@ def _confirm(confirmation: Confirmation, expected: Counter[str] | None, rules: R
     except AlertmanagerError as error:
         note(f"cannot confirm the delivery, so look at each receiver: {error}")
         raise SystemExit(CANNOT_CONFIRM) from None
-    say("Every receiver has accepted the notification.")
+    counts = ", ".join(f"{count} by {kind}" for kind, count in expected.items())
+    say(f"Alertmanager has delivered as many notifications as expected ({counts}), and none was refused.")
 
 
 def _what_to_look_for(rules: RuleSettings, url: str, severity: str, names: list[str]) -> Iterator[str]:

@@ -10,6 +10,7 @@ import requests
 from requests.auth import HTTPBasicAuth
 
 from compose.alertmanager.api import AlertmanagerError, Alertmanagers
+from compose.alertmanager.notified import TEST_ALERT
 from compose.alertmanager.trial import Requests, requests_of
 from compose.commands.shared import note
 from compose.serve.delivery.trial import PATH, Trial
@@ -79,7 +80,7 @@ class Confirmation:
 
     def __init__(self, alertmanagers: Sequence[Alertmanagers]) -> None:
         self._readable = []
-        self._before = Requests(Counter(), Counter())
+        self._before = Requests(Counter(), Counter(), Counter())
         self._problems = []
         for alertmanager in alertmanagers:
             try:
@@ -90,6 +91,7 @@ class Confirmation:
             self._readable.append(alertmanager)
             self._before.made.update(counted.made)
             self._before.failed.update(counted.failed)
+            self._before.begun.update(counted.begun)
 
     def wait(self, expected: Counter[str], earliest_seconds: float, latest_seconds: float) -> None:
         """Return once the *expected* requests have succeeded. Raises NotDelivered, or AlertmanagerError if unknown."""
@@ -99,6 +101,9 @@ class Confirmation:
         deadline = clock.monotonic() + latest_seconds + RECEIVER_SECONDS
         pause = threading.Event().wait
         pause(earliest_seconds)
+        alerts = self._readable[0].alerts_named(TEST_ALERT)
+        if alerts and max(alerts, key=lambda alert: alert.starts_at).is_muted:
+            raise NotDelivered("the test alert is silenced or inhibited; `outrider silence list` shows the silences")
         while True:
             pause(1.0)
             new = requests_of(self._readable).after(self._before)
@@ -107,11 +112,12 @@ class Confirmation:
                     f"a receiver of the kind {' and '.join(refused)} refused a notification, or could not be reached."
                     " Alertmanager's log has the reason. Correct the receiver's address or key"
                 )
-            missing = sorted(expected - new.made)
+            # A heartbeat to another receiver of the same kind must not stand for a request that hangs.
+            missing = sorted(kind for kind in expected if new.made[kind] < max(expected[kind], new.begun[kind]))
             if not missing:
                 return
             if clock.monotonic() > deadline:
                 raise NotDelivered(
-                    f"Alertmanager has not notified every receiver of the kind {' and '.join(missing)}. Look for a"
-                    " silence or an active `mute` time, and read Alertmanager's log"
+                    f"Alertmanager has not notified every receiver of the kind {' and '.join(missing)}. Look for"
+                    " an active `mute` time, and read Alertmanager's log"
                 )

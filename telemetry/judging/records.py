@@ -236,7 +236,7 @@ class Record(msgspec.Struct, frozen=True, omit_defaults=True):
     @property
     def job(self) -> Subject:
         """Namespace and ID; empty if it is not about a job."""
-        return self.subject[:2] if "job" in BY_NAME[self.alert].subject else ()
+        return self.subject[:2] if self.alert in BY_NAME and "job" in BY_NAME[self.alert].subject else ()
 
     @property
     def is_of_unreachable_region(self) -> bool:

@@ -30,6 +30,7 @@ scrape: {{size: {{jobs: 1, tasks_per_client: 1}}}}
 rules: {{NomadTwoLeaders: {{}}}}
 jobs: [{{}}]
 windows: {{}}
+alertmanager_login: {{}}
 consul_checks: {{}}
 discovery: http
 """,

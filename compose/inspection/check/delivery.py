@@ -44,7 +44,9 @@ def _sends(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
     for name in sorted(watching - {each.labels.get(instance, "serve") for each in sending}):
         remedy = "Give `outrider serve` the current outrider.yaml, and restart it with the current release."
         yield Seen(Weight.ERROR, name, "`outrider serve` does not run with `delivery: direct`", remedy=remedy)
-    failing = {(each.labels.get(instance, "serve"), each.labels.get("alertmanager", "")) for each in sending if each.last}
+    failing = {
+        (each.labels.get(instance, "serve"), each.labels.get("alertmanager", "")) for each in sending if each.last
+    }
     for name, url in sorted(failing):
         yield Seen(Weight.ERROR, name, f"`outrider serve` cannot send alerts to the Alertmanager at {url}")
 

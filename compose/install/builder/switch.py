@@ -15,8 +15,6 @@ from telemetry.shared.scraped import NotAnExposition
 
 RELOAD_SECONDS = 20.0
 """`serve` reads a changed file within 10 s."""
-FAILURE_SECONDS = 5.0
-"""By then, a `serve` that has just switched has noticed that it reaches no Alertmanager."""
 _RELAY_RULE = "record: outrider:open_"
 
 
@@ -36,11 +34,10 @@ def await_takeover(settings: Settings) -> None:
     clock = SystemClock()
     pause = threading.Event().wait
     deadline = clock.monotonic() + RELOAD_SECONDS
-    while _problem(settings) and clock.monotonic() < deadline:
+    while problem := _problem(settings):
+        if clock.monotonic() >= deadline:
+            raise NotApplied(f"Prometheus keeps relaying the alerts, because {problem}")
         pause(1.0)
-    pause(FAILURE_SECONDS)
-    if problem := _problem(settings):
-        raise NotApplied(f"Prometheus keeps relaying the alerts, because {problem}")
 
 
 def _problem(settings: Settings) -> str:

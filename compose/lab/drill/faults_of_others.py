@@ -171,7 +171,7 @@ WATCHING_FAULTS = (
         action=CutScrapes(ALL_SERVERS),
         arrives=on(SIZES, MISSING),
         # A real Nomad's clients do not export whether they reach a server. So without `serve`, this looks like kill-all.
-        limit=Limit(number=10, arrives=(LOST,), only_on_nomad=True, only_without_serve=True),
+        limit=Limit(number=9, arrives=(LOST,), only_on_nomad=True, only_without_serve=True),
     ),
     Fault(
         name="scrapes-cut-exported",
@@ -221,7 +221,7 @@ WATCHING_FAULTS = (
         action=Both(Kill(MAJORITY), For(Process(ALERTMANAGER), _ALERTMANAGER_SECONDS)),
         arrives=on(_SMALL, one("NomadQuorumLost", needs_seconds=_ALERTMANAGER_SECONDS)),
         limit=Limit(
-            number=1,
+            number=2,
             arrives=(one("NomadQuorumLost", needs_seconds=_ALERTMANAGER_SECONDS + _RESEND_SECONDS),),
             only_through_prometheus=True,
         ),

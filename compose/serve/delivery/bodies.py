@@ -11,7 +11,7 @@ from compose.alertmanager.api import ListedAlert, PostedAlert
 from compose.serve.delivery import timing
 from compose.serve.delivery.entries import Entry, Fingerprint
 from compose.serve.delivery.outbox import Outbox
-from compose.serve.delivery.stamps import STAMP, stamp_of
+from compose.serve.delivery.stamps import STAMP, Signature, stamp_of
 from telemetry.judging.alerts import BY_NAME, MEMORY_SECONDS, Thresholds
 from telemetry.shared.commands import Place
 
@@ -61,6 +61,8 @@ class Writer:
     place: Place
     instance: str
     now: float
+    record_time: float
+    """The same moment on the clock of the records."""
 
     def alert(self, entry: Entry, change: str) -> PostedAlert:
         """Return the alert of a firing or resolved *entry*."""
@@ -98,7 +100,11 @@ class Writer:
         if change:
             annotations["change"] = change
         if entry.is_firing:
-            annotations[STAMP] = stamp_of(entry, annotations["description"], (messages.cluster, messages.region))
+            confirms = not record.ended_at and not record.unknown_since
+            signature = Signature(self.instance, round(self.record_time), confirms)
+            annotations[STAMP] = stamp_of(
+                entry, annotations["description"], (messages.cluster, messages.region), signature
+            )
         return annotations
 
 

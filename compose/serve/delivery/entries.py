@@ -28,6 +28,8 @@ class Entry(msgspec.Struct, kw_only=True, omit_defaults=True):
     starts_at: float
     announced_at: float | None = None
     resolved_at: float | None = None
+    is_relapse: bool = False
+    """Whether a message of its incident has reported the same alert as over."""
     holders: dict[str, str] = {}
     """The Alertmanagers that have yet to notify its end, each with the start time of the process that got it."""
 

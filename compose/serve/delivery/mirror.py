@@ -13,6 +13,8 @@ RESEND_SECONDS = 60.0
 """The Alerts API expects a firing alert again every 30 s to 3 minutes."""
 SETTLE_SECONDS = 90.0
 """With `group_interval`, the time within which a running Alertmanager has notified an end. It covers a start delay."""
+VANISHED_SECONDS = 5.0
+"""After a peer has ended an open alert, this process gets this long to learn of the recovery too."""
 
 
 class Post(NamedTuple):
@@ -54,6 +56,8 @@ class Mirror:
         self._sent: dict[Fingerprint, _Sent] = {}
         self._seen: set[Fingerprint] = set()
         """The alerts that this process has seen there, also before a restart of the Alertmanager."""
+        self._vanished_at: dict[Fingerprint, float] = {}
+        """The alerts that somebody else has ended, although their records are open here."""
 
     def compare(self, outbox: Outbox, started_at: str, listed: Collection[Fingerprint], now: float) -> None:
         """Note what the Alertmanager has now."""
@@ -63,6 +67,8 @@ class Mirror:
         self._sent = {fingerprint: sent for fingerprint, sent in self._sent.items() if fingerprint in outbox.entries}
         self._seen = {*self._seen, *listed} & outbox.entries.keys()
         settle_seconds = SETTLE_SECONDS + outbox.messages.settings.times.group_interval_seconds
+        vanished_before = self._vanished_at
+        self._vanished_at = {}
         for fingerprint, entry in outbox.entries.items():
             if fingerprint in listed:
                 entry.holders[self.url] = started_at
@@ -74,15 +80,21 @@ class Mirror:
                     del entry.holders[self.url]
             else:
                 self._sent.pop(fingerprint, None)
+                if entry.holders.get(self.url) == started_at:
+                    self._vanished_at[fingerprint] = vanished_before.get(fingerprint, now)
 
     def posts(self, outbox: Outbox, now: float) -> list[Post]:
-        """Return the alerts to send, in order. Even a lost end waits while its subject is down again."""
-        posts = [
-            Post(fingerprint, replace(entry), change)
-            for fingerprint, entry, change in bodies.changes(outbox, now)
-            if self._lacks(fingerprint, entry, change, now)
-            and (entry.is_firing or not outbox.is_open(entry.record.key))
-        ]
+        """Return the alerts to send, in order."""
+        firing = {fingerprint: entry for fingerprint, entry in outbox.entries.items() if entry.is_firing}
+        doubtful = {fingerprint for fingerprint in firing if self._may_have_been_ended(outbox, fingerprint, now)}
+        # In the group of such an incident, any end would resolve the whole incident.
+        hollow = {firing[fingerprint].incident for fingerprint in doubtful}
+        hollow -= {"", *(firing[fingerprint].incident for fingerprint in firing.keys() - doubtful)}
+        posts = []
+        for fingerprint, entry, change in bodies.changes(outbox, now):
+            is_false_end = not entry.is_firing and (outbox.is_open(entry.record.key) or entry.incident in hollow)
+            if not is_false_end and fingerprint not in doubtful and self._lacks(fingerprint, entry, change, now):
+                posts.append(Post(fingerprint, replace(entry), change))
         return sorted(posts, key=lambda post: bodies.order(post.entry))
 
     def accepted(self, outbox: Outbox, posts: Iterable[Post], now: float) -> None:
@@ -92,6 +104,17 @@ class Mirror:
             self._sent[post.fingerprint] = _Sent(now, _content(post.entry, post.change))
             if entry := outbox.entries.get(post.fingerprint):
                 entry.holders[self.url] = self.started_at
+
+    def _may_have_been_ended(self, outbox: Outbox, fingerprint: Fingerprint, now: float) -> bool:
+        """Return whether a peer may have sent the end of a firing entry, so that posting it would page again."""
+        entry = outbox.entries[fingerprint]
+        if not outbox.other_instances:
+            return False
+        if entry.record.ended_at:
+            return bool(entry.holders) and fingerprint not in self._seen
+        if fingerprint not in self._vanished_at:
+            return False
+        return bool(entry.record.unknown_since) or abs(now - self._vanished_at[fingerprint]) < VANISHED_SECONDS
 
     def _note_end(self, fingerprint: Fingerprint, entry: Entry, now: float) -> None:
         """The Alertmanager had the alert and no longer has it, so this process or a peer has ended it."""
@@ -106,8 +129,6 @@ class Mirror:
     def _lacks(self, fingerprint: Fingerprint, entry: Entry, change: str, now: float) -> bool:
         if not entry.is_firing:
             return not entry.is_waiting and self.url in entry.holders and not self._has_end(fingerprint)
-        if entry.record.ended_at and entry.holders and fingerprint not in self._seen:
-            return False  # While this process was down, a peer may have sent the end.
         sent = self._sent.get(fingerprint)
         # All alerts are repeated in the same moment, which takes one request.
         return (

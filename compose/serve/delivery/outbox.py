@@ -6,7 +6,7 @@ or a peer that gives the outage other labels.
 
 import logging
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
 import msgspec
 from msgspec.structs import replace
@@ -17,7 +17,7 @@ from alert_rules.queries.dialect import AUDIENCE, DECIDED_BY, FOR_OPERATORS, FOR
 from compose.alertmanager.api import ListedAlert
 from compose.serve.delivery import timing
 from compose.serve.delivery.entries import Entry, Fingerprint, fingerprint_of
-from compose.serve.delivery.stamps import STAMP, entry_of
+from compose.serve.delivery.stamps import STAMP, Signature, entry_of
 from telemetry.judging import alerts
 from telemetry.judging.records import Ending, Record, RecordKey, Subject
 from telemetry.shared.commands import Place
@@ -26,6 +26,8 @@ log = logging.getLogger("outrider.serve")
 
 PEER_SECONDS = 5.0
 """A younger record is not taken over from Alertmanager, because the peer that has opened it knows more about it."""
+RENEWED_SECONDS = 75.0
+"""A running peer posts each of its alerts again within this time."""
 _LEADERLESS = frozenset({alerts.QUORUM_LOST.name, alerts.NO_LEADER.name})
 """`serve` and Prometheus may choose different names for one outage."""
 
@@ -41,12 +43,21 @@ class Outbox:
         self.entries = {fingerprint_of(entry.labels): entry for entry in stored}
         self._open: set[RecordKey] = set()
         self._down_jobs: set[Subject] = set()
-        self._fallbacks: list[ListedAlert] = []
+        self._signed_by_peers: dict[RecordKey, Signature] = {}
+        self._fallbacks: dict[Fingerprint, list[ListedAlert]] = {}
         self._muted: set[Fingerprint] = set()
         self._unreadable: set[Fingerprint] = set()
 
-    def follow(self, records: Sequence[Record], open_at_peers: Collection[RecordKey], now: float) -> list[Record]:
-        """Bring the entries up to date. Return the records of firing entries that are missing from *records*."""
+    def follow(
+        self, records: Sequence[Record], open_at_peers: Collection[RecordKey] | None, now: float
+    ) -> list[Record]:
+        """Bring the entries up to date. Return the records of firing entries that are missing from *records*.
+
+        *open_at_peers* is None if no peer answers. A peer may still reach Alertmanager, so its posts count then.
+        """
+        self._signed_by_peers = {key: each for key, each in self._signed_by_peers.items() if _is_renewed(each, now)}
+        if open_at_peers is None:
+            open_at_peers = [key for key, signature in self._signed_by_peers.items() if signature.confirms]
         enabled = self.messages.rules
         opened = {record.key: record for record in records if not record.ended_at and record.alert in enabled}
         ended = {record.key: record for record in records if record.ended_at}
@@ -73,23 +84,20 @@ class Outbox:
 
     def learn(self, listed: Sequence[ListedAlert], now: float) -> None:
         """Take over the alerts that a peer, an earlier process, the relay or a fall-back has sent."""
-        self._fallbacks = [alert for alert in listed if DECIDED_BY in alert.labels]
         self._muted = {fingerprint_of(alert.labels) for alert in listed if alert.is_muted}
-        adopted = [theirs for theirs in self._stamped(listed) if self._adopt(theirs, now)]
+        ours = [alert for alert in listed if self._has_external_labels(alert)]
+        adopted = []
+        for theirs, signature in self._stamped(ours):
+            if signature.instance != self.instance:
+                self._signed_by_peers[theirs.record.key] = signature
+            if self._adopt(theirs, signature, now):
+                adopted.append(theirs)
         self._drop_superseded(adopted, {fingerprint_of(alert.labels) for alert in listed})
-        relayed = {
-            (alert.annotations.get("summary"), alert.labels.get(INCIDENT)): alert
-            for alert in listed
-            if STAMP not in alert.annotations and DECIDED_BY not in alert.labels and self._has_external_labels(alert)
-        }
+        of_prometheus = [alert for alert in ours if STAMP not in alert.annotations]
+        self._fallbacks = self._by_subject(alert for alert in of_prometheus if DECIDED_BY in alert.labels)
+        relayed = self._by_subject(alert for alert in of_prometheus if DECIDED_BY not in alert.labels)
         for fingerprint, entry in list(self.entries.items()):
-            if not entry.is_waiting or entry.record.ended_at:
-                continue
-            earlier = next((alert for alert in self.fallbacks_of(entry) if not alert.is_muted), None)
-            if relayed and earlier is None:
-                summary = self.messages.message(entry.record, Place(), self.instance).annotations["summary"]
-                earlier = relayed.get((summary, entry.labels.get(INCIDENT)))
-            if earlier is not None:
+            if entry.is_waiting and not entry.record.ended_at and (earlier := self._earlier(entry, relayed)):
                 del self.entries[fingerprint]
                 self._continue(earlier, entry.record, now)
 
@@ -125,11 +133,11 @@ class Outbox:
                 del self.entries[fingerprint]
 
     def end_all(self, now: float) -> None:
-        """Resolve every entry, because the region has been removed from the settings."""
+        """Let every entry expire, because the region has been removed from the settings."""
         self._open = set()
         for entry in self.entries.values():
             if entry.resolved_at is None:
-                entry.record = replace(entry.record, ended_at=now, ending=Ending.REMOVED)
+                entry.record = replace(entry.record, ended_at=now, ending=Ending.EXPIRED)
                 entry.resolved_at = now
 
     def is_open(self, key: RecordKey) -> bool:
@@ -143,13 +151,7 @@ class Outbox:
 
     def fallbacks_of(self, entry: Entry) -> list[ListedAlert]:
         """Return the alerts that Prometheus has sent about the subject of *entry*."""
-        record = entry.record
-        names = _LEADERLESS if record.alert in _LEADERLESS else {record.alert}
-        same_name = [alert for alert in self._fallbacks if alert.labels.get("alertname") in names]
-        if not same_name or not record.is_known:
-            return []
-        subject = self.messages.subject_labels(record, self.instance)
-        return [alert for alert in same_name if subject.items() <= alert.labels.items()]
+        return self._fallbacks.get(self._subject(entry.labels), [])
 
     @property
     def _has_our_routes(self) -> bool:
@@ -166,6 +168,7 @@ class Outbox:
             fingerprint = fingerprint_of(entry.labels)
             known = self.entries.get(fingerprint)
             if known is None or known.resolved_at is not None:
+                entry.is_relapse = known is not None
                 self.entries[fingerprint] = entry
             else:
                 known.record = record  # Nobody has been told of the recovery in between.
@@ -185,33 +188,61 @@ class Outbox:
             if mine.audiences <= {audience for theirs in newer for audience in theirs.audiences}:
                 del self.entries[fingerprint]
 
+    def _subject(self, labels: Mapping[str, str]) -> Fingerprint:
+        """Return the labels that all alerts about one fault share."""
+        name = labels.get("alertname", "")
+        if name in _LEADERLESS:
+            name = alerts.QUORUM_LOST.name
+        names = self.messages.subject_names.get(name, ())
+        return fingerprint_of({"alertname": name} | {label: labels.get(label, "") for label in names})
+
+    def _by_subject(self, listed: Iterable[ListedAlert]) -> dict[Fingerprint, list[ListedAlert]]:
+        found = defaultdict(list)
+        for alert in listed:
+            found[self._subject(alert.labels)].append(alert)
+        return found
+
+    def _earlier(self, entry: Entry, relayed: Mapping[Fingerprint, list[ListedAlert]]) -> ListedAlert | None:
+        """Return the alert with which Prometheus has already notified the receivers of *entry*."""
+        for alert in relayed.get(self._subject(entry.labels), ()):
+            # The operator can have a rule of the same name.
+            summary = self.messages.message(entry.record, Place(), self.instance).annotations["summary"]
+            if alert.annotations.get("summary") == summary and alert.labels.get(INCIDENT) == entry.labels.get(INCIDENT):
+                return alert
+        if any(entry.record.owner):
+            return None  # A fall-back does not know the team or the severity that the job's owner has chosen.
+        return next((alert for alert in self.fallbacks_of(entry) if not alert.is_muted), None)
+
     def _continue(self, earlier: ListedAlert, record: Record, now: float) -> None:
         """Fire in the group of an alert that has notified already, so that a pager opens no second incident."""
         labels = {name: value for name, value in earlier.labels.items() if name != DECIDED_BY}
         entry = Entry(labels=labels, record=record, starts_at=earlier.starts_at.timestamp(), announced_at=now)
         self.entries[fingerprint_of(labels)] = entry
 
-    def _stamped(self, listed: Iterable[ListedAlert]) -> Iterator[Entry]:
+    def _stamped(self, listed: Iterable[ListedAlert]) -> Iterator[tuple[Entry, Signature]]:
         """Yield the alerts that a `serve` of this installation has sent about this region."""
         for alert in listed:
-            if STAMP not in alert.annotations or not self._has_external_labels(alert):
+            if STAMP not in alert.annotations:
                 continue
             try:
-                entry = entry_of(alert, (self.messages.cluster, self.messages.region))
+                found = entry_of(alert, (self.messages.cluster, self.messages.region))
             except msgspec.MsgspecError as error:
                 if fingerprint_of(alert.labels) not in self._unreadable:
                     log.warning("cannot take over an alert labels=%r error=%r", alert.labels, str(error))
                 self._unreadable.add(fingerprint_of(alert.labels))
                 continue
-            if entry is not None and entry.record.is_known and entry.record.alert in self.messages.rules:
-                yield entry
+            if found is None:
+                continue
+            entry, signature = found
+            if entry.record.is_known and entry.record.alert in self.messages.rules:
+                yield entry, signature
 
     def _has_external_labels(self, alert: ListedAlert) -> bool:
         """Another installation may watch a cluster of the same name. A label of the alert itself tells nothing."""
         external = self.messages.external_labels
         return all(alert.labels.get(name) == external[name] for name in external.keys() - self.messages.own_labels)
 
-    def _adopt(self, theirs: Entry, now: float) -> bool:
+    def _adopt(self, theirs: Entry, signature: Signature, now: float) -> bool:
         """Store *theirs* if it is news, and return whether it was."""
         fingerprint = fingerprint_of(theirs.labels)
         mine = self.entries.get(fingerprint)
@@ -222,7 +253,7 @@ class Outbox:
             return False
         if _is_of_process(theirs.record.key):
             instance = theirs.labels.get(self.messages.settings.dialect.label(INSTANCE))
-            if instance in self.other_instances:
+            if instance in self.other_instances or (instance != self.instance and _is_renewed(signature, now)):
                 return False
             if instance != self.instance:
                 theirs.record = replace(theirs.record, ended_at=now, ending=Ending.REMOVED)
@@ -237,6 +268,10 @@ def _latest(sent: Record, opened: Record | None, ended: Record | None) -> Record
     if ended is not None and (ended.ended_at >= sent.opened_at or ended.opened_at >= sent.opened_at):
         return replace(sent, ended_at=ended.ended_at, ending=ended.ending)
     return opened
+
+
+def _is_renewed(signature: Signature, now: float) -> bool:
+    return abs(now - signature.at) <= RENEWED_SECONDS
 
 
 def _is_of_process(key: RecordKey) -> bool:

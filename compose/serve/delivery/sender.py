@@ -27,8 +27,8 @@ ALERTS_PER_SECOND = 100
 """A large outage is read less often, by this many alerts for each second."""
 ENTRIES_PER_SECOND = 2_500
 """Its steps are further apart too, up to `STATUS_SECONDS`."""
-BATCH = 1_000
-"""Alerts in one request."""
+BATCH = 100
+"""Alerts in one request. It stays below 1 MB, which is the default limit of nginx."""
 
 
 @dataclass(slots=True, kw_only=True)
@@ -66,7 +66,8 @@ class Sender:
     def failing_seconds(self) -> float:
         """For how long no exchange has succeeded; 0 if all is well. A stuck thread counts as failing."""
         seconds = self._source.clock.monotonic() - self._worked_at
-        return seconds if self.problem or seconds > COMPARE_SECONDS else 0.0
+        has_worked = self._compared_at > -math.inf
+        return 0.0 if has_worked and not self.problem and seconds <= COMPARE_SECONDS else seconds
 
     def step(self) -> float:
         """Send what is due, and return the seconds until the next step."""
@@ -94,6 +95,7 @@ class Sender:
 
     def rest(self) -> None:
         """Note that there is nothing to send, because Prometheus relays the alerts."""
+        self._compared_at = -math.inf
         self.problem = ""
         self._worked_at = self._source.clock.monotonic()
 
@@ -110,23 +112,41 @@ class Sender:
             place=source.board.place(),
             instance=outbox.instance,
             now=source.host_clock.wall(),
+            record_time=source.clock.wall(),
         )
         if left_behind or not posts:
             self.api.post_alerts([writer.end_of_fallback(alert) for alert in left_behind])
+        # An end must not reach a group that lacks its firing alerts.
+        self._post_batches([post for post in posts if post.entry.is_firing], writer)
+        self._post_batches([post for post in posts if not post.entry.is_firing], writer)
+
+    def _post_batches(self, posts: list[Post], writer: Writer) -> None:
+        """A refused request does not hold back the others."""
+        source = self._source
+        refusal = None
         for first in range(0, len(posts), BATCH):
             batch = posts[first : first + BATCH]
-            self.api.post_alerts([writer.alert(post.entry, post.change) for post in batch])
+            try:
+                self.api.post_alerts([writer.alert(post.entry, post.change) for post in batch])
+            except AlertmanagerRefused as error:
+                refusal = error
+                continue
             with source.lock:
-                self._mirror.accepted(outbox, batch, source.clock.wall())
+                self._mirror.accepted(source.outbox, batch, source.clock.wall())
+        if refusal is not None:
+            raise refusal
 
     def _exchange(self) -> None:
         """Read before posting, because a peer or Prometheus may have just reported the same outage."""
         source = self._source
-        refusal = None
+        refusal: AlertmanagerError | None = None
         try:
             self._compare()
         except AlertmanagerRefused as error:
             refusal = error  # A proxy may allow only posts, and a page must not depend on more.
+        except AlertmanagerError as error:
+            self.api.started_at()  # If this answers, only the list of alerts is too slow.
+            refusal = error
         with source.lock:
             source.follow()
             source.outbox.release(source.clock.wall(), source.alertmanagers)

@@ -18,6 +18,14 @@ from telemetry.judging.records import Basis, CauseFacts, Ending, IncidentFacts, 
 STAMP = "__outrider__"
 
 
+class Signature(NamedTuple):
+    """Which process last posted an alert and when, and whether it saw the fault then."""
+
+    instance: str
+    at: float
+    confirms: bool
+
+
 class _Incident(NamedTuple):
     key: str
     since: float
@@ -30,6 +38,7 @@ class _Stamp(msgspec.Struct, array_like=True, kw_only=True, tag=1):
     """The tag is the format's version. A later release may add fields at the end."""
 
     place: tuple[str, str]
+    signature: Signature
     announced_at: float
     alert: str
     subject: Subject
@@ -49,7 +58,7 @@ class _Stamp(msgspec.Struct, array_like=True, kw_only=True, tag=1):
 _DECODER = msgspec.json.Decoder(_Stamp)
 
 
-def stamp_of(entry: Entry, description: str, place: tuple[str, str]) -> str:
+def stamp_of(entry: Entry, description: str, place: tuple[str, str], signature: Signature) -> str:
     """Return the annotation for *entry*. *place* is its cluster and region."""
     record = entry.record
     incident = None
@@ -59,6 +68,7 @@ def stamp_of(entry: Entry, description: str, place: tuple[str, str]) -> str:
     start = description.find(plain_text(record.cause))
     stamp = _Stamp(
         place=place,
+        signature=signature,
         announced_at=round(entry.announced_at or 0.0, 1),
         alert=record.alert,
         subject=record.subject,
@@ -76,7 +86,7 @@ def stamp_of(entry: Entry, description: str, place: tuple[str, str]) -> str:
     return msgspec.json.encode(stamp).decode()
 
 
-def entry_of(alert: ListedAlert, place: tuple[str, str]) -> Entry | None:
+def entry_of(alert: ListedAlert, place: tuple[str, str]) -> tuple[Entry, Signature] | None:
     """Return the entry of a stamped *alert*, or None if it is from another place. Raises msgspec.MsgspecError."""
     stamp = _DECODER.decode(alert.annotations[STAMP])
     if stamp.place != place:
@@ -105,4 +115,5 @@ def entry_of(alert: ListedAlert, place: tuple[str, str]) -> Entry | None:
             record.incident, record.about, jobs=alert.annotations.get(AFFECTED_JOBS, ""), **stamp.incident._asdict()
         )
         record = replace(record, shared=shared)
-    return Entry(labels=labels, record=record, starts_at=alert.starts_at.timestamp(), announced_at=stamp.announced_at)
+    entry = Entry(labels=labels, record=record, starts_at=alert.starts_at.timestamp(), announced_at=stamp.announced_at)
+    return entry, stamp.signature

@@ -26,7 +26,7 @@ class PeerViews:
         """Store the *records* of the peer at *address*."""
         self._views[address] = _View(now, frozenset(record.key for record in records if not record.ended_at))
 
-    def open_records(self, now: float) -> set[RecordKey]:
-        """Return the records that a running peer has open."""
-        views = list(self._views.values())
-        return {key for view in views if abs(now - view.at) <= KEPT_SECONDS for key in view.open}
+    def open_records(self, now: float) -> set[RecordKey] | None:
+        """Return the records that a peer has open, or None if no peer answers."""
+        views = [view for view in list(self._views.values()) if abs(now - view.at) <= KEPT_SECONDS]
+        return {key for view in views for key in view.open} if views else None

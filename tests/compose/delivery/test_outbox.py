@@ -1,11 +1,12 @@
 """What a person gets while `serve`, its peer and Alertmanager come and go."""
 
 from datetime import UTC, datetime
+from unittest.mock import Mock
 
 import pytest
 from msgspec.structs import replace
 
-from compose.alertmanager.api import PostedAlert
+from compose.alertmanager.api import AlertmanagerError, PostedAlert
 from compose.serve.delivery.stamps import STAMP
 from telemetry.judging.alerts import JOB_DOWN, JOBS_UNWATCHED, QUORUM_LOST
 from telemetry.judging.causes import Cause, CauseKind
@@ -67,13 +68,13 @@ def test_an_alertmanager_that_was_cut_off_gets_the_end_much_later():
 @pytest.mark.parametrize("jobs", ["a", "abc"])
 def test_a_serve_without_state_takes_over_the_records(jobs):
     world = World().down(*jobs, basis=Basis(("http",), 7), revert_to=3).wait(30)
-    before = [alert.annotations for alert in world.alertmanager.firing()]
+    before = [alert.annotations | {STAMP: ""} for alert in world.alertmanager.firing()]
     world.serve.start(keeps_state=False)
     world.serve.can_see = False
     world.up(*jobs).wait(100)
 
     assert {Basis(("http",), 7)} == {record.basis for record in world.serve.board.ledger.open(JOB_DOWN).values()}
-    assert before == [alert.annotations for alert in world.alertmanager.firing()]
+    assert before == [alert.annotations | {STAMP: ""} for alert in world.alertmanager.firing()]
     world.serve.can_see = True
     assert [f"{' '.join(jobs)}/", f"/{' '.join(jobs)}"] == world.wait(20).got()
 
@@ -148,7 +149,8 @@ def test_the_warning_of_another_process_ends_only_if_that_is_no_longer_listed(ot
     world.serve.start(keeps_state=False)
     world.serve.outbox.instance, world.serve.outbox.other_instances = "serve-2", others
 
-    assert ends != bool(world.wait(60).alertmanager.firing())
+    assert world.wait(30).alertmanager.firing()
+    assert ends != bool(world.wait(90).alertmanager.firing())
 
 
 def from_prometheus(world, name, **labels):
@@ -222,3 +224,69 @@ def test_an_incident_is_open_while_its_culprit_is_down(world):
     assert ["db/", "a b/"] == world.got()
     assert {None, "default/db"} == {each.labels.get("caused_by") for each in world.alertmanager.firing()}
     assert {"/db", "/a b"} == set(world.up("db").wait(20).got()[2:])
+
+
+def test_a_job_that_an_update_called_over_is_announced_again_within_a_minute(world):
+    world.down("a", origin=LOST).wait(5).down("b", origin=LOST).up("a").wait(50)
+
+    assert ["a/", "b/a", "a b/"] == world.down("a", origin=LOST).wait(45).got()
+
+
+def test_a_silenced_job_does_not_use_up_the_early_update(world):
+    world.alertmanager.silenced.add("b")
+    world.down("a", origin=LOST).wait(5).down("b", origin=LOST).wait(40)
+
+    assert ["a/", "a c/"] == world.down("c", origin=LOST).wait(45).got()
+
+
+def test_a_reboot_of_the_monitoring_does_not_resolve_an_incident_whose_culprit_is_down(world):
+    origin = Cause(CauseKind.JOB, "db", namespace="default")
+    world.down("db").wait(60).down("a", "b", origin=origin).wait(60).up("a").wait(260).up("b").wait(10)
+    world.alertmanager.restart()
+    for serve in world.serves:
+        serve.start()
+
+    assert not any(text.startswith("/") for text in world.wait(200).got())
+    assert 2 == sum(text.startswith("/") for text in world.up("db").wait(30).got())
+
+
+@pytest.mark.parametrize(("attribute", "value"), [("can_see", False), ("sees_no_fault", True)])
+def test_two_copies_that_cannot_reach_each_other_do_not_flap(attribute, value):
+    world = World(serves=2).down("a").wait(70)
+    world.is_split = True
+    setattr(world.serves[1], attribute, value)
+
+    assert ["a/"] == world.wait(300).got()
+    assert ["a/", "/a"] == world.up("a").wait(300).got()
+
+
+def test_a_large_outage_fits_through_a_proxy():
+    assert 1 == len(World().down(*(f"job-{number}" for number in range(500))).wait(3).got())
+
+
+def test_a_page_does_not_wait_for_a_list_that_times_out():
+    world = World()
+    world.alertmanager.alerts_named = Mock(side_effect=AlertmanagerError("timed out"))
+
+    assert ["a/"] == world.down("a").wait(3).got()
+
+
+def test_a_stored_alert_of_another_release_ends_and_stops_no_page():
+    world = World().down("a").wait(30).up("a")
+    for entry in world.serve.outbox.entries.values():
+        entry.record = replace(entry.record, alert="NomadOfAnotherRelease")
+    world.serve.start()
+
+    assert {"a/", "/a", "b/"} == set(world.down("b").wait(30).got())
+
+
+@pytest.mark.parametrize("labels", [{"site": "b"}, {"site": "a", "region": "other"}])
+def test_the_fallback_of_another_installation_or_region_lends_no_labels(labels):
+    world = World()
+    world.serve.start(text=SETTINGS + "external_labels: {site: a}")
+    foreign = from_prometheus(world, "NomadQuorumLost", decided_by="prometheus")
+    world.alertmanager.post_alerts([replace(foreign, labels=foreign.labels | labels)])
+    world.findings[QUORUM_LOST][0] = Finding()
+
+    [entry] = world.wait(3).serve.outbox.entries.values()
+    assert ("a", "global") == (entry.labels["site"], entry.labels["region"])

@@ -57,6 +57,7 @@ def test_configure_copies_the_labels_and_alertmanagers_of_prometheus():
         ("alertmanagers: [{consul_sd_configs: [{}]}]", "discovers"),
         ("alertmanagers: [{basic_auth: {username: a}}]", "alertmanager_login"),
         ("alertmanagers: [{static_configs: [{targets: ['127.0.0.1:1']}]}]", "cannot reach"),
+        (DROPS_REPLICA.replace("replica", "region"), "alert_relabel_configs"),
         (None, "does not show"),
     ],
 )
@@ -97,7 +98,6 @@ def test_check_names_a_serve_that_does_not_send(seconds, text):
 )
 def test_the_relay_stays_until_serve_has_taken_over(metrics, site, refusal, monkeypatch):
     monkeypatch.setattr(switch, "RELOAD_SECONDS", 0)
-    monkeypatch.setattr(switch, "FAILURE_SECONDS", 0)
     config = {"status": "success", "data": {"yaml": f"{GLOBAL}alerting: {{{DROPS_REPLICA}}}"}}
     with serving({"/metrics": Answer(f"{metrics}\n"), "/api/v1/status/config": Answer(json.dumps(config))}) as url:
         text = SETTINGS.replace("127.0.0.1:4650", urlsplit(url).netloc)

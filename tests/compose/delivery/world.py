@@ -3,6 +3,8 @@
 from collections import defaultdict
 from typing import NamedTuple
 
+import msgspec
+
 from alert_rules.messages import Messages
 from compose.alertmanager.api import AlertmanagerError, AlertmanagerRefused, AlertStatus, ListedAlert
 from compose.serve.delivery import entries
@@ -76,6 +78,8 @@ class Alertmanager:
 
     def post_alerts(self, alerts):
         self._admit(is_read=False)
+        if len(msgspec.json.encode(alerts)) > 1_000_000:
+            raise AlertmanagerRefused("413")
         self.posts += [(name_of(alert.labels), self._fires(alert)) for alert in alerts]
         for alert in alerts:
             assert alert.starts_at <= alert.ends_at
@@ -127,8 +131,9 @@ class Alertmanager:
 class Serve:
     """One process."""
 
-    def __init__(self, world):
-        self.world = world
+    def __init__(self, world, name, others):
+        self.world, self.name, self.others = world, name, others
+        self.sees_no_fault = False
         self.start(keeps_state=False)
 
     def start(self, *, keeps_state=True, text=SETTINGS):
@@ -141,7 +146,7 @@ class Serve:
         )
         self.board = Board(exporter, world.now, world.now)
         self.outbox = Outbox(Messages(settings.rules, "demo", "global", settings.description.external_labels), stored)
-        self.outbox.instance = "serve"
+        self.outbox.instance, self.outbox.other_instances = self.name, self.others
         urls = [str(number) for number, _ in enumerate(world.alertmanagers)]
         source = Source(outbox=self.outbox, board=self.board, clock=world, host_clock=world, alertmanagers=urls)
         self.senders = [Sender(source, url, api) for url, api in zip(urls, world.alertmanagers, strict=True)]
@@ -150,12 +155,16 @@ class Serve:
     def tick(self):
         world, ledger = self.world, self.board.ledger
         for number, peer in enumerate(world.serves):
-            if peer is not self and peer.is_running:
+            if peer is not self and peer.is_running and not world.is_split:
                 self.board.peers.note(str(number), peer.board.ledger.records(), world.now)
                 ledger.learn(peer.board.ledger.records(), world.now)
+        ledger.judge({}, world.now)
         if self.can_see:
             for alert, found in world.findings.items():
-                ledger.judge({alert: [*map(Clear, ledger.open(alert)), *found.values()]}, world.now)
+                ledger.judge(
+                    {alert: [*map(Clear, ledger.open(alert)), *(() if self.sees_no_fault else found.values())]},
+                    world.now,
+                )
         for sender in self.senders:
             sender.step()
 
@@ -165,9 +174,11 @@ class World:
 
     def __init__(self, serves=1, alertmanagers=1):
         self.now = START
+        self.is_split = False
+        names = ["serve", "peer"][:serves]
         self.findings = defaultdict(dict)
         self.alertmanagers = [Alertmanager(self) for _ in range(alertmanagers)]
-        self.serves = [Serve(self) for _ in range(serves)]
+        self.serves = [Serve(self, name, set(names) - {name}) for name in names]
         self.alertmanager, self.serve = self.alertmanagers[0], self.serves[0]
 
     def wall(self):
