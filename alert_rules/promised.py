@@ -18,9 +18,15 @@ class Promise:
     without_serve: float | None = None
     large_without_serve: float | None = None
     """The time without `serve` in a region of more than three servers."""
+    direct: float | None = None
+    """The time with direct delivery, on every back end."""
+    direct_from_servers: int = 1
+    """The fewest servers for which *direct* holds."""
 
-    def of(self, *, servers: int, has_serve: bool) -> float:
+    def of(self, *, servers: int, has_serve: bool, is_direct: bool = False) -> float:
         """Return the time for a region of *servers*."""
+        if has_serve and is_direct and self.direct is not None and servers >= self.direct_from_servers:
+            return self.direct
         if has_serve:
             return self.seconds
         return (self.large_without_serve if servers > _SMALL_REGION else None) or self.without_serve or self.seconds
@@ -31,11 +37,11 @@ AFTER_MARKED_SECONDS = 20.0
 
 PROMISES: Mapping[str, Promise] = {
     "NomadCertificateAlmostExpired": Promise(35),
-    "NomadJobDown": Promise(60),
+    "NomadJobDown": Promise(60, direct=50),
     "NomadKeyringBroken": Promise(50),
     "NomadManyClientsDown": Promise(45),
     "NomadNoLeader": Promise(38),
-    "NomadQuorumLost": Promise(27),
+    "NomadQuorumLost": Promise(27, direct=20, direct_from_servers=3),
     "NomadTwoLeaders": Promise(35),
     "NomadZoneDown": Promise(35),
     "OutriderBlind": Promise(925),
@@ -102,7 +108,7 @@ PROMISES: Mapping[str, Promise] = {
     "NomadSystemJobMissing": Promise(76),
     "NomadTaskMemoryFilling": Promise(1_875),
     "NomadTaskThrottled": Promise(675),
-    "NomadTestJobFailing": Promise(270),
+    "NomadTestJobFailing": Promise(27, direct=20, direct_from_servers=30),
     "NomadVaultSecretsUnavailable": Promise(76),
     "NomadVersionSkew": Promise(3_615),
     "OutriderAlertmanagerDown": Promise(80),

@@ -6,6 +6,7 @@ from dataclasses import dataclass, replace
 from functools import lru_cache
 from typing import Any
 
+from alert_rules import direct
 from alert_rules.alerts import BY_NAME, SPECS, causes_first, inhibitions
 from alert_rules.alerts.monitoring import DEAD_MANS_SWITCH, RULES_FAILING
 from alert_rules.choices.backend import Kind
@@ -13,13 +14,14 @@ from alert_rules.choices.settings import Choice, RuleSettings, Severity, Times
 from alert_rules.model import budget
 from alert_rules.model.groups import RULES_MAX, Group
 from alert_rules.model.rule_types import AlertRule, Part, RecordingRule, RuleError
-from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec, open_steps
+from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec
 from alert_rules.promised import PROMISES
 from alert_rules.queries.printing import printed
 from alert_rules.queries.promql import resolve
 from alert_rules.queries.rewriting import has_range_below, widened
 from alert_rules.recording.rules import recording_rules
 from alert_rules.recording.slow import SLOW_SECONDS
+from alert_rules.relay import rules as relay
 from telemetry.scrape.duration import format_duration
 
 NOMAD_FILE = "rules/nomad.yml"
@@ -37,6 +39,12 @@ class RuleSet:
 
     recording: tuple[RecordingRule, ...]
     alerts: tuple[AlertRule, ...]
+    """Every enabled alert, including those that only `outrider serve` raises."""
+
+    @property
+    def alerting_rules(self) -> tuple[AlertRule, ...]:
+        """The alerts that are in the rule file."""
+        return tuple(rule for rule in self.alerts if rule.has_rule)
 
     def alert(self, name: str) -> AlertRule:
         """Return the alert called *name*; raise KeyError when there is none."""
@@ -65,13 +73,16 @@ class RuleGroup:
 @lru_cache(maxsize=8)  # one build or check asks for the same rules up to ten times
 def rule_set(settings: RuleSettings) -> RuleSet:
     """Return the rules for *settings*. Raises RuleError if a configured number or `for` is invalid."""
-    recording = [*recording_rules(settings), *open_steps(SPECS, settings)]
+    recording = list(recording_rules(settings))
+    if not settings.is_direct:
+        recording += relay.open_steps(SPECS, settings)
     alerts: dict[str, AlertRule] = {}
     on_time: dict[str, AlertRule] = {}
     for spec in causes_first(spec for spec in SPECS if _is_built(spec, settings)):
         hold = _hold_seconds(spec, alerts, on_time, settings)
-        recording += spec.recording(settings, hold)
-        rule = on_time[spec.alert] = _kept(spec.rule(settings, hold), _outlasting_seconds(spec))
+        steps, rule = rules_of(spec, settings, hold)
+        recording += steps
+        rule = on_time[spec.alert] = _kept(rule, _outlasting_seconds(spec))
         if settings.needs_verdicts:
             alerts[spec.alert] = _slowed(spec, rule, recording, settings)
         else:
@@ -81,8 +92,17 @@ def rule_set(settings: RuleSettings) -> RuleSet:
         recording = [
             replace(each, expr=widened(each.expr, budget.window_seconds(settings.times))) for each in recording
         ]
-    promised = (_as_served(rule, settings) for rule in alerts.values())
-    return RuleSet(recording=tuple(recording), alerts=(*promised, DEAD_MANS_SWITCH.rule(settings, 0.0)))
+    promised = (_as_served(rule, alerts, settings) for rule in alerts.values())
+    return RuleSet(recording=tuple(recording), alerts=(*promised, DEAD_MANS_SWITCH.plain_rule(settings, 0.0)))
+
+
+def rules_of(spec: AlertSpec, settings: RuleSettings, hold_seconds: float) -> tuple[list[RecordingRule], AlertRule]:
+    """Return the recording rules that only *spec* needs, and its alert."""
+    if spec.judged is None:
+        return [], spec.plain_rule(settings, hold_seconds)
+    if settings.is_direct:
+        return direct.rules_of(spec, settings, hold_seconds)
+    return relay.rules_of(spec, settings, hold_seconds)
 
 
 def computed_seconds(rule: AlertRule, times: Times) -> float:
@@ -92,11 +112,13 @@ def computed_seconds(rule: AlertRule, times: Times) -> float:
 
 def deadline_seconds(rule: AlertRule, settings: RuleSettings) -> float:
     """Return the promised time of *rule*, plus the time that *settings* add to the defaults."""
-    has_serve = settings.has_serve or settings.needs_verdicts
-    defaults = RuleSettings(cluster=settings.cluster, regions=settings.regions, has_serve=has_serve)
+    has_serve = _has_serve(settings)
+    defaults = RuleSettings(
+        cluster=settings.cluster, regions=settings.regions, has_serve=has_serve, delivery=settings.delivery
+    )
     by_default = computed_seconds(rule_set(defaults).alert(rule.alert), defaults.times)
     servers = max(region.expected_servers for region in settings.regions)
-    promise = PROMISES[rule.alert].of(servers=servers, has_serve=has_serve)
+    promise = PROMISES[rule.alert].of(servers=servers, has_serve=has_serve, is_direct=settings.is_direct)
     return promise + computed_seconds(rule, settings.times) - by_default
 
 
@@ -105,21 +127,34 @@ def reliable_seconds(rule: AlertRule, settings: RuleSettings) -> float:
     return max(deadline_seconds(rule, settings), computed_seconds(rule, settings.times))
 
 
+def _has_serve(settings: RuleSettings) -> bool:
+    return settings.has_serve or settings.needs_verdicts or settings.is_direct
+
+
 def _is_built(spec: AlertSpec, settings: RuleSettings) -> bool:
     has_metrics = spec is not RULES_FAILING or settings.backend.kind is Kind.PROMETHEUS
     return has_metrics and settings.choices.get(spec.alert, Choice()).enabled
 
 
-def _as_served(rule: AlertRule, settings: RuleSettings) -> AlertRule:
+def _as_served(rule: AlertRule, alerts: dict[str, AlertRule], settings: RuleSettings) -> AlertRule:
     """If `outrider serve` decides *rule*, replace the fall-back's onset and `for` with those of `serve`."""
-    if not (rule.is_judged and (settings.has_serve or settings.needs_verdicts)):
+    if not (rule.is_judged and _has_serve(settings)):
         return rule
     spec, chosen = BY_NAME[rule.alert], settings.choices.get(rule.alert, Choice()).hold_seconds
     hold = spec.hold_seconds if chosen is None else chosen
+    if settings.is_direct and chosen is None:
+        hold = max(hold, _least_direct_hold(spec, alerts, settings))
     skips = spec.judged is not None and spec.judged.skips_group_wait
     # Other rulers may show a recorded series only to the next evaluation.
     onset = spec.onset_with(settings, has_serve=True).plus(evaluations=settings.backend.kind is not Kind.PROMETHEUS)
     return replace(rule, onset=onset, hold_seconds=hold, skips_group_wait=skips)
+
+
+def _least_direct_hold(spec: AlertSpec, alerts: dict[str, AlertRule], settings: RuleSettings) -> float:
+    """Return the `for` that `serve` needs, so that an inhibiting alert from Prometheus reaches Alertmanager in time."""
+    of_prometheus = {name: rule for name, rule in alerts.items() if not rule.is_judged}
+    least, cause = _least_hold(spec, of_prometheus, settings)
+    return least + settings.times.delay_seconds if cause else 0.0
 
 
 def _outlasting_seconds(spec: AlertSpec) -> float:
@@ -141,7 +176,7 @@ def _slowed(spec: AlertSpec, rule: AlertRule, recording: Sequence[RecordingRule]
     parts = tuple(replace(part, expr=widened(part.expr, window)) for part in rule.parts)
     rule = replace(rule, expr=widened(rule.expr, window), parts=parts)
     rule = _kept(rule, _outlasting_seconds(spec) / KEPT_SECONDS * interval)
-    if spec.judged and settings.backend.kind is Kind.PROMETHEUS:
+    if spec.judged and (settings.is_direct or settings.backend.kind is Kind.PROMETHEUS):
         return rule
     if spec.judged:
         # The alert may see a new record only after its fall-back has stopped.
@@ -184,7 +219,7 @@ def rule_groups(rules: RuleSet) -> list[RuleGroup]:
     groups = []
     for group in Group:
         members: list[Rule] = [rule for rule in rules.recording if rule.group is group]
-        for alert in (rule for rule in rules.alerts if rule.group is group):
+        for alert in (rule for rule in rules.alerting_rules if rule.group is group):
             members += [*(part for part in alert.named()[0] if part not in members), alert]
         if len(members) > RULES_MAX and group is not Group.EXPECTED:
             raise RuleError(f"{group.title} has {len(members)} rules: move some to another group, to have {RULES_MAX}")

@@ -3,15 +3,18 @@
 The output works with the Alertmanager version in the settings and all later versions.
 """
 
+from collections.abc import Iterator
 from typing import Any
 
 from alert_rules.alertmanager.integrations import receiver_entry
-from alert_rules.alertmanager.routes import equal_labels, route_of
+from alert_rules.alertmanager.routes import EQUAL_LABELS, equal_labels, route_of
 from alert_rules.alertmanager.templates import TEMPLATES_FILE
-from alert_rules.alerts import inhibitions
+from alert_rules.alerts import SPECS, inhibitions
 from alert_rules.choices.receivers import Existing, MuteInterval, MuteTime
 from alert_rules.choices.settings import NOBODY, RuleSettings
+from alert_rules.queries.dialect import BY_PROMETHEUS, DECIDED_BY
 from alert_rules.queries.matchers import equal, one_of
+from alert_rules.queries.series import subject_of
 
 
 def alertmanager_config(settings: RuleSettings) -> dict[str, Any]:
@@ -42,7 +45,10 @@ def inhibit_rules(settings: RuleSettings, mark: str | None = None) -> list[dict[
     """Return the `inhibit_rules` list. *mark* is an extra source matcher for every rule."""
     marks = [] if mark is None else [mark]
     region = equal_labels(settings)
-    return [_inhibit_rule(*pair, region, marks) for pair in inhibitions().items()]
+    rules = [_inhibit_rule(*pair, region, marks) for pair in inhibitions().items()]
+    if settings.is_direct:
+        rules += _fallback_inhibitions(settings, marks)
+    return rules
 
 
 def time_intervals(settings: RuleSettings, prefix: str = "") -> list[dict[str, Any]]:
@@ -56,6 +62,29 @@ def _inhibit_rule(cause: str, silenced: tuple[str, ...], same: list[str], marks:
         "target_matchers": [one_of("alertname", silenced)],
         "equal": same,
     }
+
+
+def _fallback_inhibitions(settings: RuleSettings, marks: list[str]) -> Iterator[dict[str, Any]]:
+    """Yield the rules by which an alert of `serve` inhibits the fall-backs for the same fault.
+
+    No fall-back is a source here, so two of them cannot inhibit each other.
+    """
+
+    def rule(source: str, target: str, same: tuple[str, ...]) -> dict[str, Any]:
+        return {
+            "source_matchers": [equal("alertname", source), equal(DECIDED_BY, ""), *marks],
+            "target_matchers": [equal("alertname", target), equal(DECIDED_BY, BY_PROMETHEUS)],
+            "equal": settings.dialect.grouping(same),
+        }
+
+    for spec in SPECS:
+        if spec.judged is None or spec.fallback is None:
+            continue
+        subject = subject_of(spec.judged) if spec.fallback.names_subject else EQUAL_LABELS
+        yield rule(spec.alert, spec.alert, subject)
+        other = spec.fallback.yielding(settings)
+        if other and other.to_serve:
+            yield rule(other.alert.name, spec.alert, EQUAL_LABELS)
 
 
 def _time_interval(mute: MuteTime, prefix: str) -> dict[str, Any]:

@@ -3,8 +3,8 @@
 from alert_rules.choices.settings import Severity
 from alert_rules.model import budget
 from alert_rules.model.budget import Onset
+from alert_rules.model.fallback import Fallback, judged
 from alert_rules.model.groups import Group
-from alert_rules.model.records import Fallback, judged
 from alert_rules.model.rule_types import Recorded
 from alert_rules.model.spec import AlertSpec, Number, Special, decided
 from alert_rules.queries import series as recorded
@@ -91,7 +91,9 @@ _UNWATCHED = f"""
   or outrider_exporter_source_denied{{source="workload"}} == 1
   or (
     {current("outrider_jobs_left_out")}
-    unless on ({_EXPORTER}) (outrider_alert_judged_seconds{{alert="OutriderJobsUnwatched"}} or outrider_jobs_blind)
+    unless on ({_EXPORTER}) (
+      outrider_alert_judged_seconds{{alert="OutriderJobsUnwatched"}} $and_sends or outrider_jobs_blind
+    )
   )
   or up{{role="exporter"}} < max_over_time(up{{role="exporter"}}[$gap])
 )
@@ -106,14 +108,19 @@ _WITHOUT_RECORD = (
     "Upgrade and restart `outrider serve` if it is older than the rules. Otherwise read its log, because it keeps"
     " restarting."
 )
+_UNDELIVERED = (
+    "Read the log of `outrider serve`. If it cannot reach Alertmanager, check the network between them and"
+    " `alertmanager_login`. Otherwise it keeps restarting, or needs a restart with the current release and outrider.yaml."
+)
+_UNPAGED = "If a job goes down now, you may not be paged. Job alerts that are already firing do not resolve."
 
 JOBS_UNWATCHED = decided(
     alerts.JOBS_UNWATCHED,
     group=Group.EXPORTER,
     fallback=Fallback(
         condition=_UNWATCHED,
-        why="A `serve` that keeps restarting, or is older than the rules, opens no record. An outage of the servers has"
-        " its own page.",
+        why="A `serve` that keeps restarting, cannot deliver, or is older than the rules cannot report that itself."
+        " An outage of the servers has its own page.",
         onset=_NOTICED,
         steps=(
             Recorded(recorded.SERVERS_IN_OUTAGE, Group.EXPORTER, _IN_OUTAGE),
@@ -136,10 +143,8 @@ JOBS_UNWATCHED = decided(
         ),
     ),
     summary=f"{_SERVE} cannot monitor the jobs of region {{{{ $labels.region }}}}.",
-    description=f"""
-    {cause_or(_WITHOUT_RECORD)} If a job goes down now, you may not be paged. Job alerts that are already firing do not
-    resolve.
-    """,
+    description=f"{cause_or(_WITHOUT_RECORD)} {_UNPAGED}",
+    special=Special(direct_description=f"{cause_or(_UNDELIVERED)} {_UNPAGED}"),
     dashboard=TELEMETRY,
     panels=(_SIGHT, "Reasons for blindness", "Servers reached by serve"),
     fault="exporter-misdirected",
@@ -154,7 +159,7 @@ BLIND = AlertSpec(
     group by (cluster, region) (present_over_time(up{{role="exporter"}}[$memory]))
     unless on (cluster, region) (
       outrider_jobs_left_out
-      and on ({_EXPORTER}) {_JUDGES_JOBS}
+      and on ({_EXPORTER}) {_JUDGES_JOBS} $and_sends
       unless on ({_EXPORTER}) outrider_jobs_blind{{reason=~"{SEES_NO_JOB}"}}
     )
     unless on (cluster, region) (
@@ -163,7 +168,14 @@ BLIND = AlertSpec(
     """,
     onset=_NOTICED,
     hold_seconds=900.0,
-    special=Special(hold_is_stated=True, is_about_serve=True),
+    special=Special(
+        hold_is_stated=True,
+        is_about_serve=True,
+        direct_description=f"""
+        Run `outrider check`. The serve process is down, cannot read Nomad, cannot reach Alertmanager, or is older than
+        the rules. No serve process has been able to report on the jobs for $hold. {_UNPAGED}
+        """,
+    ),
     hold_why="A warning fired long before, and the problem is still there.",
     unit=Unit.BOOLEAN,
     numbers=(_MEMORY,),

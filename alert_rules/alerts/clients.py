@@ -3,9 +3,8 @@
 from alert_rules.choices.settings import Severity
 from alert_rules.model import budget
 from alert_rules.model.budget import Onset
+from alert_rules.model.fallback import Fallback, Yield, judged
 from alert_rules.model.groups import Group
-from alert_rules.model.open_records import open_records
-from alert_rules.model.records import Fallback, judged
 from alert_rules.model.rule_types import Part, Recorded
 from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Number, Special, decided
 from alert_rules.queries import series as recorded
@@ -16,7 +15,6 @@ from alert_rules.texts.views import CLIENTS, CLUSTER, REVIEW, SCHEDULER, Also, O
 from telemetry.catalogue.metric import Unit
 from telemetry.judging import alerts
 from telemetry.judging.advice import RESCHEDULED
-from telemetry.judging.definition import Alert
 from telemetry.nomad.source import LIST_SECONDS
 
 _MARKED_SECONDS = 30.0
@@ -109,13 +107,6 @@ _LOSS = (
     ),
 )
 
-
-def unless_dismissed(alert: Alert) -> str:
-    """Return a clause that stops the fall-back from firing, while `serve` restarts, for a fault that `serve` had seen."""
-    known = f"{recorded.BY_METRICS[alert].name} offset 50s == 1"
-    return f"unless ({known} and on (cluster, region) {judged(alert, '$recent')})"
-
-
 MANY_DOWN = decided(
     alerts.MANY_CLIENTS_DOWN,
     group=Group.CLIENTS,
@@ -126,11 +117,9 @@ MANY_DOWN = decided(
         " page.",
         onset=Onset(scrapes=1, seconds=_MARKED_SECONDS - alerts.MANY_CLIENTS_DOWN.hold_seconds),
         steps=_LOSS,
-        opens=f"and outrider:client_loss_confirmed == 1 {unless_dismissed(alerts.MANY_CLIENTS_DOWN)}",
-        yields_to=(
-            alerts.ZONE_DOWN,
-            f"outrider:zone_down_by_metrics == 1 or {open_records(alerts.ZONE_DOWN, Group.CLIENTS)}",
-        ),
+        opens="and outrider:client_loss_confirmed == 1",
+        can_be_dismissed=True,
+        yields_to=Yield(alerts.ZONE_DOWN, "outrider:zone_down_by_metrics == 1"),
         stays="outrider:client_loss_lasts == 1",
     ),
     onset=_LISTED,
@@ -197,9 +186,10 @@ CLIENT_DOWN = decided(
         " discovery notices."
         " An agent that is also a server is reported as a server.",
         onset=budget.GONE,
-        yields_to=(
+        yields_to=Yield(
             alerts.MANY_CLIENTS_DOWN,
             "outrider:many_clients_down_by_metrics == 1 unless outrider:many_clients_down_by_metrics offset 45s == 1",
+            to_serve=False,
         ),
     ),
     onset=_LISTED.plus(seconds=15.0),
@@ -397,10 +387,8 @@ DRAIN_STUCK = decided(
     works_with_exporter=True,
     keep_firing_seconds=60.0,
     fallback=Fallback(
-        condition=f"""
-        label_replace(max_over_time(outrider:nodes_draining[$window]) > 0, "client", "", "", "")
-        unless on (cluster, region) {open_records(alerts.DRAIN_STUCK, Group.NODES)}
-        """,
+        condition='label_replace(max_over_time(outrider:nodes_draining[$window]) > 0, "client", "", "", "")',
+        names_subject=False,
         why="Nomad has no metric of drains. Outrider's agent counts them, and names no client.",
         onset=Onset(scrapes=1, seconds=2 * LIST_SECONDS),
     ),

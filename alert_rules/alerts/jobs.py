@@ -9,8 +9,8 @@ they count a restart by an operator like a crash.
 from dataclasses import replace
 
 from alert_rules.model.budget import Onset
+from alert_rules.model.fallback import Fallback
 from alert_rules.model.groups import Group
-from alert_rules.model.records import Fallback
 from alert_rules.model.spec import Number, Special, decided
 from alert_rules.texts.causes import CAUSE, cause_or
 from alert_rules.texts.views import JOBS, Also

@@ -253,15 +253,16 @@ ALERTS = (COPY_DOWN, PROMETHEUS_DOWN, ALERTMANAGER_DOWN, CONFIG_REJECTED, RULES_
 DEAD_MANS_SWITCH = AlertSpec(
     alert=WATCHDOG,
     group=Group.MONITORING,
-    why="Always fires, once for each cluster. Send it to a service that notifies you when it stops arriving.",
-    expr="$clusters",
+    why="Always fires, once for each cluster. Send it to a service that notifies you when it stops arriving."
+    " It needs a fresh recorded sample, because a Prometheus that stores nothing can fire no other alert.",
+    expr="($clusters) and on () present_over_time(outrider:servers_expected[$stored])",
     onset=budget.NOTHING,
     hold_why="It always fires.",
     severity=Severity.NONE,
     summary="Alerting for Nomad cluster {{ $labels.cluster }} works.",
     description="""
     Do nothing: this alert always fires (value: {{ $value }}). If this alert stops arriving, other alerts cannot reach
-    you either. In that case, check Prometheus, Alertmanager and the connection to the receiver.
+    you either. In that case, check Prometheus and its disk, Alertmanager, and the connection to the receiver.
     """,
     dashboard=TELEMETRY,
     panels=("Alerts sent to Alertmanager", "All firing alerts"),

@@ -9,9 +9,8 @@ from dataclasses import replace
 from alert_rules.choices.settings import Severity
 from alert_rules.model import budget
 from alert_rules.model.budget import Onset
+from alert_rules.model.fallback import Fallback, Yield
 from alert_rules.model.groups import Group
-from alert_rules.model.open_records import open_records
-from alert_rules.model.records import Fallback
 from alert_rules.model.rule_types import Recorded
 from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Context, Number, Special, decided
 from alert_rules.queries import series as recorded
@@ -110,7 +109,7 @@ QUORUM_LOST = decided(
         onset=_outage,
         steps=(_UNWITNESSED,),
         wait_seconds=_CONFIRM_SECONDS,
-        yields_to=(alerts.NO_LEADER, open_records(alerts.NO_LEADER, Group.QUORUM)),
+        yields_to=Yield(alerts.NO_LEADER),
         # A former leader's series linger for a minute. Keep firing until then, or the inhibited alerts would notify.
         stays=f"""
         ({_TOO_FEW} and outrider:leader_signals == 0 unless {_ONLY_UNSCRAPED})
@@ -163,10 +162,7 @@ NO_LEADER = decided(
         " counters, which can stand still for a moment. NomadMetricsMissing reports servers whose Raft series are"
         " missing.",
         onset=_leaderless,
-        yields_to=(
-            alerts.QUORUM_LOST,
-            f"{_TOO_FEW} or outrider:quorum_lost_fallback == 1 or {open_records(alerts.QUORUM_LOST, Group.QUORUM)}",
-        ),
+        yields_to=Yield(alerts.QUORUM_LOST, f"{_TOO_FEW} or outrider:quorum_lost_fallback == 1"),
         stays="""
         (outrider:leader_signals == 0 unless outrider:servers_blind > 0)
         or max_over_time(outrider:no_leader_by_metrics[$window]) == 1

@@ -1,13 +1,11 @@
 """Alerts about whole zones and regions, and about what connects them: gossip, replicated ACLs and Consul."""
 
-from alert_rules.alerts.clients import unless_dismissed
 from alert_rules.alerts.gossip import LISTS_SECONDS, lists_number
 from alert_rules.alerts.quorum import probed
 from alert_rules.choices.settings import Severity
 from alert_rules.model import budget
+from alert_rules.model.fallback import Fallback, Yield
 from alert_rules.model.groups import Group
-from alert_rules.model.open_records import open_records
-from alert_rules.model.records import Fallback
 from alert_rules.model.rule_types import Part, Recorded
 from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Number, Special, decided
 from alert_rules.queries import series as recorded
@@ -45,8 +43,8 @@ ZONE_DOWN = decided(
                 "`outrider:servers_up` is in another group, and would be one evaluation late.",
             ),
         ),
-        opens=unless_dismissed(alerts.ZONE_DOWN),
-        yields_to=(alerts.MANY_CLIENTS_DOWN, open_records(alerts.MANY_CLIENTS_DOWN, Group.CLIENTS)),
+        can_be_dismissed=True,
+        yields_to=Yield(alerts.MANY_CLIENTS_DOWN),
         stays=f"""
         max by ({_ZONE}) (last_over_time(up{{role="server"}}[$recent])) == 0
         unless on ({_ZONE}) last_over_time(up{{role="client"}}[$window]) == 1

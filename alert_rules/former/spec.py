@@ -5,7 +5,10 @@ from inspect import unwrap
 from operator import attrgetter
 from typing import Any
 
+from alert_rules.choices.settings import RuleSettings
+from alert_rules.model.rule_types import AlertRule
 from alert_rules.model.spec import AlertSpec, Special
+from alert_rules.rule_set import rules_of
 
 
 def initialize(spec: AlertSpec, **given: Any) -> None:
@@ -14,6 +17,12 @@ def initialize(spec: AlertSpec, **given: Any) -> None:
     moved = {each.name: given.pop(each.name) for each in fields(Special) if each.name in given}
     given["special"] = replace(given.get("special", Special()), **moved)
     unwrap(AlertSpec.__init__)(spec, **given)
+
+
+def rule(self: AlertSpec, settings: RuleSettings, hold_seconds: float) -> AlertRule:
+    """Return the complete rule of the alert."""
+    _, alert = rules_of(self, settings, hold_seconds)
+    return alert
 
 
 counts_events = property(lambda _: False)

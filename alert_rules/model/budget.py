@@ -148,6 +148,16 @@ def promised_seconds(onset: Onset, hold_seconds: float, times: Times) -> float:
     )
 
 
+def direct_seconds(onset: Onset, hold_seconds: float, times: Times) -> float:
+    """Return the same for an alert that `outrider serve` sends. It waits for no scrape, evaluation or back end."""
+    return onset.seconds + onset.rare_seconds + hold_seconds + times.group_wait_seconds
+
+
+def stored_seconds(times: Times) -> float:
+    """Return how old the newest recorded sample may be, after a restart, two missed evaluations and a gap in writes."""
+    return 2 * RESTART_SECONDS + 3 * times.evaluation_interval_seconds + times.gap_seconds
+
+
 def bridge_seconds(times: Times) -> float:
     """Return the look-back needed to bridge one failed scrape."""
     return BRIDGE_SCRAPES * times.scrape_interval_seconds

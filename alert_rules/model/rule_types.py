@@ -10,7 +10,7 @@ from alert_rules.choices.settings import Links, Severity, Times
 from alert_rules.model import budget
 from alert_rules.model.budget import Onset
 from alert_rules.model.groups import Group
-from alert_rules.queries.dialect import INCIDENT, Dialect
+from alert_rules.queries.dialect import BY_PROMETHEUS, DECIDED_BY, INCIDENT, Dialect
 from alert_rules.queries.parsing import parse
 from alert_rules.queries.printing import printed
 from alert_rules.queries.promql import Query, QueryError, resolve
@@ -68,7 +68,7 @@ class AlertRule:
 
     *unit* is the unit of the value in the description. *hold_seconds* becomes `for`, and *keep_firing_seconds* becomes
     `keep_firing_for`. *onset* is the delay until the expression is true. *stated_seconds* is the duration that the
-    summary states. *condition*, if given, is the part of *expr* that determines its labels and unit. Notifications link
+    summary states. *condition*, if given, covers every way to raise the alert, and determines its labels. Notifications link
     to *panel* on *dashboard*.
 
     Raises RuleError if the expression does not resolve, has another unit, or is missing a label that a text uses.
@@ -98,7 +98,13 @@ class AlertRule:
     is_about_serve: bool = False
     """Whether the alert fires while `outrider serve` is down. If so, it must not link to pages that `serve` hosts."""
     is_judged: bool = False
-    """Whether `outrider serve` decides the alert. The rule then has no `for`: the expression includes the wait."""
+    """Whether `outrider serve` decides the alert. *hold_seconds* is then not the `for` of the rule."""
+    is_direct: bool = False
+    """Whether `outrider serve` also sends the alert. *expr* and the texts are then those of the fall-back."""
+    has_rule: bool = True
+    """False if only `outrider serve` raises the alert, so that it is not in the rule file."""
+    fallback_hold_seconds: float = 0.0
+    """The `for` of the rule if `outrider serve` decides the alert."""
     title: str = ""
     """The template of the annotation `title`."""
     affected: str = ""
@@ -147,21 +153,27 @@ class AlertRule:
 
     def promised_seconds(self, times: Times) -> float:
         """Return the maximum time from the fault to the notification, excluding the duration that the summary states."""
-        skipped = times.group_wait_seconds * self.skips_group_wait
-        return budget.promised_seconds(self.onset, self.hold_seconds, times) - self.stated_seconds - skipped
+        longest = budget.direct_seconds if self.is_direct else budget.promised_seconds
+        seconds = longest(self.onset, self.hold_seconds, times) - self.stated_seconds
+        if self.skips_group_wait:
+            seconds -= times.group_wait_seconds
+        return seconds
 
     def document(self, links: Links, dialect: Dialect = OURS) -> dict[str, Any]:
         """Return the rule for a rule file, with its whole expression."""
         document: dict[str, Any] = {"alert": self.alert, "expr": printed(dialect.translated(parse(self.expr)))}
-        if self.hold_seconds and not self.is_judged:
-            document["for"] = format_duration(self.hold_seconds)
+        hold_seconds = self.fallback_hold_seconds if self.is_judged else self.hold_seconds
+        if hold_seconds:
+            document["for"] = format_duration(hold_seconds)
         if self.keep_firing_seconds:
             document["keep_firing_for"] = format_duration(self.keep_firing_seconds)
         document["labels"] = {"severity": self.severity.value}
         document["labels"] |= self.labels
         # The rule's own `labels` are not available when Prometheus expands a template.
         addresses = self.link_annotations(links, dialect, resolve(self.condition or self.expr).shape.labels)
-        if self.is_owned:
+        if self.is_direct:
+            document["labels"][DECIDED_BY] = BY_PROMETHEUS
+        elif self.is_owned:
             document["labels"] = chosen_labels(document["labels"])
             addresses["runbook_url"] = chosen_runbook(addresses["runbook_url"])
         description = " ".join(dialect.text(self.description).split())

@@ -1,23 +1,22 @@
 """An alert's definition before settings are applied: an expression, named numbers, and the reason for each default.
 
 `$name` in an expression refers to one of the alert's numbers, or to a standard duration below. Summaries and
-descriptions may use numbers too. `AlertSpec.rule` substitutes them.
+descriptions may use numbers too. `AlertSpec.plain_rule` substitutes them.
 """
 
 import math
 import re
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
 from alert_rules.choices.settings import Choice, RuleSettings, Severity
-from alert_rules.model import budget, records
+from alert_rules.model import budget
 from alert_rules.model.budget import Context as Context  # noqa: PLC0414, a released name
 from alert_rules.model.budget import Onset
+from alert_rules.model.fallback import Fallback
 from alert_rules.model.groups import Group
-from alert_rules.model.open_records import record_rule, step
-from alert_rules.model.records import Fallback
-from alert_rules.model.rule_types import AlertRule, Part, RecordingRule, RuleError
+from alert_rules.model.rule_types import AlertRule, Part, Recorded, RecordingRule, RuleError
 from alert_rules.queries.parsing import parse
 from alert_rules.queries.series import record_labels
 from alert_rules.texts.views import CLUSTER, JOB, Also, On, View
@@ -102,6 +101,8 @@ class Special:
     """False if the description has a better command than `outrider why`."""
     expr_with_both: str = ""
     """Replaces the expression where agents are both server and client."""
+    direct_description: str = ""
+    """Replaces the description with direct delivery."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -182,18 +183,16 @@ class AlertSpec:
         numbers = self.chosen(settings.choices.get(self.alert, Choice()))
         return onset if isinstance(onset, Onset) else onset(Context(settings, numbers))
 
-    def recording(self, settings: RuleSettings, hold_seconds: float) -> list[RecordingRule]:
-        """Return the recording rules of the fall-back."""
-        if self.judged is None or self.fallback is None:
-            return []
-        other, words = self.fallback.yields_to, self._words(settings)
-        yields = other is not None and settings.choices.get(other[0].name, Choice()).enabled
+    def recording_rules(self, steps: Iterable[Recorded], settings: RuleSettings) -> list[RecordingRule]:
+        """Return the rules for *steps*, which may use the alert's numbers."""
         return [
-            RecordingRule(
-                record=each.record, group=each.group, expr=substitute(each.expr, words, self.alert), why=each.why
-            )
-            for each in self.fallback.recorded(self.judged, self.group, hold_seconds, yields=yields)
+            RecordingRule(record=step.record, group=step.group, expr=self.filled(step.expr, settings), why=step.why)
+            for step in steps
         ]
+
+    def filled(self, expr: str, settings: RuleSettings) -> str:
+        """Return *expr* with the alert's numbers and the standard durations."""
+        return substitute(expr, self._words(settings), self.alert)
 
     def _words(self, settings: RuleSettings) -> dict[str, str]:
         values = self.chosen(settings.choices.get(self.alert, Choice()))
@@ -229,13 +228,19 @@ class AlertSpec:
         values = self.chosen(settings.choices.get(self.alert, Choice()))
         words = {number.name: number.shown(values[number.name]) for number in self.numbers}
         words |= windows(settings) | {"hold": format_duration(hold_seconds)}
-        description = substitute(self.description, words, self.alert)
+        description = self.description
+        if settings.is_direct and self.special.direct_description:
+            description = self.special.direct_description
+        description = substitute(description, words, self.alert)
         if self.is_about_a_cluster and self.special.suggests_why:
             description += _WHY
         return substitute(self.summary, words, self.alert), description
 
-    def rule(self, settings: RuleSettings, hold_seconds: float) -> AlertRule:
-        """Return the alert's rule for *settings*, with *hold_seconds* as its `for`."""
+    def plain_rule(self, settings: RuleSettings, hold_seconds: float) -> AlertRule:
+        """Return the alert's rule for *settings*, with *hold_seconds* as its `for`.
+
+        If `serve` decides the alert, the expression only names its labels, and the way of delivery completes the rule.
+        """
         choice = settings.choices.get(self.alert, Choice())
         words = self._words(settings)
         parts = []
@@ -249,26 +254,19 @@ class AlertSpec:
             else self.expr
         )
         severity, labels = choice.severity or self.severity, {**settings.alert_labels, **choice.labels}
-        why, condition = self.why, ""
         if self.judged:
             labels = {"role": self.judged.role, **labels} if self.judged.role else labels
-            expr = record_rule(self.judged, self.group, labels)
-            otherwise = self.fallback.operand(self.judged, hold_seconds) if self.fallback else ""
-            if self.fallback and (held := self.fallback.part(self.judged, hold_seconds)):
-                parts.append(held)
-            condition = f"max by ({', '.join(record_labels(self.judged))}) ({expr}){otherwise}"
-            expr, why = expr + otherwise, records.WHY_WITH_FALLBACK if otherwise else records.WHY
+            expr = f'max by ({", ".join(record_labels(self.judged))}) (outrider_alert{{alert="{self.alert}"}})'
         return AlertRule(
             alert=self.alert,
             group=self.group,
-            why=why,
+            why=self.why,
             is_judged=self.judged is not None,
             expr=substitute(expr, words, self.alert),
-            condition=substitute(condition, words, self.alert),
             parts=tuple(parts),
             severity=severity,
             summary=summary,
-            description=records.fitted(description, self.judged),
+            description=description,
             onset=self.onset_with(settings, has_serve=settings.needs_verdicts),
             hold_seconds=hold_seconds,
             keep_firing_seconds=self.keep_firing_seconds,
@@ -279,8 +277,7 @@ class AlertSpec:
             panel=self.own_panels[0].title if self.panels else "",
             is_owned=self.special.is_owned,
             is_about_serve=self.special.is_about_serve,
-            title=records.title_or(self.title) if self.title else "",
-            affected=records.AFFECTED if self.judged and self.judged.can_share else "",
+            title=self.title,
         )
 
 
@@ -301,26 +298,6 @@ def decided(alert: Alert, **fields: Any) -> AlertSpec:
     return AlertSpec(alert=alert.name, severity=severity, hold_seconds=alert.hold_seconds, **implied, **fields)
 
 
-def open_steps(specs: Sequence[AlertSpec], settings: RuleSettings) -> Iterator[RecordingRule]:
-    """Yield the rule that records the open alerts of `serve`, for each group that has such alerts."""
-    for group in dict.fromkeys(spec.group for spec in specs if spec.judged):
-        severities, memory = {}, judging.MEMORY_SECONDS
-        for spec in specs:
-            if spec.judged and spec.group is group:
-                choice = settings.choices.get(spec.alert, Choice())
-                labels = {
-                    "severity": (choice.severity or spec.severity).value,
-                    **settings.alert_labels,
-                    **choice.labels,
-                }
-                severities[spec.judged] = labels["severity"]
-                memory = max(memory, spec.chosen(choice).get("memory", 0.0))
-        each, words = step(group, severities), standard(settings) | {"memory": format_duration(memory)}
-        yield RecordingRule(
-            record=each.record, group=group, expr=substitute(each.expr, words, group.title), why=each.why
-        )
-
-
 def standard(settings: RuleSettings) -> dict[str, str]:
     """Return the standard placeholders of expressions, with their values for *settings*.
 
@@ -336,8 +313,11 @@ def standard(settings: RuleSettings) -> dict[str, str]:
     - `$mean`, `$recent` and `$events` are the configured windows.
     - `$scrape_seconds`, `$window_seconds`, `$gap_seconds` and `$alertmanagers` are plain numbers.
     - `$clusters` is a vector with the value 1 for each cluster.
+    - `$stored` is the greatest age of the newest recorded sample in a working back end.
+    - `$and_sends` is a clause that drops a `serve` which has not loaded `delivery: direct` yet.
     """
     times = settings.times
+    and_sends = "and on (cluster, region, instance) outrider_delivery_failing_seconds"
     return {
         **windows(settings),
         "alertmanagers": str(settings.alertmanagers),
@@ -358,6 +338,8 @@ def standard(settings: RuleSettings) -> dict[str, str]:
         "memory": format_duration(judging.MEMORY_SECONDS),
         "drains": format_duration(settings.windows.recent_seconds + budget.LINGER_SECONDS),
         "gap_seconds": f"{times.gap_seconds:.15g}",
+        "stored": format_duration(budget.stored_seconds(times)),
+        "and_sends": and_sends if settings.is_direct else "",
         "turn": format_duration(budget.turn_seconds(times)),
     }
 

@@ -7,12 +7,12 @@ from dataclasses import replace
 
 from alert_rules.alerts import BY_NAME, SPECS
 from alert_rules.choices.settings import SHIPPED, RuleSettings
-from alert_rules.model.records import CAUSE, CAUSE_OR, fitted
 from alert_rules.model.rule_types import AlertRule
 from alert_rules.model.spec import AlertSpec, Number
 from alert_rules.output.promises import promises
 from alert_rules.promised import PROMISES
 from alert_rules.rule_set import computed_seconds, rule_set
+from alert_rules.texts.causes import with_cause
 from telemetry.catalogue.metric import Unit
 from telemetry.judging.advice import outline
 from telemetry.scrape.duration import format_duration
@@ -92,7 +92,7 @@ def document(settings: RuleSettings) -> str:
     rules = rule_set(settings)
     parts = [_HEAD.format(promises=promises()), *_overview(rules.alerts), *_by_version()]
     for spec in SPECS:
-        parts += _section(spec, spec.rule(settings, rules.alert(spec.alert).hold_seconds))
+        parts += _section(spec, spec.plain_rule(settings, rules.alert(spec.alert).hold_seconds))
     return "\n".join(parts).rstrip() + "\n"
 
 
@@ -162,9 +162,8 @@ def _section(spec: AlertSpec, rule: AlertRule) -> Iterator[str]:
 
 def _words(template: str, spec: AlertSpec) -> str:
     """Return a summary or description with readable placeholders instead of template actions."""
-    cause, cause_or = fitted(CAUSE, spec.judged), fitted(CAUSE_OR, spec.judged)
-    text = re.sub(re.escape(cause_or) + r".*?\{\{ end \}\}", lambda _: cause, " ".join(template.split()))
-    text = text.replace(cause, outline(spec.judged)) if spec.judged else text
+    cause = outline(spec.judged) if spec.judged else ""
+    text = with_cause(" ".join(template.split()), lambda _: cause)
     text = re.sub(r"\{\{ with index .*\{\{ end \}\}", "*(remedy and reason)*", text)
     text = re.sub(
         r"\{\{ with \$labels\.(\w+) \}\}(.*?)\{\{ \. \}\}(.*?)(?:\{\{ else .*?)?\{\{ end \}\}", r"\2*\1*\3", text

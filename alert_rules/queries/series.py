@@ -456,6 +456,16 @@ FALLBACK = _for_each(
     "1 while the fall-back of {} is firing; 0 afterwards.",
     *(*_LEADERLESS, alerts.ZONE_DOWN, alerts.MANY_CLIENTS_DOWN, alerts.CLIENT_DOWN),
 )
+OVERRULED = _for_each(
+    "overruled",
+    "1 while `outrider serve` evaluates {} and finds no such fault; otherwise 0.",
+    *_LEADERLESS,
+    alerts.AT_RISK,
+)
+"""With direct delivery, these alerts fire in Prometheus also while `serve` reports them."""
+
+# The series that `alert_rules/relay` records.
+
 DISPROVED = _for_each(
     "disproved_seconds",
     "The last time at which Nomad's metrics showed a leader, minus the query window. Recorded only while no `outrider"
@@ -493,7 +503,7 @@ Open pages are stored in these series, so their names must not depend on the set
 
 RECORDED = (
     *(value for value in list(globals().values()) if isinstance(value, Metric)),
-    *(metric for table in (BY_METRICS, FALLBACK, DISPROVED, OPEN) for metric in table.values()),
+    *(metric for table in (BY_METRICS, FALLBACK, OVERRULED, DISPROVED, OPEN) for metric in table.values()),
 )
 """All recorded series, in definition order."""
 

@@ -14,7 +14,7 @@ from compose.api_access import client_name, named, with_access
 from compose.settings.file import Settings, load_settings
 from compose.settings.jobs import load_job_defaults
 from compose.settings.serve import HistorySettings
-from compose.settings.thresholds import load_thresholds
+from compose.settings.thresholds import load_thresholds, thresholds_of
 from compose.settings.topology import handed_over, handed_over_access, load_consuls
 from compose.settings.yaml_reader import SettingsError
 from telemetry.apis.job_login import own_login
@@ -131,7 +131,7 @@ def _plans_of(
     description, serve = settings.description, settings.serve
     listed = [replace(each, cluster=cluster) for each in description.regions if description.cluster_of(each) == cluster]
     for region, shared in zip(listed, exporters_of(listed, login.access, login.api, options.file), strict=True):
-        thresholds = replace(shared.thresholds, private=_private(settings, region.cluster))
+        thresholds = replace(thresholds_of(settings.rules), private=_private(settings, region.cluster))
         if settings.rules.is_direct:
             thresholds = replace(thresholds, end_wait_seconds=0.0)
         exporter = replace(

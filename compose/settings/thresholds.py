@@ -1,9 +1,11 @@
 """The part of `rules` in outrider.yaml that `outrider serve` applies."""
 
 from collections.abc import Mapping
+from dataclasses import replace
 from pathlib import Path
 
 from alert_rules.choices.settings import Choice, RuleSettings, Severity
+from alert_rules.rule_set import rule_set
 from compose.settings.rules import rule_choices
 from compose.settings.topology import read_text
 from compose.settings.yaml_reader import read_sections
@@ -12,7 +14,12 @@ from telemetry.judging.alerts import BY_NAME, Thresholds
 
 def thresholds_of(settings: RuleSettings) -> Thresholds:
     """Return the thresholds in *settings* for the alerts that `serve` evaluates."""
-    return _thresholds(settings.choices)
+    choices = dict(settings.choices)
+    if settings.is_direct:
+        # A slow back end lengthens the `for` of a warning that one of its alerts inhibits.
+        for rule in rule_set(settings).alerts:
+            choices[rule.alert] = replace(choices.get(rule.alert, Choice()), hold_seconds=rule.hold_seconds)
+    return _thresholds(choices)
 
 
 def load_thresholds(path: Path) -> Thresholds:

@@ -6,6 +6,7 @@ in a row and in a column with each other, so that a rule which forgets the clust
 
 import re
 from collections.abc import Callable, Hashable, Iterator, Sequence
+from dataclasses import replace
 from functools import cache
 from importlib import import_module
 from itertools import count, cycle, islice, product
@@ -41,7 +42,7 @@ def case_trials() -> tuple[CaseTrial, ...]:
     A firing case of each alert is repeated in a cluster that the settings do not name.
     """
     tables = _grouped([case for case in cases() if case.table], lambda case: case.table)
-    trials = [CaseTrial(name, tuple(_cross(rows))) for name, rows in tables.items()]
+    trials = [CaseTrial(name, tuple(crossed(rows))) for name, rows in tables.items()]
     for (alert, _), alike in _grouped(_sociable(), lambda case: (case.alert, _kind(case))).items():
         name = f"{alert or 'recorded'}: {alike[0].name} and {len(alike) - 1} more"
         firing = (case for case in alike if case.is_firing and not case.is_of_watchers)
@@ -53,7 +54,8 @@ def case_trials() -> tuple[CaseTrial, ...]:
 def case_problems(promtool: Program, trial: CaseTrial) -> list[str]:
     """Return where the shipped rule files contradict the cases of *trial*."""
     # To evaluate all rules takes seconds, and a trial is about a few.
-    needed = rule_graph(case_settings(), trial.given).ancestors(trial.subjects) - trial.given
+    settings = replace(case_settings(), delivery=trial.delivery)
+    needed = rule_graph(settings, trial.given).ancestors(trial.subjects) - trial.given
     files = [_only(needed, content) for content in files_of(trial.settings).values()]
     answers = ask(promtool, files, trial.series, trial.step, trial.questions({}))
     return [problem for _, problem in trial.problems(answers)]
@@ -95,7 +97,7 @@ def _grouped(some: Sequence[Case], key: Callable[[Case], _Key]) -> dict[_Key, li
     return groups
 
 
-def _cross(rows: Sequence[Case]) -> Iterator[Part]:
+def crossed(rows: Sequence[Case]) -> Iterator[Part]:
     """Place each row twice: once all rows share the name of their region, and once they share their cluster."""
     assert len(rows) <= ROWS_MAX, f"{rows[0].table} has more than {ROWS_MAX} rows: split it"
     for number, case in enumerate(rows, 1):

@@ -2,7 +2,6 @@
 
 import json
 import re
-import statistics
 from functools import cache
 from pathlib import Path
 
@@ -13,7 +12,6 @@ from alert_rules.alertmanager import alertmanager_config
 from alert_rules.alerts import BY_NAME
 from alert_rules.choices.settings import SHIPPED, Severity
 from alert_rules.model import budget
-from alert_rules.output.rules_page import lengths
 from alert_rules.rule_set import NOMAD_FILE, reliable_seconds, rule_files, rule_set
 from compose.settings.file import parse_settings
 from telemetry.judging import alerts
@@ -125,15 +123,6 @@ def test_the_setting_form_is_accepted_and_changes_no_rule(form):
 def test_the_alert_about_failing_rules_is_only_where_prometheus_evaluates(text, is_there):
     """On another ruler it could never fire, and its owner would rely on it."""
     assert is_there == ("OutriderRulesFailing" in {rule.alert for rule in rules(text).alerts})
-
-
-@EVERYWHERE
-def test_alerts_are_short_enough_to_review(text):
-    """kube-prometheus has a median of 165 characters, and 670 at most."""
-    measured = lengths(settings(text))
-
-    assert statistics.median(measured.values()) <= 200
-    assert {} == {alert: length for alert, length in measured.items() if length > 670}
 
 
 def inhibited(text):

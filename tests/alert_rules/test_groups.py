@@ -7,7 +7,7 @@ import pytest
 import yaml
 
 from alert_rules.alerts import SPECS
-from alert_rules.choices.settings import Choice, ExpectedRegion, Severity
+from alert_rules.choices.settings import Choice, Delivery, ExpectedRegion, Severity
 from alert_rules.model.groups import RULES_MAX, Group
 from alert_rules.model.rule_types import RuleError
 from alert_rules.output.yaml_files import rules_yaml
@@ -26,6 +26,7 @@ DISCOVERED = parse_settings(f"cluster: c\ndiscovery: http\nserve: {{}}\n{SERVERS
 SET_UPS = {
     "plain": settings(),
     "with discovery": DISCOVERED,
+    "direct": replace(DISCOVERED, delivery=Delivery.DIRECT),
     "servers that are clients, and only pages": replace(
         DISCOVERED,
         selectors=SELECTORS_WITH_BOTH,
@@ -56,7 +57,9 @@ def test_groups_are_within_the_limits_of_every_back_end(chosen):
 
     assert max(len(group["rules"]) for group in file["groups"]) <= RULES_MAX
     assert len(file["groups"]) == len({group["name"] for group in file["groups"]}) <= GROUPS_MAX
-    assert {rule.alert for rule in rules.alerts} == {rule["alert"] for rule in rules_in(file) if "alert" in rule}
+    assert {rule.alert for rule in rules.alerting_rules} == {
+        rule["alert"] for rule in rules_in(file) if "alert" in rule
+    }
     assert len(chosen.regions) == sum(rule.get("record") == "outrider:servers_expected" for rule in rules_in(file))
 
 
@@ -76,7 +79,7 @@ def test_a_page_reads_its_fault_from_its_own_group(chosen):
     graph = RuleGraph(rules_in(file), MAY_BE_LATE)
     of_clients = RuleGraph(rules_in(file), MAY_BE_LATE | OF_SERVERS)
     group_of = {name_of(rule): group["name"] for group in file["groups"] for rule in group["rules"]}
-    pages = [spec.alert for spec in SPECS if spec.severity is Severity.CRITICAL]
+    pages = [spec.alert for spec in SPECS if spec.severity is Severity.CRITICAL and spec.alert in group_of]
 
     across = {
         (page, name)

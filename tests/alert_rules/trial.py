@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Protocol
 
 from alert_rules.choices.backend import Backend
-from alert_rules.choices.settings import Choice, ExpectedRegion, RuleSettings
+from alert_rules.choices.settings import Choice, Delivery, ExpectedRegion, RuleSettings
 from alert_rules.queries.dialect import Dialect
 from alert_rules.rule_set import RuleSet, rule_files, rule_set
 from tests.alert_rules.asking import Question, Sample
@@ -92,6 +92,7 @@ class CaseTrial:
     name: str
     parts: tuple[Part, ...]
     foreign: tuple[Part, ...] = ()
+    delivery: Delivery = Delivery.RELAY
 
     @cached_property
     def subjects(self) -> frozenset[str]:
@@ -129,7 +130,7 @@ class CaseTrial:
     @cached_property
     def settings(self) -> RuleSettings:
         """Those of all cases, with a region for each place; what watches is in none."""
-        first, usual = self.parts[0].case, case_settings()
+        first, usual = self.parts[0].case, replace(case_settings(), delivery=self.delivery)
         if first.table:
             # Tables give `servers_expected`. So they share their settings, and the rules are built only once.
             clusters = (

@@ -54,7 +54,7 @@ def verdicts(facts: Facts, settings: RuleSettings) -> Iterator[Coverage]:
     strict = [Reach(rules, each.reason_or_limit) for each in lacks if each.has_gaps]
     for rule in rules.alerts:
         reasons: dict[str, None] = {}
-        for prometheus in asked if facts.backend.kind is not Kind.GRAFANA else ():
+        for prometheus in asked if rule.has_rule and facts.backend.kind is not Kind.GRAFANA else ():
             reasons |= dict.fromkeys(_of_rule(rule.alert, prometheus))
         for reach in reaches:
             can_fire, lacking = reach.can_fire(rule)

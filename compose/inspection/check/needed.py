@@ -28,7 +28,7 @@ def needed_series(settings: RuleSettings) -> frozenset[str]:
 def rule_names(settings: RuleSettings) -> frozenset[str]:
     """Return the names of all rules of *settings*. A recording rule is named after the series that it writes."""
     rules = rule_set(settings)
-    return frozenset([rule.record.name for rule in rules.recording] + [rule.alert for rule in rules.alerts])
+    return frozenset([rule.record.name for rule in rules.recording] + [rule.alert for rule in rules.alerting_rules])
 
 
 @dataclass(frozen=True, slots=True)

@@ -252,6 +252,15 @@ CASES = (
         fires=(fires(0.0, value=1, cluster="demo"), fires(60.0)),
         alone=True,
     ),
+    Case(
+        alert="Watchdog",
+        name="Prometheus stores nothing for a minute",
+        severity="none",
+        series={"outrider:servers_expected": "3 _x11 3"},
+        fires=(fires(40.0), fires(60.0)),
+        silent=(50.0,),
+        alone=True,
+    ),
 )
 
 NUMBERS = {

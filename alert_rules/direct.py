@@ -1,0 +1,166 @@
+"""The rules for `delivery: direct`. An alert that `outrider serve` sends has a rule only if it has a fall-back.
+
+An open record of `serve` never suppresses a fall-back here, because `serve` may be unable to deliver it. Alertmanager
+inhibits the fall-back once it has the alert of `serve`.
+"""
+
+from dataclasses import dataclass, replace
+
+from alert_rules.choices.settings import RuleSettings
+from alert_rules.model import budget
+from alert_rules.model.fallback import TAKEOVER_SECONDS, Fallback, flag, judged, judgement, judging, seen_by_serve
+from alert_rules.model.groups import Group
+from alert_rules.model.rule_types import AlertRule, Recorded, RecordingRule
+from alert_rules.model.spec import AlertSpec
+from alert_rules.queries.matchers import one_of
+from alert_rules.queries.series import BY_METRICS, FALLBACK, OVERRULED, judges_of, labels_of, subject_of
+from alert_rules.texts.causes import with_cause
+from telemetry.judging.definition import Alert
+from telemetry.scrape.duration import format_duration
+
+_PROCESS = "cluster, region, instance"
+_FAILING = "outrider_delivery_failing_seconds"
+_UNDELIVERED_SECONDS = 10.0
+"""`serve` counts as blind once it has reached no Alertmanager for this long."""
+
+
+def rules_of(spec: AlertSpec, settings: RuleSettings, hold_seconds: float) -> tuple[list[RecordingRule], AlertRule]:
+    """Return the recording rules and the alert for *spec*, which `serve` decides."""
+    alert = spec.judged
+    assert alert is not None
+    rule = spec.plain_rule(settings, hold_seconds)
+    rule = replace(rule, is_direct=True, description=with_cause(rule.description, lambda otherwise: otherwise))
+    if spec.fallback is None:
+        return [], replace(rule, has_rule=False)
+    form = _Writer(alert, spec.fallback, spec.group, settings, hold_seconds).form()
+    expr = spec.filled(form.expr, settings)
+    rule = replace(
+        rule,
+        expr=expr,
+        condition=f"{rule.expr} or on ({', '.join(subject_of(alert))}) ({expr})",
+        why=form.why,
+        fallback_hold_seconds=form.for_seconds,
+    )
+    return spec.recording_rules((*spec.fallback.steps, *form.steps), settings), rule
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Form:
+    """The alerting rule of a fall-back, and the recording rules that it reads."""
+
+    expr: str
+    why: str
+    for_seconds: float = 0.0
+    steps: tuple[Recorded, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class _Writer:
+    """Writes the rules of one fall-back."""
+
+    alert: Alert
+    fallback: Fallback
+    group: Group
+    settings: RuleSettings
+    hold_seconds: float
+
+    def form(self) -> _Form:
+        """Return the plainest form that keeps the fall-back's promises."""
+        if self.alert in FALLBACK:
+            return self._with_state()
+        # `for` begins only once `serve` is gone, so it must fit into the time that `serve` gets for a restart.
+        fits = self.hold_seconds + budget.window_seconds(self.settings.times) <= TAKEOVER_SECONDS
+        if self.alert not in OVERRULED and (fits or not self.hold_seconds):
+            return self._with_for()
+        return self._with_range()
+
+    def _with_for(self) -> _Form:
+        condition = f"group by ({', '.join(labels_of(self.alert))}) ({self.fallback.condition})"
+        return _Form(
+            expr=self._unless(condition, self._overruled(TAKEOVER_SECONDS - self.hold_seconds)),
+            why=f"{self.fallback.why} {self._relation_to_serve()}",
+            for_seconds=self.hold_seconds,
+        )
+
+    def _with_range(self) -> _Form:
+        held = self.fallback.held(self.alert, self.hold_seconds)
+        return _Form(
+            expr=self._unless(held, self._overruled()),
+            why=f"{self._timing()} Unlike `for`, this wait does not begin again when `serve` stops or Prometheus"
+            f" restarts. {self._relation_to_serve()}",
+            steps=self._inputs(),
+        )
+
+    def _with_state(self) -> _Form:
+        begins = f"{self.fallback.held(self.alert, self.hold_seconds)} {self.fallback.opens}"
+        if self.fallback.can_be_dismissed:
+            reported = f"present_over_time({self._open_records()}[$restart])"
+            begins += f" unless ({seen_by_serve(self.alert)} unless on (cluster, region) {reported})"
+        other = self.fallback.yielding(self.settings)
+        if other and other.regions:
+            begins += f" unless on (cluster, region) ({other.regions})"
+        state = self.fallback.state_rule(self.alert, self.group, begins=begins, overruled=self._overruled())
+        why = "The first operand of `or` starts the alert, and the second keeps it firing until the fault is over."
+        expr = f"{state.record.name} == 1"
+        if self.alert in OVERRULED:
+            # Other rulers show the state one evaluation later, and the alert must end before that of `serve` does.
+            expr = self._unless(expr, self._overruled())
+        return _Form(
+            expr=expr,
+            why=f"{self._timing()} {self._relation_to_serve()}",
+            steps=(*self._inputs(), replace(state, why=f"{why} {state.why}")),
+        )
+
+    def _inputs(self) -> tuple[Recorded, ...]:
+        condition = self.fallback.condition_rule(self.alert, self.group)
+        if self.alert in OVERRULED:
+            return condition, self._health_rule()
+        return (condition,)
+
+    def _health_rule(self) -> Recorded:
+        series = OVERRULED[self.alert]
+        judges = judgement(self.alert)
+        records = self._open_records()
+        now = f"{judges} and {judged(self.alert, '$bridge')} unless on (cluster, region) {records}"
+        lately = f"count_over_time({judges}[$bridge]) unless on (cluster, region) count_over_time({records}[$bridge])"
+        expr = self._if_direct(f"(({now}) or ({lately}))", "$bridge")
+        why = (
+            f"The second operand of `or` bridges one failed scrape. Only a `serve` that sends alerts has `{_FAILING}`."
+        )
+        return Recorded(series, self.group, flag(self.alert, expr, series.name), why)
+
+    def _overruled(self, restart_seconds: float = TAKEOVER_SECONDS) -> str:
+        """Return PromQL that matches while `serve` suppresses the fall-back."""
+        if self.alert in OVERRULED:
+            return f"{OVERRULED[self.alert].name} == 1"
+        if self.fallback.stays:
+            return self._if_direct(judging(self.alert), "$bridge")
+        within = format_duration(restart_seconds)
+        return self._if_direct(judged(self.alert, within), within)
+
+    def _if_direct(self, processes: str, within: str) -> str:
+        """Leave out those *processes* that still run with `delivery: relay`: they judge, but send nothing."""
+        senders = f"present_over_time({_FAILING}[{within}])"
+        if self.alert.is_own:
+            # This fall-back reports the failing delivery, so it does not wait for a restart then.
+            senders = f"last_over_time({_FAILING}[{within}]) < {_UNDELIVERED_SECONDS:g}"
+        return f"({processes} and on ({_PROCESS}) {senders})"
+
+    def _unless(self, expr: str, overruled: str) -> str:
+        return f"{expr} unless on ({', '.join(judges_of(self.alert))}) {overruled}"
+
+    def _open_records(self) -> str:
+        """Return the selector of the records with which `serve` reports this outage, under either name."""
+        names = [self.alert.name]
+        if other := self.fallback.yielding(self.settings):
+            names.append(other.alert.name)
+        return f"outrider_alert_firing{{{one_of('alertname', names)}}}"
+
+    def _timing(self) -> str:
+        wait = format_duration(self.hold_seconds + self.fallback.wait_seconds)
+        return f"Fires once `{BY_METRICS[self.alert].name}` has been 1 for {wait}."
+
+    def _relation_to_serve(self) -> str:
+        if self.alert in OVERRULED:
+            return "If `serve` sends the same alert, Alertmanager inhibits this one."
+        return "The rule is silent while `serve` evaluates and sends this alert."
