@@ -32,7 +32,7 @@ def rules_of(spec: AlertSpec, settings: RuleSettings, hold_seconds: float) -> tu
     rule = replace(rule, is_direct=True, description=with_cause(rule.description, lambda otherwise: otherwise))
     if spec.fallback is None:
         return [], replace(rule, has_rule=False)
-    form = _Writer(alert, spec.fallback, spec.group, settings, hold_seconds).form()
+    form = _Writer(alert, spec.fallback, spec.group, settings, hold_seconds, is_inhibited=bool(spec.silenced_by)).form()
     expr = spec.filled(form.expr, settings)
     rule = replace(
         rule,
@@ -63,21 +63,23 @@ class _Writer:
     group: Group
     settings: RuleSettings
     hold_seconds: float
+    is_inhibited: bool
 
     def form(self) -> _Form:
         """Return the plainest form that keeps the fall-back's promises."""
         if self.alert in FALLBACK:
             return self._with_state()
-        # `for` begins only once `serve` is gone, so it must fit into the time that `serve` gets for a restart.
-        fits = self.hold_seconds + budget.window_seconds(self.settings.times) <= TAKEOVER_SECONDS
-        if self.alert not in OVERRULED and (fits or not self.hold_seconds):
-            return self._with_for()
-        return self._with_range()
+        # `for` begins only once `serve` is gone. A long one would upset the order of alerts that inhibit each other.
+        is_long = self.hold_seconds + budget.window_seconds(self.settings.times) > TAKEOVER_SECONDS
+        if self.alert in OVERRULED or (self.is_inhibited and is_long):
+            return self._with_range()
+        return self._with_for()
 
     def _with_for(self) -> _Form:
+        restart_seconds = max(TAKEOVER_SECONDS - self.hold_seconds, budget.window_seconds(self.settings.times))
         condition = f"group by ({', '.join(labels_of(self.alert))}) ({self.fallback.condition})"
         return _Form(
-            expr=self._unless(condition, self._overruled(TAKEOVER_SECONDS - self.hold_seconds)),
+            expr=self._unless(condition, self._overruled(restart_seconds)),
             why=f"{self.fallback.why} {self._relation_to_serve()}",
             for_seconds=self.hold_seconds,
         )

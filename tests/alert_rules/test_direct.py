@@ -27,7 +27,6 @@ SERVERS = "servers: [{name: s1, address: 's:1'}, {name: s2, address: 's:2'}, {na
 BACK_ENDS = ("", "backend: victoriametrics", "backend: grafana", "backend: mimir\nscrape_interval: 60s")
 WITH_FALLBACK = {spec.alert for spec in SPECS if spec.fallback}
 FAILING = of("outrider_delivery_failing_seconds", "e", alertmanager="a")
-BY_PROMETHEUS = {"decided_by": "prometheus"}
 
 
 def settings(text):
@@ -61,7 +60,6 @@ def core_cases(alert, *more):
         row("serve still runs with the relay", 1, {record: None, FAILING: None}),
         *more,
         seconds=120,
-        labels=BY_PROMETHEUS,
         severity=spec.severity.value,
     )
 
@@ -112,7 +110,6 @@ def with_for(alert=alerts.TWO_LEADERS):
         row("serve may be restarting", False, {judges(alert.name): until(85)}),
         row("serve is gone", 1, {judges(alert.name): until(95)}),
         seconds=120,
-        labels=BY_PROMETHEUS,
         severity="critical",
     )
 
@@ -136,7 +133,7 @@ def is_of_relay(case):
     """Return whether *case* has a relayed record, or expects NomadQuorumAtRisk to wait for a restart of `serve`."""
     if case.alert == alerts.AT_RISK.name and "serve died" in case.name:
         return True
-    return any(selector.startswith("outrider_alert{") for selector in case.series)
+    return any(selector.startswith(("outrider_alert{", "outrider:open_")) for selector in case.series)
 
 
 def sending(part):
@@ -168,16 +165,18 @@ def test_the_direct_rules_pass_the_cases(trial):
     assert [] == case_problems(PROMTOOLS[-1], trial)
 
 
-def test_the_file_has_only_rules_on_metrics():
+@pytest.mark.parametrize("text", [*BACK_ENDS, "rules: {NomadTwoLeaders: {for: 5m}}"])
+def test_the_file_has_only_rules_on_metrics(text):
     """An alert of `serve` is a rule only as a fall-back, and its label says so."""
-    rules = rules_in(rule_files(DIRECT)[NOMAD_FILE])
+    chosen = settings(text)
+    rules = rules_in(rule_files(chosen)[NOMAD_FILE])
 
     labels = {rule["alert"]: rule["labels"] for rule in rules if "alert" in rule}
 
     assert [] == re.findall("outrider:open_|disproved|__name__|<cause>", json.dumps(rules))
     assert WITH_FALLBACK == labels.keys() & alerts.BY_NAME.keys()
     assert WITH_FALLBACK == {name for name in labels if labels[name].get("decided_by") == "prometheus"}
-    assert rule_names(DIRECT) <= {rule.get("alert") or rule["record"] for rule in rules}
+    assert rule_names(chosen) <= {rule.get("alert") or rule["record"] for rule in rules}
 
 
 def test_every_alert_is_listed_with_the_labels_of_the_relay():

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from alert_rules.alerts import SPECS
 from alert_rules.alerts.regions import BETWEEN_REGIONS
 from alert_rules.output.alerts_page import needed_nomad
+from alert_rules.rule_set import rule_set
 from compose.inspection.check.facts import Facts, RegionFacts
 from telemetry.scrape.description import AgentRole
 from telemetry.shared.nomad_version import ordered
@@ -28,6 +29,9 @@ class Silent:
 
 def silent_alerts(facts: Facts) -> Iterator[Silent]:
     """Yield the alerts that cannot fire, by region. One server with a recent enough version lets an alert work."""
+    enabled = set(facts.rules)
+    if facts.settings is not None:
+        enabled.update(rule.alert for rule in rule_set(facts.settings).alerts if not rule.has_rule)
     for region in facts.regions:
         versions = [agent.version for agent in facts.servers_of(region.name) if not agent.is_outrider]
         version = max(versions, key=ordered, default="")
@@ -41,7 +45,7 @@ def silent_alerts(facts: Facts) -> Iterator[Silent]:
         for spec in SPECS:
             if spec in BETWEEN_REGIONS and not is_federated:
                 continue
-            if spec.alert in facts.rules and not spec.can_fire(version, has_exporter=is_helped):
+            if spec.alert in enabled and not spec.can_fire(version, has_exporter=is_helped):
                 lacking.setdefault(needed_nomad(spec), []).append(spec.alert)
         for needs, alerts in lacking.items():
             yield Silent(region.name, version, tuple(alerts), needs)

@@ -13,13 +13,14 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 
 from alert_rules.choices.settings import NOTIFYING
-from alert_rules.queries.dialect import ABOUT, INCIDENT, TOGETHER
+from alert_rules.queries.dialect import ABOUT, DECIDED_BY, INCIDENT, TOGETHER
 from alert_rules.queries.matchers import alternatives, one_of
 from alert_rules.queries.promql import canonical
 from compose.alertmanager.api import AlertmanagerError, Alertmanagers, Matcher, Silence
 from compose.settings.file import Settings
 from compose.settings.yaml_loader import load_values
 from telemetry.apis.prometheus_api import Prometheus, PrometheusFailure
+from telemetry.judging.alerts import BY_NAME
 from telemetry.scrape.duration import parse_duration
 from telemetry.shared.address import watcher
 from telemetry.shared.clock import SystemClock
@@ -88,6 +89,7 @@ class Handover:
             written, api = set(_written(rules)), _alertmanagers(settings)
             changed = _changed(loaded, written)
             self._rewritten = changed & {each.name for each in written}
+            alerts = [each for each in alerts if not _is_sent_by_serve(each.labels, settings)]
             if not reloads:
                 self._changed = {each.name: each for each in loaded if each.name in changed}
             elif held := [each for each in alerts if each.notifies and each.rule.name in changed]:
@@ -102,16 +104,17 @@ class Handover:
         try:
             with self._reporting():
                 earlier = [each for each in api.silences() if each.created_by == AUTHOR and each.id not in self._holds]
-                if earlier or self._open(api):
+                if earlier or self._open(api, settings):
                     self._settle(settings, earlier)
         finally:
             with self._reporting("open alerts stay silenced for up to five minutes"):
                 for each in self._holds:
                     api.end_silence(each)
 
-    def _open(self, api: Alertmanagers) -> list[_Alert]:
+    def _open(self, api: Alertmanagers, settings: Settings) -> list[_Alert]:
         """Return the alerts of changed rules for which no "resolved" has been sent."""
         active = (each["labels"] for each in (api.alerts() or () if self._changed else ()))
+        active = (labels for labels in active if not _is_sent_by_serve(labels, settings))
         found = (
             _Alert(rule, each, is_firing=True) for each in active if (rule := self._changed.get(each.get("alertname")))
         )
@@ -119,7 +122,7 @@ class Handover:
 
     def _settle(self, settings: Settings, earlier: Sequence[Silence]) -> None:
         api, pause = _alertmanagers(settings), threading.Event().wait
-        before = self._open(api)
+        before = self._open(api, settings)
         names = {each.rule.name for each in before}
         names |= {each.value for silence in earlier for each in silence.matchers if each.name == "alertname"}
         self._say("waiting for the new rules to take over the open alerts")
@@ -141,7 +144,9 @@ class Handover:
         kept = [
             external | each.labels for each in alerts if each.is_firing or each.rule.for_seconds <= _PENDING_SECONDS
         ]
-        for old in (each for each in self._open(api) if each in before and external | each.labels not in kept):
+        for old in (
+            each for each in self._open(api, settings) if each in before and external | each.labels not in kept
+        ):
             # A rule with the same labels can fire this alert again, so its silence is as short as possible.
             can_return = any((each.name, each.labels) == (old.rule.name, old.rule.labels) for each in loaded)
             api.add_silence(
@@ -179,6 +184,11 @@ class Handover:
             yield
         except (AlertmanagerError, PrometheusFailure) as error:
             self._say(f"WARNING: {effect}: {error}")
+
+
+def _is_sent_by_serve(labels: Labels, settings: Settings) -> bool:
+    """Return whether `serve` continues this alert under the same labels, so that a silence would hide it."""
+    return settings.rules.is_direct and labels.get("alertname") in BY_NAME and DECIDED_BY not in labels
 
 
 def _written(text: str) -> Iterator[_Rule]:
@@ -226,7 +236,7 @@ def _has_successor(old: Labels, alerts: Iterable[_Alert]) -> bool:
 
 def _only(old: Labels, rules: Iterable[_Rule], alerts: Iterable[_Alert], external: Labels) -> tuple[Matcher, ...]:
     """Return matchers that select the alert *old*, but no successor that only has more labels."""
-    names = {INCIDENT, TOGETHER, ABOUT}
+    names = {INCIDENT, TOGETHER, ABOUT, DECIDED_BY}
     names.update(*(dict(each.labels) for each in rules if each.name == old.get("alertname")))
     names.update(*(each.labels for each in alerts if each.rule.name == old.get("alertname")))
     absent = (
