@@ -124,6 +124,7 @@ PROMISES: Mapping[str, Promise] = {
     "OutriderNamespacesUnwatched": Promise(85),
     "OutriderNotificationsFailing": Promise(75),
     "OutriderPrometheusDown": Promise(80),
+    "OutriderPrometheusUnavailable": Promise(190),
     "OutriderRulesFailing": Promise(45),
     "OutriderTestJobDenied": Promise(165),
     "Watchdog": Promise(10),

@@ -75,7 +75,7 @@ def rule_set(settings: RuleSettings) -> RuleSet:
     """Return the rules for *settings*. Raises RuleError if a configured number or `for` is invalid."""
     recording = list(recording_rules(settings))
     if not settings.is_direct:
-        recording += relay.open_steps(SPECS, settings)
+        recording += relay.open_steps([spec for spec in SPECS if not spec.special.needs_direct], settings)
     alerts: dict[str, AlertRule] = {}
     on_time: dict[str, AlertRule] = {}
     for spec in causes_first(spec for spec in SPECS if _is_built(spec, settings)):
@@ -100,7 +100,7 @@ def rules_of(spec: AlertSpec, settings: RuleSettings, hold_seconds: float) -> tu
     """Return the recording rules that only *spec* needs, and its alert."""
     if spec.judged is None:
         return [], spec.plain_rule(settings, hold_seconds)
-    if settings.is_direct:
+    if settings.is_direct or spec.special.needs_direct:
         return direct.rules_of(spec, settings, hold_seconds)
     return relay.rules_of(spec, settings, hold_seconds)
 
@@ -132,6 +132,8 @@ def _has_serve(settings: RuleSettings) -> bool:
 
 
 def _is_built(spec: AlertSpec, settings: RuleSettings) -> bool:
+    if spec.special.needs_direct and not settings.is_direct:
+        return False
     has_metrics = spec is not RULES_FAILING or settings.backend.kind is Kind.PROMETHEUS
     return has_metrics and settings.choices.get(spec.alert, Choice()).enabled
 

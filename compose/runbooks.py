@@ -10,6 +10,7 @@ from urllib.parse import urlencode, urlsplit
 from alert_rules.queries.dialect import CLUSTER, INSTANCE, REGION, Dialect
 from alert_rules.runbooks import Subject, runbook_page
 from alert_rules.runbooks.pages import own_labels, runbook_names
+from compose.alertmanager.firing import sent_by_serve
 from compose.api_access import credentials_for
 from compose.settings.file import Settings
 from telemetry.apis.prometheus_api import Credentials, Prometheus, PrometheusFailure
@@ -125,8 +126,12 @@ def firing(
 ) -> Iterator[dict[str, str]]:
     """Yield the labels of each firing *alert*, under our names. Raises PrometheusFailure."""
     query = f'ALERTS{{alertname="{alert}", alertstate="firing"}}'
-    for found in Prometheus(prometheus, timeout_seconds=ASK_SECONDS, credentials=credentials).query(query, now):
-        theirs = {name: found.labels.get(dialect.label(name)) for name in sorted(own_labels(alert))}
+    api = Prometheus(prometheus, timeout_seconds=ASK_SECONDS, credentials=credentials)
+    sent = [labels for labels in sent_by_serve(api, dialect, now) if labels["alertname"] == alert]
+    fired = [found.labels for found in api.query(query, now)]
+    only_sent = [subject for subject in sent if not any(subject.items() <= labels.items() for labels in fired)]
+    for labels in (*fired, *only_sent):
+        theirs = {name: labels.get(dialect.label(name)) for name in sorted(own_labels(alert))}
         yield {name: value for name, value in theirs.items() if value}
 
 

@@ -2,13 +2,23 @@
 
 from alert_rules.texts import views
 from dashboards.panel import Choice, Color, Dashboard, Lead, Panel, PanelKind, Row, Series, stat
-from dashboards.selecting import NOT_OF_JOBS, QUORUM_LOST, alerts_note, column, counted, none_is_good, tolerated
+from dashboards.selecting import (
+    NOT_OF_JOBS,
+    NOTIFYING,
+    QUORUM_LOST,
+    alerts_note,
+    column,
+    counted,
+    firing,
+    none_is_good,
+    tolerated,
+)
 from telemetry.catalogue.metric import Unit
 
 _WHERE = 'cluster=~"$cluster"'
 _REGION = ("cluster", "region")
-_FIRING = 'ALERTS{alertstate="firing", severity=~"critical|warning", cluster=~"$cluster"}'
-_OF_REGIONS = _FIRING.replace("}", ', region!=""}')
+_FIRING = firing(f"{NOTIFYING}, {_WHERE}")
+_OF_REGIONS = firing(f'{NOTIFYING}, {_WHERE}, region!=""')
 """Alerts about Prometheus and Alertmanager have no region and would make a row without a name."""
 _TO_REGION = Lead("Open region", views.CLUSTER, _REGION)
 
@@ -54,9 +64,7 @@ _SUMS = Row(
             title="Critical alerts",
             description="Critical alerts that are firing. Act on them now; the table below lists them.",
             unit=Unit.COUNT,
-            series=(
-                Series(counted(f'ALERTS{{alertstate="firing", severity="critical", {_WHERE}}}', _WHERE), "critical"),
-            ),
+            series=(Series(counted(firing(f'severity="critical", {_WHERE}'), _WHERE), "critical"),),
             steps=none_is_good(Color.BAD),
             width=6,
         ),
@@ -64,9 +72,7 @@ _SUMS = Row(
             title="Warning alerts",
             description="Warnings that are firing. Handle them before they become critical; the table below lists them.",
             unit=Unit.COUNT,
-            series=(
-                Series(counted(f'ALERTS{{alertstate="firing", severity="warning", {_WHERE}}}', _WHERE), "warning"),
-            ),
+            series=(Series(counted(firing(f'severity="warning", {_WHERE}'), _WHERE), "warning"),),
             steps=none_is_good(Color.CAUTION),
             width=6,
         ),

@@ -20,6 +20,7 @@ from dashboards.selecting import (
     deployment,
     highest,
     marked,
+    marked_alerts,
     none_is_good,
     oom_kills,
     out_of,
@@ -365,7 +366,7 @@ JOB = Dashboard(
         ),
     ),
     notes=(
-        Note("Alerts", marked(f'ALERTS{{alertstate="firing", {_OF_TASKS}}}'), "{{alertname}}", "{{severity}}"),
+        Note("Alerts", marked_alerts(_OF_TASKS), "{{alertname}}", "{{severity}}"),
         Note(
             "Deployments",
             marked(f'outrider_job_deployment_seconds{{status!="failed", {_OF}}}'),

@@ -8,6 +8,7 @@ from dashboards.selecting import (
     NOTES,
     REGION,
     WHERE,
+    firing,
 )
 from dashboards.selecting import SERVERS as IN_SERVERS
 from dashboards.shared import clients_down, elections_started, elections_won, leases_lost, server_state
@@ -30,7 +31,7 @@ _LINES = Row(
             series=(
                 # One query, so that an alert is one bar that turns from pending to firing.
                 Series(
-                    f'max by (alertname) (2 * ALERTS{{alertstate="firing", {WHERE}}})'
+                    f"max by (alertname) (2 * {firing(WHERE)})"
                     f' or max by (alertname) (ALERTS{{alertstate="pending", {WHERE}}})',
                     "{{alertname}}",
                 ),

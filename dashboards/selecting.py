@@ -12,6 +12,7 @@ from alert_rules.model.spec import OUTAGE
 from alert_rules.recording.rules import events
 from alert_rules.texts import views
 from dashboards.panel import Choice, Color, Lead, Note, Row, Series
+from telemetry.catalogue.verdicts import SUBJECTS
 
 WHERE = 'cluster="$cluster", region="$region"'
 SERVERS = f'role="server", {WHERE}'
@@ -19,7 +20,8 @@ CLIENTS = f'role="client", {WHERE}'
 LED = f"and on (cluster, region, instance) outrider:leader{{{WHERE}}} == 1"
 """Keeps the series of the current leader."""
 PICKED = 'instance=~"$instance"'
-FIRING = f'ALERTS{{alertstate="firing", severity=~"critical|warning", {WHERE}}}'
+NOTIFYING = 'severity=~"critical|warning"'
+_SUBJECTS = ", ".join(views.label_of(name) for name in SUBJECTS)
 
 CLUSTER = Choice("cluster", "Cluster", "outrider:servers_expected", "cluster")
 REGION = Choice("region", "Region", 'outrider:servers_expected{cluster="$cluster"}', "region")
@@ -38,10 +40,28 @@ def marked(alerts: str) -> str:
     return f"{alerts} or last_over_time({alerts}[$__interval])"
 
 
+def firing(matchers: str, seen: Callable[[str], str] = str) -> str:
+    """Return PromQL with one series for each firing alert, whether Prometheus or `serve` sends it.
+
+    Two `serve` processes export the same alerts, and a fall-back can fire beside them. *seen* wraps each selector.
+    """
+    of_rules = seen(f'ALERTS{{alertstate="firing", {matchers}}}')
+    of_serve = seen(f"outrider_alert_firing{{{matchers}}}")
+    merged = f"max by (alertname, severity, cluster, region, {_SUBJECTS}) ({of_serve})"
+    return f"({merged} or on (alertname, cluster, region, namespace, exported_job) {of_rules})"
+
+
+FIRING = firing(f"{NOTIFYING}, {WHERE}")
+
+
+def marked_alerts(matchers: str) -> str:
+    """Return an annotation query for the alerts that *matchers* select."""
+    return firing(matchers, lambda selector: f"({marked(selector)})")
+
+
 def alerts_note(matchers: str, text: str = "{{severity}}") -> Note:
     """Return the annotation for the critical and warning alerts that *matchers* select."""
-    firing = f'ALERTS{{alertstate="firing", severity=~"critical|warning", {matchers}}}'
-    return Note("Alerts", marked(firing), "{{alertname}}", text)
+    return Note("Alerts", marked_alerts(f"{NOTIFYING}, {matchers}"), "{{alertname}}", text)
 
 
 def concerning(rows: tuple[Row, ...]) -> str:

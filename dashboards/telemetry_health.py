@@ -287,6 +287,7 @@ _RULES = Row(
             series=(
                 Series(
                     'max by (alertname, severity, namespace, exported_job) (ALERTS{alertstate="firing", cluster="$cluster"}'
+                    ' or outrider_alert_firing{cluster="$cluster"}'
                     ' or ALERTS{alertstate="firing", alertname=~"Outrider.+|Watchdog"})',
                     "state",
                     words=((1, "firing", Color.PLAIN),),

@@ -39,6 +39,7 @@ SPECS: tuple[AlertSpec, ...] = (
     *capacity.ALERTS,
     *storage.ALERTS,
     *monitoring.ALERTS,
+    monitoring.PROMETHEUS_UNAVAILABLE,
 )
 """All alerts except the Watchdog, which has no settings and notifies no person."""
 

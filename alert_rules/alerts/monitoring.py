@@ -4,11 +4,14 @@ from alert_rules.choices.settings import WATCHDOG, Severity
 from alert_rules.model import budget
 from alert_rules.model.groups import Group
 from alert_rules.model.rule_types import Part
-from alert_rules.model.spec import AlertSpec, Number
+from alert_rules.model.spec import AlertSpec, Context, Number, Special, decided
 from alert_rules.recording.evidence import current
+from alert_rules.texts.causes import CAUSE
 from alert_rules.texts.views import CLUSTER, FLEET, TELEMETRY, Also
 from telemetry.catalogue.external import UP
 from telemetry.catalogue.metric import Unit
+from telemetry.exporting.polling.prometheus_reader import ROUND_SECONDS, TIMEOUT_SECONDS
+from telemetry.judging import alerts
 
 # A moved copy leaves the series of its old address behind.
 _PROMETHEUS_UP, _ALERTMANAGER_UP = current('up{role="prometheus"}'), current('up{role="alertmanager"}')
@@ -248,7 +251,29 @@ COPY_DOWN = AlertSpec(
 )
 
 ALERTS = (COPY_DOWN, PROMETHEUS_DOWN, ALERTMANAGER_DOWN, CONFIG_REJECTED, RULES_FAILING, NOTIFICATIONS_FAILING)
+"""The alerts that Prometheus fires about the monitoring. They belong to no region."""
 
+
+def _noticed_by_serve(context: Context) -> budget.Onset:
+    """Return how long the last sample or scrape counts as recent, plus a round in which two servers time out."""
+    recent = max(budget.visible_seconds(context.times), budget.window_seconds(context.times))
+    return budget.Onset(seconds=recent + ROUND_SECONDS + 2 * TIMEOUT_SECONDS)
+
+
+PROMETHEUS_UNAVAILABLE = decided(
+    alerts.PROMETHEUS_UNAVAILABLE,
+    special=Special(needs_direct=True, suggests_why=False),
+    onset=_noticed_by_serve,
+    hold_why="Longer than a restart, in which Prometheus replays its write-ahead log.",
+    summary="Prometheus is down or stores nothing (Nomad cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
+    description=f"""
+    Check that Prometheus is running, and that its disk is not full. {CAUSE} Its alerts on metrics cannot fire in any
+    region. The serve process still pages for jobs, servers and clients.
+    """,
+    dashboard=TELEMETRY,
+    panels=("Prometheus series",),
+    no_fault="Only the random drill stops Prometheus.",
+)
 
 DEAD_MANS_SWITCH = AlertSpec(
     alert=WATCHDOG,

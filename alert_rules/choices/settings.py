@@ -1,7 +1,7 @@
 """What an operator may choose about rules and notifications; everything else is fixed by the rules themselves."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import Enum
 
 from alert_rules.choices.backend import FAST_SECONDS, Backend, Form
@@ -250,3 +250,5 @@ class RuleSettings:
 
 SHIPPED = RuleSettings(cluster="demo", regions=(ExpectedRegion(name="global", expected_servers=3),))
 """The defaults, for one region of three servers."""
+SHIPPED_DIRECT = replace(SHIPPED, delivery=Delivery.DIRECT)
+"""The same for a new installation, which has every alert."""

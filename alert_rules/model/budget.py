@@ -158,6 +158,11 @@ def stored_seconds(times: Times) -> float:
     return 2 * RESTART_SECONDS + 3 * times.evaluation_interval_seconds + times.gap_seconds
 
 
+def visible_seconds(times: Times) -> float:
+    """Return the same age for a query from outside. The ruler and the query API may each look into the past."""
+    return stored_seconds(times) + 2 * times.delay_seconds
+
+
 def bridge_seconds(times: Times) -> float:
     """Return the look-back needed to bridge one failed scrape."""
     return BRIDGE_SCRAPES * times.scrape_interval_seconds

@@ -101,6 +101,8 @@ class Special:
     """False if the description has a better command than `outrider why`."""
     expr_with_both: str = ""
     """Replaces the expression where agents are both server and client."""
+    needs_direct: bool = False
+    """Whether the alert exists only with direct delivery."""
     direct_description: str = ""
     """Replaces the description with direct delivery."""
 

@@ -1,6 +1,6 @@
 """Reads the firing alerts of one region from Alertmanager, or else from Prometheus, for `why` and `top`."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
@@ -10,9 +10,23 @@ from typing import Any
 import msgspec
 
 from alert_rules.choices.settings import RuleSettings
-from alert_rules.queries.dialect import ABOUT, CLUSTER, INCIDENT, INSTANCE, REGION, TOGETHER, Dialect
+from alert_rules.queries.dialect import (
+    ABOUT,
+    AUDIENCE,
+    CLUSTER,
+    DECIDED_BY,
+    FOR_OPERATORS,
+    INCIDENT,
+    INSTANCE,
+    REGION,
+    TOGETHER,
+    Dialect,
+)
+from alert_rules.queries.series import subject_of
 from compose.alertmanager.api import AlertmanagerError, Alertmanagers
 from telemetry.apis.prometheus_api import Credentials, Prometheus, PrometheusFailure
+from telemetry.catalogue.verdicts import ALERT_FIRING
+from telemetry.judging.alerts import BY_NAME
 
 
 class _Status(msgspec.Struct, frozen=True):
@@ -75,7 +89,7 @@ class AlertSources:
         # Alertmanager knows which alerts are only consequences of others.
         if self.alertmanagers:
             sources.append(("Alertmanager", Alertmanagers(self.alertmanagers, self.login).alerts))
-        sources += ((each.shown, partial(_alerts_of, each, now)) for each in self.prometheuses)
+        sources += ((each.shown, partial(self._alerts_in, each, now)) for each in self.prometheuses)
         place, dialect = self.place(region), self.dialect
         for source, ask in sources:
             try:
@@ -86,12 +100,51 @@ class AlertSources:
                         f"{source} has alerts of the clusters {', '.join(sorted(clusters))}; add -f, or --cluster and --address."
                     )
                     return None
-                return [_firing(each, dialect) for each in alerts if _fires(each, place)]
+                firing = [each for each in alerts if _fires(each, place)]
+                return [_firing(each, dialect) for each in _distinct(firing, dialect)]
             except (AlertmanagerError, PrometheusFailure) as error:
                 note(str(error))
             except (msgspec.ValidationError, KeyError, TypeError):
                 note(f"{source} does not answer with a list of alerts.")
         return None
+
+    def _alerts_in(self, prometheus: Prometheus, now: float) -> list[Any]:
+        alerts = list(_alerts_of(prometheus, now))
+        if self.rules is None or self.rules.is_direct:
+            alerts += ({"labels": labels} for labels in sent_by_serve(prometheus, self.dialect, now))
+        return alerts
+
+
+def sent_by_serve(prometheus: Prometheus, dialect: Dialect, now: float) -> list[dict[str, str]]:
+    """Return the name, severity and subject of each alert that `serve` sends itself. Raises PrometheusFailure."""
+    alerts = {}
+    for series in prometheus.query(ALERT_FIRING.name, now):
+        labels = dict(series.labels)
+        if labels.get("alertname") not in BY_NAME:
+            continue
+        # The series has the `instance` and the `datacenter` of `serve`.
+        labels["datacenter"] = labels.get("zone", "")
+        if "agent" in labels:
+            labels[dialect.label(INSTANCE)] = labels["agent"]
+        subject = _subject(labels, dialect)
+        alerts[subject] = dict(subject, severity=labels.get("severity", ""))
+    return list(alerts.values())
+
+
+def _subject(labels: Mapping[str, str], dialect: Dialect) -> tuple[tuple[str, str], ...]:
+    """Return the labels that an alert of `serve` shares with its fall-back."""
+    alert = BY_NAME.get(labels.get("alertname", ""))
+    names = ["alertname", *dialect.grouping(subject_of(alert))] if alert else sorted(labels)
+    return tuple((name, labels[name]) for name in names if name in labels)
+
+
+def _distinct(alerts: Sequence[_Body], dialect: Dialect) -> Iterator[_Body]:
+    """Leave out the operators' copy of a team's page, and each fall-back that repeats an alert of `serve`."""
+    served = {_subject(alert.labels, dialect) for alert in alerts if DECIDED_BY not in alert.labels}
+    for alert in alerts:
+        is_repeat = DECIDED_BY in alert.labels and _subject(alert.labels, dialect) in served
+        if not is_repeat and alert.labels.get(AUDIENCE) != FOR_OPERATORS:
+            yield alert
 
 
 def _alerts_of(prometheus: Prometheus, now: float) -> Any:

@@ -157,11 +157,12 @@ services:
   exporter:
     <<: *outrider
     command:
-      - exporter
+      - serve
       - --file=/site/outrider.yaml
       - --token-file=/secrets/exporter.token
-      - --state-file=/var/lib/outrider/exporter.json
+      - --state-dir=/var/lib/outrider
       - --listen=0.0.0.0:4650
+    ports: ["127.0.0.1:4750:4650"]
     depends_on: {bootstrap: {condition: service_completed_successfully}}
     volumes: [".:/site:ro,z", "secrets-monitoring:/secrets:ro", "exporter:/var/lib/outrider"]
 

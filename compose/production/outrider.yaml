@@ -8,8 +8,8 @@ clients:
   - {name: client-a, address: "client-a:4646", datacenter: a}
   - {name: client-b, address: "client-b:4646", datacenter: b}
   - {name: client-c, address: "client-c:4646", datacenter: c}
-exporters:
-  - {name: exporter, address: "exporter:4650"}
+serve: {name: exporter, address: "exporter:4650", url: "http://127.0.0.1:4750"}
+delivery: direct
 scrape:
   scheme: https
   ca_file: /secrets/ca.pem

@@ -11,6 +11,7 @@ from urllib.parse import urlencode
 from alert_rules.choices.receivers import Existing, Raw, Webhook
 from alert_rules.choices.settings import Severity
 from compose.api_access import client_name, named, with_access
+from compose.serve.prometheus_watch import prometheus_watch
 from compose.settings.file import Settings, load_settings
 from compose.settings.jobs import load_job_defaults
 from compose.settings.serve import HistorySettings
@@ -143,6 +144,7 @@ def _plans_of(
             evaluation_seconds=description.evaluation_interval_seconds,
             synthetic_job=serve.test_job if serve else None,
             elastic_pools=serve.elastic_node_pools if serve else (),
+            prometheus=prometheus_watch(settings, cluster, region.name),
         )
         yield RegionPlan(region, exporter, login.token_file)
 

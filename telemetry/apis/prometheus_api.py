@@ -95,6 +95,10 @@ class Prometheus:
         """Evaluate *expr* at the Unix time *at*. Raises PrometheusFailure."""
         return self._results("query", {"query": expr, "time": f"{at:.3f}"})
 
+    def query_now(self, expr: str) -> list[Result]:
+        """Evaluate *expr* at the present time of Prometheus's own clock. Raises PrometheusFailure."""
+        return self._results("query", {"query": expr})
+
     def query_range(self, expr: str, start: float, end: float, step_seconds: float) -> list[Result]:
         """Evaluate *expr* from *start* to *end*, every *step_seconds*. Raises PrometheusFailure."""
         return self._results(

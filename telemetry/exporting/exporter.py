@@ -185,6 +185,7 @@ class _Collector:
 
     def collect(self) -> Iterator[Metric]:
         """Yield every family that has a series now."""
+        self._board.scraped(self._clock.monotonic())
         families: dict[str, _Family] = {}
         for metric, value, labels in self._samples():
             family = families.get(metric.name)

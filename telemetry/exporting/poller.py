@@ -4,6 +4,7 @@ A hung server therefore delays no other server's data, and a slow list does not 
 """
 
 import logging
+import math
 import threading
 from typing import Protocol
 
@@ -15,6 +16,7 @@ from telemetry.exporting.polling.job_reader import JobsReader
 from telemetry.exporting.polling.judges import ClusterJudge, JobsJudge
 from telemetry.exporting.polling.peers import PeerReader
 from telemetry.exporting.polling.probes import ClientsProbe, ElectionProbe, RecoveryProbe, ServerProbe, ZonesProbe
+from telemetry.exporting.polling.prometheus_reader import PrometheusReader
 from telemetry.exporting.polling.readers import AutopilotReader, ListsReader, Reading, ServerReader
 from telemetry.exporting.polling.state_file import StateWriter
 from telemetry.exporting.polling.synthetic_job import TOPICS, SyntheticJobRunner
@@ -22,6 +24,8 @@ from telemetry.exporting.polling.version_reader import VersionReader
 from telemetry.exporting.state.board import Board
 from telemetry.exporting.state.journal import Journal
 from telemetry.exporting.state.settings import ExporterSettings
+from telemetry.judging.alerts import PROMETHEUS_UNAVAILABLE
+from telemetry.judging.records import Clear, Ending
 from telemetry.nomad.source import LISTS, Source
 from telemetry.shared.clock import Clock
 from telemetry.shared.region_log import log_for
@@ -64,6 +68,10 @@ class Poller:
         if settings.synthetic_job is None:
             for topic in TOPICS:
                 self._board.show(topic, [])
+        if settings.prometheus is None:
+            self._board.report(PROMETHEUS_UNAVAILABLE, [Clear(ending=Ending.TURNED_OFF)], math.inf)
+        else:
+            self._board.report(PROMETHEUS_UNAVAILABLE, [], -math.inf)
         self._threads = [
             threading.Thread(target=self._run, args=(reader, self._stop, settings), name=name, daemon=True)
             for name, reader in self.readers(settings, reading)
@@ -102,6 +110,8 @@ class Poller:
             named.append((StateWriter.task, StateWriter(settings.state_file, reading)))
         if settings.synthetic_job is not None:
             named.append(("test job", SyntheticJobRunner(settings.synthetic_job, settings, reading)))
+        if settings.prometheus is not None:
+            named.append(("prometheus", PrometheusReader(settings.prometheus, reading)))
         return named
 
     def stop(self) -> None:

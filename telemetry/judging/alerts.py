@@ -104,6 +104,8 @@ NAMESPACES_UNWATCHED = _own("OutriderNamespacesUnwatched")
 EXPORTER_DENIED = _own("OutriderExporterDenied")
 JOBS_SKIPPED = _own("OutriderJobsSkipped", ("namespace", "reason"))
 
+PROMETHEUS_UNAVAILABLE = Alert("OutriderPrometheusUnavailable", hold_seconds=120.0)
+
 BY_NAME: Mapping[str, Alert] = {
     each.name: each for each in (*globals().values(), *(figure.alert for figure in FIGURES)) if isinstance(each, Alert)
 }

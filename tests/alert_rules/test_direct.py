@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from alert_rules.alerts import BY_NAME, SPECS
-from alert_rules.choices.settings import SHIPPED, Delivery
+from alert_rules.choices.settings import SHIPPED, SHIPPED_DIRECT, Delivery
 from alert_rules.model import budget
 from alert_rules.queries.series import BY_METRICS, FALLBACK
 from alert_rules.rule_set import NOMAD_FILE, reliable_seconds, rule_files, rule_set
@@ -22,7 +22,6 @@ from tests.alert_rules.trial import CaseTrial
 from tests.tools import find_or_explain
 
 PROMTOOLS, ABSENT = find_or_explain("promtool")
-DIRECT = replace(SHIPPED, delivery=Delivery.DIRECT)
 SERVERS = "servers: [{name: s1, address: 's:1'}, {name: s2, address: 's:2'}, {name: s3, address: 's:3'}]"
 BACK_ENDS = ("", "backend: victoriametrics", "backend: grafana", "backend: mimir\nscrape_interval: 60s")
 WITH_FALLBACK = {spec.alert for spec in SPECS if spec.fallback}
@@ -45,7 +44,7 @@ def core_cases(alert, *more):
     """Return cases in which the metrics show the fault, beside a `serve` that has an open record."""
     judged, record = judges(alert.name), firing(alert)
     spec = BY_NAME[alert.name]
-    kept = rule_set(DIRECT).alert(alert.name).keep_firing_seconds
+    kept = rule_set(SHIPPED_DIRECT).alert(alert.name).keep_firing_seconds
     return table(
         alert.name,
         given({BY_METRICS[alert].name: 1, judged: 1, record: 1, FAILING: 0}, servers_up=3),
@@ -149,7 +148,7 @@ def sending(part):
 def shared_trials():
     """Yield the relay's trials of the fall-backs, unless they give a condition that is part of an alert here."""
     subjects = WITH_FALLBACK | {series.name for series in FALLBACK.values()}
-    inlined = {series.name for series in BY_METRICS.values()} - rule_names(DIRECT)
+    inlined = {series.name for series in BY_METRICS.values()} - rule_names(SHIPPED_DIRECT)
     for trial in case_trials():
         if trial.subjects & subjects and not (trial.given | trial.subjects) & inlined:
             parts = tuple(sending(part) for part in trial.parts if not is_of_relay(part.case))
@@ -182,7 +181,7 @@ def test_the_file_has_only_rules_on_metrics(text):
 def test_every_alert_is_listed_with_the_labels_of_the_relay():
     """Routes and silences are built from this list."""
     for relayed in rule_set(SHIPPED).alerts:
-        rule = rule_set(DIRECT).alert(relayed.alert)
+        rule = rule_set(SHIPPED_DIRECT).alert(relayed.alert)
 
         assert (relayed.labels, relayed.surely_labelled) == (rule.labels, rule.surely_labelled)
 

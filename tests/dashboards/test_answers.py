@@ -14,6 +14,7 @@ from dashboards.panel import VARIABLES
 from dashboards.render import render
 from dashboards.review import REVIEW
 from dashboards.scheduler_heartbeats import SCHEDULER_HEARTBEATS
+from dashboards.selecting import FIRING, WHERE, counted
 from tests.tools import find_or_explain
 
 pytestmark = pytest.mark.slow
@@ -273,3 +274,15 @@ def test_a_new_leader_and_a_short_alert_are_marked_whatever_the_step(answers, in
         {marked: [(f"ALERTS{{{fires}}}", 1)], unmarked: []},
         __interval=interval,
     )
+
+
+def test_an_alert_counts_once_whoever_sends_it(answers):
+    """Two `serve` processes export three alerts. Prometheus fires one of them too, and one of its own."""
+    page = f'{PLACE}, severity="critical"'
+    of_serve = ('alertname="A"', 'alertname="B", agent="a"', 'alertname="B", agent="b"')
+    of_rules = ('alertname="A", decided_by="prometheus"', 'alertname="C"')
+    given = [series("ALERTS", "1x5", f'{page}, alertstate="firing", {alert}') for alert in of_rules]
+    for name in ("serve-1", "serve-2"):
+        given += [series("outrider_alert_firing", "1x5", f'{page}, instance="{name}", {alert}') for alert in of_serve]
+
+    answers(counted(FIRING, WHERE), given, {"1m": [("{}", 4)]})

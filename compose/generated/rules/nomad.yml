@@ -206,44 +206,6 @@ groups:
       )
       or 0 * outrider:servers_expected{cluster="demo"}
 
-  # When `outrider serve` last confirmed each open alert of this group; 0 at its end. An alert ends when a newer
-  # evaluation by `serve` omits it.
-  - record: outrider:open_quorum
-    expr: |-
-      max by (cluster, region, incident, alertname, text) (
-        label_join(
-          (
-            last_over_time(outrider_alert{cluster="demo", alert=~"NomadQuorumLost|NomadNoLeader|NomadTwoLeaders"}[10m])
-            unless last_over_time(outrider_alert{cluster="demo", alert=~"NomadQuorumLost|NomadNoLeader|NomadTwoLeaders"}[10m])
-              > 0
-              < on (cluster, region, alert) group_left () max by (cluster, region, alert) (
-                last_over_time(outrider_alert_judged_seconds{cluster="demo", alert=~"NomadQuorumLost|NomadNoLeader|NomadTwoLeaders"}[1h] offset 12s)
-                or last_over_time(outrider:quorum_lost_disproved_seconds{cluster="demo"}[1h])
-                or last_over_time(outrider:no_leader_disproved_seconds{cluster="demo"}[1h])
-              )
-          )
-          or (
-            outrider_alert{cluster="demo", alert=~"NomadQuorumLost|NomadNoLeader|NomadTwoLeaders"}
-            and idelta(outrider_alert{cluster="demo", alert=~"NomadQuorumLost|NomadNoLeader|NomadTwoLeaders"}[22s])
-              > 0
-          ),
-          "alertname", "", "alert"
-        )
-        or 0
-          * (
-            last_over_time(outrider:open_quorum{cluster="demo"}[1d])
-            > 0
-            < on (cluster, region, alertname) group_left () max by (cluster, region, alertname) (
-              label_join(
-                last_over_time(outrider_alert_judged_seconds{cluster="demo", alert=~"NomadQuorumLost|NomadNoLeader|NomadTwoLeaders"}[10m] offset 12s)
-                or last_over_time(outrider:quorum_lost_disproved_seconds{cluster="demo"}[10m])
-                or last_over_time(outrider:no_leader_disproved_seconds{cluster="demo"}[10m]),
-                "alertname", "", "alert"
-              )
-            )
-          )
-      )
-
   # 1 while Nomad's own metrics meet the condition of NomadQuorumLost; 0 afterwards. If a server has a leader, or
   # clients reach the servers, only the scrapes fail: NomadMetricsMissing reports that. A new region gets time to form.
   # One or two servers lose their quorum with any restart, so the rule waits for a restart there.
@@ -273,8 +235,29 @@ groups:
       )
       or 0 * outrider:servers_expected{cluster="demo"}
 
-  # 1 while the fall-back of NomadQuorumLost is firing; 0 afterwards. After a restart of Prometheus it stays 1 for one
-  # evaluation, so that its end is notified.
+  # 1 while `outrider serve` evaluates NomadQuorumLost and finds no such fault; otherwise 0. The second operand of `or`
+  # bridges one failed scrape. Only a `serve` that sends alerts has `outrider_delivery_failing_seconds`.
+  - record: outrider:quorum_lost_overruled
+    expr: |-
+      group by (cluster, region) (
+        (
+          (
+            outrider_alert_judged_seconds{cluster="demo", alert="NomadQuorumLost"}
+            and present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadQuorumLost"}[12s])
+            unless on (cluster, region) outrider_alert_firing{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader"}
+          )
+          or (
+            count_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadQuorumLost"}[12s])
+            unless on (cluster, region) count_over_time(outrider_alert_firing{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader"}[12s])
+          )
+        )
+        and on (cluster, region, instance) present_over_time(outrider_delivery_failing_seconds{cluster="demo"}[12s])
+      )
+      or 0 * outrider:servers_expected{cluster="demo"}
+
+  # 1 while the fall-back of NomadQuorumLost is firing; 0 afterwards. The first operand of `or` starts the alert, and
+  # the second keeps it firing until the fault is over. After a restart of Prometheus it stays 1 for one evaluation, so
+  # that its end is notified.
   - record: outrider:quorum_lost_fallback
     expr: |-
       group by (cluster, region) (
@@ -283,8 +266,6 @@ groups:
             outrider:quorum_lost_by_metrics{cluster="demo"} == 1
             and outrider:quorum_lost_by_metrics{cluster="demo"} offset 5s == 1
             unless min_over_time(outrider:quorum_lost_by_metrics{cluster="demo"}[5s]) == 0
-            unless on (cluster, region) last_over_time(outrider:open_quorum{cluster="demo", alertname="NomadNoLeader"}[1d])
-              > 0
           )
           or (
             last_over_time(outrider:quorum_lost_fallback{cluster="demo"}[1h]) == 1
@@ -308,13 +289,7 @@ groups:
             )
           )
         )
-        unless on (cluster, region) (
-          count_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadQuorumLost"}[12s])
-          or (
-            outrider_alert_judged_seconds{cluster="demo", alert="NomadQuorumLost"}
-            and present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadQuorumLost"}[12s])
-          )
-        )
+        unless on (cluster, region) outrider:quorum_lost_overruled{cluster="demo"} == 1
       )
       or 0 * outrider:servers_expected{cluster="demo"}
 
@@ -363,8 +338,29 @@ groups:
       )
       or 0 * outrider:servers_expected{cluster="demo"}
 
-  # 1 while the fall-back of NomadNoLeader is firing; 0 afterwards. After a restart of Prometheus it stays 1 for one
-  # evaluation, so that its end is notified.
+  # 1 while `outrider serve` evaluates NomadNoLeader and finds no such fault; otherwise 0. The second operand of `or`
+  # bridges one failed scrape. Only a `serve` that sends alerts has `outrider_delivery_failing_seconds`.
+  - record: outrider:no_leader_overruled
+    expr: |-
+      group by (cluster, region) (
+        (
+          (
+            outrider_alert_judged_seconds{cluster="demo", alert="NomadNoLeader"}
+            and present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadNoLeader"}[12s])
+            unless on (cluster, region) outrider_alert_firing{cluster="demo", alertname=~"NomadNoLeader|NomadQuorumLost"}
+          )
+          or (
+            count_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadNoLeader"}[12s])
+            unless on (cluster, region) count_over_time(outrider_alert_firing{cluster="demo", alertname=~"NomadNoLeader|NomadQuorumLost"}[12s])
+          )
+        )
+        and on (cluster, region, instance) present_over_time(outrider_delivery_failing_seconds{cluster="demo"}[12s])
+      )
+      or 0 * outrider:servers_expected{cluster="demo"}
+
+  # 1 while the fall-back of NomadNoLeader is firing; 0 afterwards. The first operand of `or` starts the alert, and the
+  # second keeps it firing until the fault is over. After a restart of Prometheus it stays 1 for one evaluation, so that
+  # its end is notified.
   - record: outrider:no_leader_fallback
     expr: |-
       group by (cluster, region) (
@@ -376,7 +372,6 @@ groups:
             unless on (cluster, region) (
               outrider:servers_up{cluster="demo"} < outrider:servers_quorum{cluster="demo"}
               or outrider:quorum_lost_fallback{cluster="demo"} == 1
-              or last_over_time(outrider:open_quorum{cluster="demo", alertname="NomadQuorumLost"}[1d]) > 0
             )
           )
           or (
@@ -394,19 +389,51 @@ groups:
             )
           )
         )
-        unless on (cluster, region) (
-          count_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadNoLeader"}[12s])
-          or (
-            outrider_alert_judged_seconds{cluster="demo", alert="NomadNoLeader"}
-            and present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadNoLeader"}[12s])
-          )
-        )
+        unless on (cluster, region) outrider:no_leader_overruled{cluster="demo"} == 1
       )
       or 0 * outrider:servers_expected{cluster="demo"}
 
-  # 1 while Nomad's own metrics meet the condition of NomadTwoLeaders; 0 afterwards. Two leaders at once mean that the
-  # servers have split into two clusters.
-  - record: outrider:two_leaders_by_metrics
+  # Fires once `outrider:quorum_lost_by_metrics` has been 1 for 5s. If `serve` sends the same alert, Alertmanager
+  # inhibits this one.
+  - alert: NomadQuorumLost
+    expr: |-
+      outrider:quorum_lost_fallback{cluster="demo"} == 1
+      unless on (cluster, region) outrider:quorum_lost_overruled{cluster="demo"} == 1
+    labels:
+      severity: critical
+      decided_by: prometheus
+    annotations:
+      title: Quorum lost
+      summary: Nomad cluster {{ $labels.cluster }} has lost its quorum in region {{ $labels.region }}.
+      description: Start the servers that are down, or restore the network to them. If they cannot come back, run `outrider recovery-plan -address http://server-1:4646 -region global -cluster demo --lost NAME`. Most servers do not answer Prometheus. Either the region is down, or the monitoring is cut off from it. Running tasks keep running. Until a majority of servers is back, Nomad cannot schedule work, replace lost clients or accept changes.
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadQuorumLost&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&incident={{ $labels.incident | urlquery }}
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadQuorumLost.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
+      dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}
+      __dashboardUid__: outrider-cluster
+      __panelId__: '233708'
+
+  # Fires once `outrider:no_leader_by_metrics` has been 1 for 5s. If `serve` sends the same alert, Alertmanager inhibits
+  # this one.
+  - alert: NomadNoLeader
+    expr: |-
+      outrider:no_leader_fallback{cluster="demo"} == 1
+      unless on (cluster, region) outrider:no_leader_overruled{cluster="demo"} == 1
+    labels:
+      severity: critical
+      decided_by: prometheus
+    annotations:
+      title: No leader
+      summary: Nomad cluster {{ $labels.cluster }} has no leader in region {{ $labels.region }}.
+      description: Check the servers' disks and the network between the servers. The region has had no leader for longer than a normal failover takes. Running tasks keep running. Until there is a leader, Nomad cannot schedule work or accept changes. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadNoLeader&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&incident={{ $labels.incident | urlquery }}
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadNoLeader.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
+      dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}
+      __dashboardUid__: outrider-cluster
+      __panelId__: '178990'
+
+  # Two leaders at once mean that the servers have split into two clusters. The rule is silent while `serve` evaluates
+  # and sends this alert.
+  - alert: NomadTwoLeaders
     expr: |-
       group by (cluster, region) (
         count by (cluster, region) (
@@ -414,85 +441,18 @@ groups:
           and present_over_time(outrider:leader{cluster="demo"}[22s])
         ) > 1
       )
-      or 0 * outrider:servers_expected{cluster="demo"}
-
-  # `serve` reports the fault, or else Nomad's metrics do.
-  - alert: NomadQuorumLost
-    expr: |-
-      label_replace(
-        label_join(
-          topk without (text) (
-            1,
-            last_over_time(outrider:open_quorum{cluster="demo", alertname="NomadQuorumLost"}[1d]) > 0
-          ),
-          "__name__", "", "text"
-        ),
-        "text", "", "", ""
+      unless on (cluster, region) (
+        present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadTwoLeaders"}[1m10s])
+        and on (cluster, region, instance) present_over_time(outrider_delivery_failing_seconds{cluster="demo"}[1m10s])
       )
-      or on (cluster, region) group by (cluster, region) (outrider:quorum_lost_fallback{cluster="demo"} == 1)
+    for: 20s
     labels:
       severity: critical
+      decided_by: prometheus
     annotations:
-      title: '{{ with reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}{{ . }}{{ else }}Quorum lost{{ end }}'
-      summary: Nomad cluster {{ $labels.cluster }} has lost its quorum in region {{ $labels.region }}.
-      description: Start the servers that are down, or restore the network to them. If they cannot come back, run `outrider recovery-plan -address http://server-1:4646 -region global -cluster demo --lost NAME`. {{ with $text := reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}{{ $text }}{{ else }}Most servers do not answer Prometheus. Either the region is down, or the monitoring is cut off from it.{{ end }} Running tasks keep running. Until a majority of servers is back, Nomad cannot schedule work, replace lost clients or accept changes.
-      incident_url: http://127.0.0.1:4650/incident?alert=NomadQuorumLost&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&incident={{ $labels.incident | urlquery }}
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadQuorumLost.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
-      dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}
-      __dashboardUid__: outrider-cluster
-      __panelId__: '233708'
-
-  # `serve` reports the fault, or else Nomad's metrics do.
-  - alert: NomadNoLeader
-    expr: |-
-      label_replace(
-        label_join(
-          topk without (text) (
-            1,
-            last_over_time(outrider:open_quorum{cluster="demo", alertname="NomadNoLeader"}[1d]) > 0
-          ),
-          "__name__", "", "text"
-        ),
-        "text", "", "", ""
-      )
-      or on (cluster, region) group by (cluster, region) (outrider:no_leader_fallback{cluster="demo"} == 1)
-    labels:
-      severity: critical
-    annotations:
-      title: '{{ with reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}{{ . }}{{ else }}No leader{{ end }}'
-      summary: Nomad cluster {{ $labels.cluster }} has no leader in region {{ $labels.region }}.
-      description: Check the servers' disks and the network between the servers. The region has had no leader for longer than a normal failover takes. {{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }} Running tasks keep running. Until there is a leader, Nomad cannot schedule work or accept changes. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
-      incident_url: http://127.0.0.1:4650/incident?alert=NomadNoLeader&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&incident={{ $labels.incident | urlquery }}
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadNoLeader.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
-      dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}
-      __dashboardUid__: outrider-cluster
-      __panelId__: '178990'
-
-  # `serve` reports the fault, or else Nomad's metrics do.
-  - alert: NomadTwoLeaders
-    expr: |-
-      label_replace(
-        label_join(
-          topk without (text) (
-            1,
-            last_over_time(outrider:open_quorum{cluster="demo", alertname="NomadTwoLeaders"}[1d]) > 0
-          ),
-          "__name__", "", "text"
-        ),
-        "text", "", "", ""
-      )
-      or on (cluster, region) group by (cluster, region) (
-        outrider:two_leaders_by_metrics{cluster="demo"} == 1
-        and outrider:two_leaders_by_metrics{cluster="demo"} offset 20s == 1
-        unless min_over_time(outrider:two_leaders_by_metrics{cluster="demo"}[20s]) == 0
-        unless on (cluster, region) present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadTwoLeaders"}[1m30s])
-      )
-    labels:
-      severity: critical
-    annotations:
-      title: '{{ with reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}{{ . }}{{ else }}Two leaders{{ end }}'
+      title: Two leaders
       summary: Nomad cluster {{ $labels.cluster }} has two leaders in region {{ $labels.region }}.
-      description: Run `nomad operator raft list-peers -address SERVER_URL -region global` for each server, and compare the output. {{ with $text := reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}{{ $text }}{{ else }}Several servers act as leader at the same time.{{ end }} This has lasted longer than a normal failover. Either the servers have formed two separate clusters, or an old leader has not stepped down. Both leaders accept changes, and one leader's changes will be lost. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
+      description: Run `nomad operator raft list-peers -address SERVER_URL -region global` for each server, and compare the output. Several servers act as leader at the same time. This has lasted longer than a normal failover. Either the servers have formed two separate clusters, or an old leader has not stepped down. Both leaders accept changes, and one leader's changes will be lost. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadTwoLeaders&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadTwoLeaders.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&viewPanel=62430
@@ -568,44 +528,6 @@ groups:
         unless on (cluster, region, instance) min_over_time(outrider:server_up{cluster="demo"}[22s]) == 0
       )
 
-  # When `outrider serve` last confirmed each open alert of this group; 0 at its end. An alert ends when a newer
-  # evaluation by `serve` omits it.
-  - record: outrider:open_clients
-    expr: |-
-      max by (cluster, region, datacenter, incident, together, about, alertname, text) (
-        label_join(
-          label_replace(
-            max without (instance, datacenter) (
-              (
-                last_over_time(outrider_alert{cluster="demo", alert=~"NomadZoneDown|NomadManyClientsDown"}[10m])
-                unless last_over_time(outrider_alert{cluster="demo", alert=~"NomadZoneDown|NomadManyClientsDown"}[10m])
-                  > 0
-                  < on (cluster, region, alert) group_left () max by (cluster, region, alert) (
-                    last_over_time(outrider_alert_judged_seconds{cluster="demo", alert=~"NomadZoneDown|NomadManyClientsDown"}[1h] offset 12s)
-                  )
-              )
-              or (
-                outrider_alert{cluster="demo", alert=~"NomadZoneDown|NomadManyClientsDown"}
-                and idelta(outrider_alert{cluster="demo", alert=~"NomadZoneDown|NomadManyClientsDown"}[22s]) > 0
-              )
-            ),
-            "datacenter", "$1", "zone", "(.*)"
-          ),
-          "alertname", "", "alert"
-        )
-        or 0
-          * (
-            last_over_time(outrider:open_clients{cluster="demo"}[1d])
-            > 0
-            < on (cluster, region, alertname) group_left () max by (cluster, region, alertname) (
-              label_join(
-                last_over_time(outrider_alert_judged_seconds{cluster="demo", alert=~"NomadZoneDown|NomadManyClientsDown"}[10m] offset 12s),
-                "alertname", "", "alert"
-              )
-            )
-          )
-      )
-
   # Servers whose last scrape succeeded. `outrider:servers_up` is in another group, and would be one evaluation late.
   - record: outrider:servers_answering
     expr: |-
@@ -637,8 +559,9 @@ groups:
       )
       or 0 * (outrider:zone_down_by_metrics{cluster="demo"} == 1)
 
-  # 1 while the fall-back of NomadZoneDown is firing; 0 afterwards. After a restart of Prometheus it stays 1 for one
-  # evaluation, so that its end is notified.
+  # 1 while the fall-back of NomadZoneDown is firing; 0 afterwards. The first operand of `or` starts the alert, and the
+  # second keeps it firing until the fault is over. After a restart of Prometheus it stays 1 for one evaluation, so that
+  # its end is notified.
   - record: outrider:zone_down_fallback
     expr: |-
       group by (cluster, region, datacenter) (
@@ -650,9 +573,8 @@ groups:
             unless (
               outrider:zone_down_by_metrics{cluster="demo"} offset 50s == 1
               and on (cluster, region) present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadZoneDown"}[5m])
+              unless on (cluster, region) present_over_time(outrider_alert_firing{cluster="demo", alertname=~"NomadZoneDown|NomadManyClientsDown"}[37s500ms])
             )
-            unless on (cluster, region) last_over_time(outrider:open_clients{cluster="demo", alertname="NomadManyClientsDown"}[1d])
-              > 0
           )
           or (
             last_over_time(outrider:zone_down_fallback{cluster="demo"}[1h]) == 1
@@ -670,11 +592,14 @@ groups:
           )
         )
         unless on (cluster, region) (
-          count_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadZoneDown"}[12s])
-          or (
-            outrider_alert_judged_seconds{cluster="demo", alert="NomadZoneDown"}
-            and present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadZoneDown"}[12s])
+          (
+            count_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadZoneDown"}[12s])
+            or (
+              outrider_alert_judged_seconds{cluster="demo", alert="NomadZoneDown"}
+              and present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadZoneDown"}[12s])
+            )
           )
+          and on (cluster, region, instance) present_over_time(outrider_delivery_failing_seconds{cluster="demo"}[12s])
         )
       )
       or 0 * (outrider:zone_down_fallback{cluster="demo"} == 1)
@@ -800,8 +725,9 @@ groups:
       )
       or 0 * outrider:servers_expected{cluster="demo"}
 
-  # 1 while the fall-back of NomadManyClientsDown is firing; 0 afterwards. After a restart of Prometheus it stays 1 for
-  # one evaluation, so that its end is notified.
+  # 1 while the fall-back of NomadManyClientsDown is firing; 0 afterwards. The first operand of `or` starts the alert,
+  # and the second keeps it firing until the fault is over. After a restart of Prometheus it stays 1 for one evaluation,
+  # so that its end is notified.
   - record: outrider:many_clients_down_fallback
     expr: |-
       group by (cluster, region) (
@@ -814,11 +740,9 @@ groups:
             unless (
               outrider:many_clients_down_by_metrics{cluster="demo"} offset 50s == 1
               and on (cluster, region) present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadManyClientsDown"}[5m])
+              unless on (cluster, region) present_over_time(outrider_alert_firing{cluster="demo", alertname=~"NomadManyClientsDown|NomadZoneDown"}[37s500ms])
             )
-            unless on (cluster, region) (
-              outrider:zone_down_by_metrics{cluster="demo"} == 1
-              or last_over_time(outrider:open_clients{cluster="demo", alertname="NomadZoneDown"}[1d]) > 0
-            )
+            unless on (cluster, region) outrider:zone_down_by_metrics{cluster="demo"} == 1
           )
           or (
             last_over_time(outrider:many_clients_down_fallback{cluster="demo"}[1h]) == 1
@@ -832,67 +756,46 @@ groups:
           )
         )
         unless on (cluster, region) (
-          count_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadManyClientsDown"}[12s])
-          or (
-            outrider_alert_judged_seconds{cluster="demo", alert="NomadManyClientsDown"}
-            and present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadManyClientsDown"}[12s])
+          (
+            count_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadManyClientsDown"}[12s])
+            or (
+              outrider_alert_judged_seconds{cluster="demo", alert="NomadManyClientsDown"}
+              and present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadManyClientsDown"}[12s])
+            )
           )
+          and on (cluster, region, instance) present_over_time(outrider_delivery_failing_seconds{cluster="demo"}[12s])
         )
       )
       or 0 * outrider:servers_expected{cluster="demo"}
 
-  # `serve` reports the fault, or else Nomad's metrics do.
+  # Fires once `outrider:zone_down_by_metrics` has been 1 for 15s. The rule is silent while `serve` evaluates and sends
+  # this alert.
   - alert: NomadZoneDown
-    expr: |-
-      label_replace(
-        label_join(
-          topk without (text) (
-            1,
-            last_over_time(outrider:open_clients{cluster="demo", alertname="NomadZoneDown"}[1d]) > 0
-          ),
-          "__name__", "", "text"
-        ),
-        "text", "", "", ""
-      )
-      or on (cluster, region, datacenter) group by (cluster, region, datacenter) (
-        outrider:zone_down_fallback{cluster="demo"} == 1
-      )
+    expr: outrider:zone_down_fallback{cluster="demo"} == 1
     keep_firing_for: 1m
     labels:
       severity: critical
+      decided_by: prometheus
     annotations:
       summary: Zone {{ $labels.datacenter }} of Nomad cluster {{ $labels.cluster }} is down in region {{ $labels.region }}.
-      description: Check your provider's status page, or check the zone's power and network. {{ with $text := reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}{{ $text }}{{ else }}Prometheus reaches no server and no client in the zone.{{ end }} Nomad reschedules the zone's allocations in the other zones if there is capacity. If another server fails, the cluster may lose its quorum. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
-      affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
+      description: Check your provider's status page, or check the zone's power and network. Prometheus reaches no server and no client in the zone. Nomad reschedules the zone's allocations in the other zones if there is capacity. If another server fails, the cluster may lose its quorum. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadZoneDown&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&datacenter={{ $labels.datacenter | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadZoneDown.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&datacenter={{ $labels.datacenter | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}
       __dashboardUid__: outrider-cluster
       __panelId__: '829603'
 
-  # `serve` reports the fault, or else Nomad's metrics do.
+  # Fires once `outrider:many_clients_down_by_metrics` has been 1 for 20s. The rule is silent while `serve` evaluates
+  # and sends this alert.
   - alert: NomadManyClientsDown
-    expr: |-
-      label_replace(
-        label_join(
-          topk without (text) (
-            1,
-            max without (datacenter) (
-              last_over_time(outrider:open_clients{cluster="demo", alertname="NomadManyClientsDown"}[1d]) > 0
-            )
-          ),
-          "__name__", "", "text"
-        ),
-        "text", "", "", ""
-      )
-      or on (cluster, region) group by (cluster, region) (outrider:many_clients_down_fallback{cluster="demo"} == 1)
+    expr: outrider:many_clients_down_fallback{cluster="demo"} == 1
     keep_firing_for: 20s
     labels:
       severity: critical
+      decided_by: prometheus
     annotations:
       summary: Many clients of Nomad cluster {{ $labels.cluster }} are down in region {{ $labels.region }}.
-      description: Look for a common cause, such as a failed rack, a network outage or a recent update. {{ with $text := reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}{{ $text }}{{ else }}At least 20 % of the clients failed within 5m. `nomad node status -address http://server-1:4646 -region global` lists them.{{ end }} Nomad reschedules their allocations on other clients if there is capacity. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
-      affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
+      description: Look for a common cause, such as a failed rack, a network outage or a recent update. At least 20 % of the clients failed within 5m. `nomad node status -address http://server-1:4646 -region global` lists them. Nomad reschedules their allocations on other clients if there is capacity. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadManyClientsDown&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadManyClientsDown.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&viewPanel=491490
@@ -946,47 +849,6 @@ groups:
   - record: outrider:nodes_draining
     expr: max by (cluster, region) (outrider_nodes_draining{cluster="demo"})
 
-  # When `outrider serve` last confirmed each open alert of this group; 0 at its end. An alert ends when a newer
-  # evaluation by `serve` omits it.
-  - record: outrider:open_nodes
-    expr: |-
-      max by (cluster, region, instance, datacenter, incident, together, about, client, alertname, text) (
-        label_join(
-          label_replace(
-            label_replace(
-              max without (instance, datacenter) (
-                (
-                  last_over_time(outrider_alert{cluster="demo", alert=~"NomadClientDown|NomadDrainStuck"}[10m])
-                  unless last_over_time(outrider_alert{cluster="demo", alert=~"NomadClientDown|NomadDrainStuck"}[10m])
-                    > 0
-                    < on (cluster, region, alert) group_left () max by (cluster, region, alert) (
-                      last_over_time(outrider_alert_judged_seconds{cluster="demo", alert=~"NomadClientDown|NomadDrainStuck"}[1h] offset 12s)
-                    )
-                )
-                or (
-                  outrider_alert{cluster="demo", alert=~"NomadClientDown|NomadDrainStuck"}
-                  and idelta(outrider_alert{cluster="demo", alert=~"NomadClientDown|NomadDrainStuck"}[22s]) > 0
-                )
-              ),
-              "instance", "$1", "agent", "(.*)"
-            ),
-            "datacenter", "$1", "zone", "(.*)"
-          ),
-          "alertname", "", "alert"
-        )
-        or 0
-          * (
-            last_over_time(outrider:open_nodes{cluster="demo"}[1d])
-            > 0
-            < on (cluster, region, alertname) group_left () max by (cluster, region, alertname) (
-              label_join(
-                last_over_time(outrider_alert_judged_seconds{cluster="demo", alert=~"NomadClientDown|NomadDrainStuck"}[10m] offset 12s),
-                "alertname", "", "alert"
-              )
-            )
-          )
-      )
-
   # 1 while Nomad's own metrics meet the condition of NomadClientDown; 0 afterwards. A client that was ineligible before
   # it stopped is left out. A drained client stays a target until the discovery notices. An agent that is also a server
   # is reported as a server.
@@ -1002,8 +864,9 @@ groups:
       )
       or 0 * (outrider:client_down_by_metrics{cluster="demo"} == 1)
 
-  # 1 while the fall-back of NomadClientDown is firing; 0 afterwards. After a restart of Prometheus it stays 1 for one
-  # evaluation, so that its end is notified.
+  # 1 while the fall-back of NomadClientDown is firing; 0 afterwards. The first operand of `or` starts the alert, and
+  # the second keeps it firing until the fault is over. After a restart of Prometheus it stays 1 for one evaluation, so
+  # that its end is notified.
   - record: outrider:client_down_fallback
     expr: |-
       group by (cluster, region, instance, datacenter) (
@@ -1025,81 +888,50 @@ groups:
             )
           )
         )
-        unless on (cluster, region) present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadClientDown"}[1m30s])
+        unless on (cluster, region) (
+          present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadClientDown"}[1m30s])
+          and on (cluster, region, instance) present_over_time(outrider_delivery_failing_seconds{cluster="demo"}[1m30s])
+        )
       )
       or 0 * (outrider:client_down_fallback{cluster="demo"} == 1)
 
-  # 1 while Nomad's own metrics meet the condition of NomadDrainStuck; 0 afterwards. Nomad has no metric of drains.
-  # Outrider's agent counts them, and names no client.
-  - record: outrider:drain_stuck_by_metrics
-    expr: |-
-      group by (cluster, region, client) (
-        label_replace(max_over_time(outrider:nodes_draining{cluster="demo"}[22s]) > 0, "client", "", "", "")
-        unless on (cluster, region) last_over_time(outrider:open_nodes{cluster="demo", alertname="NomadDrainStuck"}[1d])
-          > 0
-      )
-      or 0 * (outrider:drain_stuck_by_metrics{cluster="demo"} == 1)
-
-  # `serve` reports the fault, or else Nomad's metrics do.
+  # Fires once `outrider:client_down_by_metrics` has been 1 for 25s. The rule is silent while `serve` evaluates and
+  # sends this alert.
   - alert: NomadClientDown
-    expr: |-
-      label_replace(
-        label_join(
-          topk without (text) (
-            1,
-            max without (client) (
-              last_over_time(outrider:open_nodes{cluster="demo", alertname="NomadClientDown"}[1d]) > 0
-            )
-          ),
-          "__name__", "", "text"
-        ),
-        "text", "", "", ""
-      )
-      or on (cluster, region, instance) group by (cluster, region, instance, datacenter) (
-        outrider:client_down_fallback{cluster="demo"} == 1
-      )
+    expr: outrider:client_down_fallback{cluster="demo"} == 1
     keep_firing_for: 10s
     labels:
       severity: warning
       role: client
+      decided_by: prometheus
     annotations:
       summary: Nomad client {{ $labels.instance }} of cluster {{ $labels.cluster }} is down.
-      description: Check this client's host, its Nomad agent and its network. {{ with $text := reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}{{ $text }}{{ else }}Prometheus cannot scrape the client. Without heartbeats, the servers reschedule the client's allocations. The old tasks may still be running.{{ end }} `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
-      affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
+      description: Check this client's host, its Nomad agent and its network. Prometheus cannot scrape the client. Without heartbeats, the servers reschedule the client's allocations. The old tasks may still be running. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadClientDown&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadClientDown.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=491490
       __dashboardUid__: outrider-clients
       __panelId__: '491490'
 
-  # `serve` reports the fault, or else Nomad's metrics do.
+  # Nomad has no metric of drains. Outrider's agent counts them, and names no client. The rule is silent while `serve`
+  # evaluates and sends this alert.
   - alert: NomadDrainStuck
     expr: |-
-      label_replace(
-        label_join(
-          topk without (text) (
-            1,
-            max without (instance, datacenter) (
-              last_over_time(outrider:open_nodes{cluster="demo", alertname="NomadDrainStuck"}[1d]) > 0
-            )
-          ),
-          "__name__", "", "text"
-        ),
-        "text", "", "", ""
+      group by (cluster, region, client) (
+        label_replace(max_over_time(outrider:nodes_draining{cluster="demo"}[22s]) > 0, "client", "", "", "")
       )
-      or on (cluster, region, client) group by (cluster, region, client) (
-        outrider:drain_stuck_by_metrics{cluster="demo"} == 1
-        and outrider:drain_stuck_by_metrics{cluster="demo"} offset 1h == 1
-        unless min_over_time(outrider:drain_stuck_by_metrics{cluster="demo"}[1h])
-          == 0
-        unless on (cluster, region) present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadDrainStuck"}[1m30s])
+      unless on (cluster, region) (
+        present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadDrainStuck"}[22s])
+        and on (cluster, region, instance) present_over_time(outrider_delivery_failing_seconds{cluster="demo"}[22s])
       )
+    for: 1h
     keep_firing_for: 1m
     labels:
       severity: warning
+      decided_by: prometheus
     annotations:
       summary: The drain of {{ with $labels.client }}Nomad client {{ . }}{{ else }}a Nomad client{{ end }} is stuck (cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: Check why the remaining allocations are not moving to other clients. The drain has taken longer than 1h. {{ index $labels "__name__" }} `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
+      description: Check why the remaining allocations are not moving to other clients. The drain has taken longer than 1h. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadDrainStuck&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadDrainStuck.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&viewPanel=642719
@@ -1374,40 +1206,6 @@ groups:
         )
       )
 
-  # When `outrider serve` last confirmed each open alert of this group; 0 at its end. An alert ends when a newer
-  # evaluation by `serve` omits it.
-  - record: outrider:open_voters
-    expr: |-
-      max by (cluster, region, incident, alertname, text) (
-        label_join(
-          (
-            last_over_time(outrider_alert{cluster="demo", alert=~"NomadQuorumAtRisk|NomadClusterShrunk|NomadServerUnhealthy"}[10m])
-            unless last_over_time(outrider_alert{cluster="demo", alert=~"NomadQuorumAtRisk|NomadClusterShrunk|NomadServerUnhealthy"}[10m])
-              > 0
-              < on (cluster, region, alert) group_left () max by (cluster, region, alert) (
-                last_over_time(outrider_alert_judged_seconds{cluster="demo", alert=~"NomadQuorumAtRisk|NomadClusterShrunk|NomadServerUnhealthy"}[1h] offset 12s)
-              )
-          )
-          or (
-            outrider_alert{cluster="demo", alert=~"NomadQuorumAtRisk|NomadClusterShrunk|NomadServerUnhealthy"}
-            and idelta(outrider_alert{cluster="demo", alert=~"NomadQuorumAtRisk|NomadClusterShrunk|NomadServerUnhealthy"}[22s])
-              > 0
-          ),
-          "alertname", "", "alert"
-        )
-        or 0
-          * (
-            last_over_time(outrider:open_voters{cluster="demo"}[1d])
-            > 0
-            < on (cluster, region, alertname) group_left () max by (cluster, region, alertname) (
-              label_join(
-                last_over_time(outrider_alert_judged_seconds{cluster="demo", alert=~"NomadQuorumAtRisk|NomadClusterShrunk|NomadServerUnhealthy"}[10m] offset 12s),
-                "alertname", "", "alert"
-              )
-            )
-          )
-      )
-
   # 1 while one more failed server would cost the quorum; otherwise 0. With three or more healthy voters, the rule waits
   # for autopilot to remove the dead ones. Without a leader, the servers that answer count.
   - record: outrider:no_failure_tolerated
@@ -1454,15 +1252,23 @@ groups:
       )
       or 0 * outrider:servers_expected{cluster="demo"}
 
-  # 1 while Nomad's own metrics meet the condition of NomadClusterShrunk; 0 afterwards. Autopilot removes dead servers,
-  # and the cluster then counts as healthy with a smaller majority. The removed servers can form a second cluster if
-  # they come back with their old data.
-  - record: outrider:cluster_shrunk_by_metrics
+  # 1 while `outrider serve` evaluates NomadQuorumAtRisk and finds no such fault; otherwise 0. The second operand of
+  # `or` bridges one failed scrape. Only a `serve` that sends alerts has `outrider_delivery_failing_seconds`.
+  - record: outrider:quorum_at_risk_overruled
     expr: |-
       group by (cluster, region) (
-        outrider:voters_quorum{cluster="demo"} < outrider:servers_quorum{cluster="demo"}
-        and outrider:servers_expected{cluster="demo"} > 2
-        and outrider:voters_quorum{cluster="demo"} > 0
+        (
+          (
+            outrider_alert_judged_seconds{cluster="demo", alert="NomadQuorumAtRisk"}
+            and present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadQuorumAtRisk"}[12s])
+            unless on (cluster, region) outrider_alert_firing{cluster="demo", alertname="NomadQuorumAtRisk"}
+          )
+          or (
+            count_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadQuorumAtRisk"}[12s])
+            unless on (cluster, region) count_over_time(outrider_alert_firing{cluster="demo", alertname="NomadQuorumAtRisk"}[12s])
+          )
+        )
+        and on (cluster, region, instance) present_over_time(outrider_delivery_failing_seconds{cluster="demo"}[12s])
       )
       or 0 * outrider:servers_expected{cluster="demo"}
 
@@ -1484,97 +1290,76 @@ groups:
       )
       or 0 * outrider:servers_expected{cluster="demo"}
 
-  # `serve` reports the fault, or else Nomad's metrics do.
+  # Fires once `outrider:quorum_at_risk_by_metrics` has been 1 for 40s. Unlike `for`, this wait does not begin again
+  # when `serve` stops or Prometheus restarts. If `serve` sends the same alert, Alertmanager inhibits this one.
   - alert: NomadQuorumAtRisk
     expr: |-
-      label_replace(
-        label_join(
-          topk without (text) (
-            1,
-            last_over_time(outrider:open_voters{cluster="demo", alertname="NomadQuorumAtRisk"}[1d]) > 0
-          ),
-          "__name__", "", "text"
-        ),
-        "text", "", "", ""
-      )
-      or on (cluster, region) group by (cluster, region) (
-        outrider:quorum_at_risk_by_metrics{cluster="demo"} == 1
-        and outrider:quorum_at_risk_by_metrics{cluster="demo"} offset 40s == 1
-        unless min_over_time(outrider:quorum_at_risk_by_metrics{cluster="demo"}[40s]) == 0
-        unless on (cluster, region) present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadQuorumAtRisk"}[1m30s])
-      )
+      outrider:quorum_at_risk_by_metrics{cluster="demo"} == 1
+      and outrider:quorum_at_risk_by_metrics{cluster="demo"} offset 40s == 1
+      unless min_over_time(outrider:quorum_at_risk_by_metrics{cluster="demo"}[40s]) == 0
+      unless on (cluster, region) outrider:quorum_at_risk_overruled{cluster="demo"} == 1
     keep_firing_for: 30s
     labels:
       severity: warning
+      decided_by: prometheus
     annotations:
-      title: '{{ with reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}{{ . }}{{ else }}Quorum at risk{{ end }}'
+      title: Quorum at risk
       summary: Nomad cluster {{ $labels.cluster }} cannot lose another server in region {{ $labels.region }}.
-      description: Bring the missing server back. If you removed the server on purpose, lower `expected_servers` instead. {{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }} If one more server fails, the quorum is lost, and Nomad cannot schedule work or accept changes. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
+      description: Bring the missing server back. If you removed the server on purpose, lower `expected_servers` instead. If one more server fails, the quorum is lost, and Nomad cannot schedule work or accept changes. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadQuorumAtRisk&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadQuorumAtRisk.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}
       __dashboardUid__: outrider-cluster
       __panelId__: '829603'
 
-  # `serve` reports the fault, or else Nomad's metrics do.
+  # Autopilot removes dead servers, and the cluster then counts as healthy with a smaller majority. The removed servers
+  # can form a second cluster if they come back with their old data. The rule is silent while `serve` evaluates and
+  # sends this alert.
   - alert: NomadClusterShrunk
     expr: |-
-      label_replace(
-        label_join(
-          topk without (text) (
-            1,
-            last_over_time(outrider:open_voters{cluster="demo", alertname="NomadClusterShrunk"}[1d]) > 0
-          ),
-          "__name__", "", "text"
-        ),
-        "text", "", "", ""
+      group by (cluster, region) (
+        outrider:voters_quorum{cluster="demo"} < outrider:servers_quorum{cluster="demo"}
+        and outrider:servers_expected{cluster="demo"} > 2
+        and outrider:voters_quorum{cluster="demo"} > 0
       )
-      or on (cluster, region) group by (cluster, region) (
-        outrider:cluster_shrunk_by_metrics{cluster="demo"} == 1
-        and outrider:cluster_shrunk_by_metrics{cluster="demo"} offset 45s == 1
-        unless min_over_time(outrider:cluster_shrunk_by_metrics{cluster="demo"}[45s]) == 0
-        unless on (cluster, region) present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadClusterShrunk"}[1m30s])
+      unless on (cluster, region) (
+        present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadClusterShrunk"}[45s])
+        and on (cluster, region, instance) present_over_time(outrider_delivery_failing_seconds{cluster="demo"}[45s])
       )
+    for: 45s
     keep_firing_for: 30s
     labels:
       severity: warning
+      decided_by: prometheus
     annotations:
-      title: '{{ with reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}{{ . }}{{ else }}Cluster shrunk{{ end }}'
+      title: Cluster shrunk
       summary: Nomad cluster {{ $labels.cluster }} has fewer servers than expected in region {{ $labels.region }}.
-      description: Bring the dead servers back. If you shut them down on purpose, lower `expected_servers` instead. {{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }} Autopilot has removed the dead servers from the cluster, so the cluster tolerates fewer failures. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
+      description: Bring the dead servers back. If you shut them down on purpose, lower `expected_servers` instead. Autopilot has removed the dead servers from the cluster, so the cluster tolerates fewer failures. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadClusterShrunk&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadClusterShrunk.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}
       __dashboardUid__: outrider-cluster
       __panelId__: '233708'
 
-  # `serve` reports the fault, or else Nomad's metrics do.
+  # Fires once `outrider:server_unhealthy_by_metrics` has been 1 for 3m35s. Unlike `for`, this wait does not begin again
+  # when `serve` stops or Prometheus restarts. The rule is silent while `serve` evaluates and sends this alert.
   - alert: NomadServerUnhealthy
     expr: |-
-      label_replace(
-        label_join(
-          topk without (text) (
-            1,
-            last_over_time(outrider:open_voters{cluster="demo", alertname="NomadServerUnhealthy"}[1d]) > 0
-          ),
-          "__name__", "", "text"
-        ),
-        "text", "", "", ""
-      )
-      or on (cluster, region) group by (cluster, region) (
-        outrider:server_unhealthy_by_metrics{cluster="demo"} == 1
-        and outrider:server_unhealthy_by_metrics{cluster="demo"} offset 3m35s == 1
-        unless min_over_time(outrider:server_unhealthy_by_metrics{cluster="demo"}[3m35s])
-          == 0
-        unless on (cluster, region) present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadServerUnhealthy"}[1m30s])
+      outrider:server_unhealthy_by_metrics{cluster="demo"} == 1
+      and outrider:server_unhealthy_by_metrics{cluster="demo"} offset 3m35s == 1
+      unless min_over_time(outrider:server_unhealthy_by_metrics{cluster="demo"}[3m35s]) == 0
+      unless on (cluster, region) (
+        present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadServerUnhealthy"}[1m30s])
+        and on (cluster, region, instance) present_over_time(outrider_delivery_failing_seconds{cluster="demo"}[1m30s])
       )
     keep_firing_for: 20s
     labels:
       severity: warning
+      decided_by: prometheus
     annotations:
-      title: '{{ with reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}{{ . }}{{ else }}Cluster unhealthy{{ end }}'
+      title: Cluster unhealthy
       summary: A Nomad server is unhealthy or is not a voter (cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: Run `nomad operator api -address http://server-1:4646 -region global /v1/operator/autopilot/health` to find the server. {{ with $text := reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}{{ $text }}{{ else }}That server answers too slowly, lags behind or is not a voter.{{ end }} The region tolerates fewer failures than it should. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
+      description: Run `nomad operator api -address http://server-1:4646 -region global /v1/operator/autopilot/health` to find the server. That server answers too slowly, lags behind or is not a voter. The region tolerates fewer failures than it should. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadServerUnhealthy&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadServerUnhealthy.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&viewPanel=350998
@@ -1705,47 +1490,6 @@ groups:
         )
       )
 
-  # When `outrider serve` last confirmed each open alert of this group; 0 at its end. An alert ends when a newer
-  # evaluation by `serve` omits it.
-  - record: outrider:open_servers
-    expr: |-
-      max by (cluster, region, instance, datacenter, incident, alertname, text) (
-        label_join(
-          label_replace(
-            label_replace(
-              max without (instance, datacenter) (
-                (
-                  last_over_time(outrider_alert{cluster="demo", alert="NomadServerDown"}[10m])
-                  unless last_over_time(outrider_alert{cluster="demo", alert="NomadServerDown"}[10m])
-                    > 0
-                    < on (cluster, region, alert) group_left () max by (cluster, region, alert) (
-                      last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadServerDown"}[1h] offset 12s)
-                    )
-                )
-                or (
-                  outrider_alert{cluster="demo", alert="NomadServerDown"}
-                  and idelta(outrider_alert{cluster="demo", alert="NomadServerDown"}[22s]) > 0
-                )
-              ),
-              "instance", "$1", "agent", "(.*)"
-            ),
-            "datacenter", "$1", "zone", "(.*)"
-          ),
-          "alertname", "", "alert"
-        )
-        or 0
-          * (
-            last_over_time(outrider:open_servers{cluster="demo"}[1d])
-            > 0
-            < on (cluster, region, alertname) group_left () max by (cluster, region, alertname) (
-              label_join(
-                last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadServerDown"}[10m] offset 12s),
-                "alertname", "", "alert"
-              )
-            )
-          )
-      )
-
   # 1 while remote write delivers no samples from a majority of the servers, and no verdict from `serve`; otherwise 0.
   # Without remote write, `* 0 > 0` turns this rule off. A scraper that dies with its host reports no failure. A back
   # end that was down itself gets two minutes to receive samples again.
@@ -1830,34 +1574,26 @@ groups:
       __dashboardUid__: outrider-fleet
       __panelId__: '846591'
 
-  # `serve` reports the fault, or else Nomad's metrics do.
+  # Fires once `outrider:server_down_by_metrics` has been 1 for 2m10s. Unlike `for`, this wait does not begin again when
+  # `serve` stops or Prometheus restarts. The rule is silent while `serve` evaluates and sends this alert.
   - alert: NomadServerDown
     expr: |-
-      label_replace(
-        label_join(
-          topk without (text) (
-            1,
-            last_over_time(outrider:open_servers{cluster="demo", alertname="NomadServerDown"}[1d]) > 0
-          ),
-          "__name__", "", "text"
-        ),
-        "text", "", "", ""
-      )
-      or on (cluster, region, instance) group by (cluster, region, instance, datacenter) (
-        outrider:server_down_by_metrics{cluster="demo"} == 1
-        and outrider:server_down_by_metrics{cluster="demo"} offset 2m10s == 1
-        unless min_over_time(outrider:server_down_by_metrics{cluster="demo"}[2m10s])
-          == 0
-        unless on (cluster, region) present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadServerDown"}[1m30s])
+      outrider:server_down_by_metrics{cluster="demo"} == 1
+      and outrider:server_down_by_metrics{cluster="demo"} offset 2m10s == 1
+      unless min_over_time(outrider:server_down_by_metrics{cluster="demo"}[2m10s]) == 0
+      unless on (cluster, region) (
+        present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadServerDown"}[1m30s])
+        and on (cluster, region, instance) present_over_time(outrider_delivery_failing_seconds{cluster="demo"}[1m30s])
       )
     keep_firing_for: 30s
     labels:
       severity: warning
       role: server
+      decided_by: prometheus
     annotations:
-      title: '{{ with reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}{{ . }}{{ else }}Server {{ $labels.instance }} is down{{ end }}'
+      title: Server {{ $labels.instance }} is down
       summary: Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} is down.
-      description: Bring this server back before another one fails. {{ with $text := reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}{{ $text }}{{ else }}Prometheus cannot scrape the server.{{ end }} The other servers of region {{ $labels.region }} still have a quorum. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
+      description: Bring this server back before another one fails. Prometheus cannot scrape the server. The other servers of region {{ $labels.region }} still have a quorum. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadServerDown&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadServerDown.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}
@@ -1900,40 +1636,6 @@ groups:
             0
           )[10m:5s]
         )
-      )
-
-  # The last time at which Nomad's metrics showed a leader, minus the query window. Recorded only while no `outrider
-  # serve` evaluates NomadQuorumLost. An alert that was last confirmed before this time resolves.
-  - record: outrider:quorum_lost_disproved_seconds
-    expr: |-
-      label_replace(
-        timestamp(outrider:leader_signals{cluster="demo"}) - 22
-        and outrider:leader_signals{cluster="demo"} > 0
-        unless on (cluster, region) (
-          count_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadQuorumLost"}[12s])
-          or (
-            outrider_alert_judged_seconds{cluster="demo", alert="NomadQuorumLost"}
-            and present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadQuorumLost"}[12s])
-          )
-        ),
-        "alert", "NomadQuorumLost", "", ""
-      )
-
-  # The last time at which Nomad's metrics showed a leader, minus the query window. Recorded only while no `outrider
-  # serve` evaluates NomadNoLeader. An alert that was last confirmed before this time resolves.
-  - record: outrider:no_leader_disproved_seconds
-    expr: |-
-      label_replace(
-        timestamp(outrider:leader_signals{cluster="demo"}) - 22
-        and outrider:leader_signals{cluster="demo"} > 0
-        unless on (cluster, region) (
-          count_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadNoLeader"}[12s])
-          or (
-            outrider_alert_judged_seconds{cluster="demo", alert="NomadNoLeader"}
-            and present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadNoLeader"}[12s])
-          )
-        ),
-        "alert", "NomadNoLeader", "", ""
       )
 
   # A leader steps down when it does not reach a majority within its lease.
@@ -2173,68 +1875,6 @@ groups:
   interval: 5s
   rules:
 
-  # When `outrider serve` last confirmed each open alert of this group; 0 at its end. An alert ends when a newer
-  # evaluation by `serve` omits it.
-  - record: outrider:open_starting
-    expr: |-
-      max by (cluster, region, server, incident, client, node_id, driver, together, about, alertname, text) (
-        label_join(
-          (
-            last_over_time(outrider_alert{cluster="demo", alert=~"NomadKeyringBroken|NomadDriverUnhealthy|NomadVaultSecretsUnavailable"}[10m])
-            unless last_over_time(outrider_alert{cluster="demo", alert=~"NomadKeyringBroken|NomadDriverUnhealthy|NomadVaultSecretsUnavailable"}[10m])
-              > 0
-              < on (cluster, region, alert) group_left () max by (cluster, region, alert) (
-                last_over_time(outrider_alert_judged_seconds{cluster="demo", alert=~"NomadKeyringBroken|NomadDriverUnhealthy|NomadVaultSecretsUnavailable"}[1h] offset 12s)
-              )
-          )
-          or (
-            outrider_alert{cluster="demo", alert=~"NomadKeyringBroken|NomadDriverUnhealthy|NomadVaultSecretsUnavailable"}
-            and idelta(outrider_alert{cluster="demo", alert=~"NomadKeyringBroken|NomadDriverUnhealthy|NomadVaultSecretsUnavailable"}[22s])
-              > 0
-          ),
-          "alertname", "", "alert"
-        )
-        or 0
-          * (
-            last_over_time(outrider:open_starting{cluster="demo"}[1d])
-            > 0
-            < on (cluster, region, alertname) group_left () max by (cluster, region, alertname) (
-              label_join(
-                last_over_time(outrider_alert_judged_seconds{cluster="demo", alert=~"NomadKeyringBroken|NomadDriverUnhealthy|NomadVaultSecretsUnavailable"}[10m] offset 12s),
-                "alertname", "", "alert"
-              )
-            )
-          )
-      )
-
-  # `serve` decides this alert.
-  - alert: NomadKeyringBroken
-    expr: |-
-      label_replace(
-        label_join(
-          topk without (text) (
-            1,
-            max without (client, node_id, driver) (
-              last_over_time(outrider:open_starting{cluster="demo", alertname="NomadKeyringBroken"}[1d]) > 0
-            )
-          ),
-          "__name__", "", "text"
-        ),
-        "text", "", "", ""
-      )
-    keep_firing_for: 30s
-    labels:
-      severity: critical
-    annotations:
-      title: '{{ with reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}{{ . }}{{ else }}Server {{ $labels.server }} is missing a root key{{ end }}'
-      summary: A root key is missing from the keyring of Nomad server {{ $labels.server }} (cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: Look for `keyring` in the server's log. If the keyring is protected by a KMS or Vault, check that the server has access to that service. {{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }} Without the key, the server cannot sign workload identities or decrypt variables. If this server is the leader, new tasks do not start, and clients may be marked down. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
-      incident_url: http://127.0.0.1:4650/incident?alert=NomadKeyringBroken&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&incident={{ $labels.incident | urlquery }}
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadKeyringBroken.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
-      dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&viewPanel=108733
-      __dashboardUid__: outrider-scheduler
-      __panelId__: '108733'
-
   # An idle worker takes a ready evaluation at once. The average allows for workers that take other job types.
   - alert: NomadNoSchedulerWorkers
     expr: |-
@@ -2254,61 +1894,6 @@ groups:
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&viewPanel=710482
       __dashboardUid__: outrider-scheduler
       __panelId__: '710482'
-
-  # `serve` decides this alert.
-  - alert: NomadDriverUnhealthy
-    expr: |-
-      label_replace(
-        label_join(
-          topk without (text) (
-            1,
-            max without (server) (
-              last_over_time(outrider:open_starting{cluster="demo", alertname="NomadDriverUnhealthy"}[1d]) > 0
-            )
-          ),
-          "__name__", "", "text"
-        ),
-        "text", "", "", ""
-      )
-    labels:
-      severity: warning
-    annotations:
-      summary: The {{ $labels.driver }} driver is unhealthy on Nomad client {{ $labels.client }} (cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: Check the driver's daemon on the client. {{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }} `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
-      affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
-      incident_url: http://127.0.0.1:4650/incident?alert=NomadDriverUnhealthy&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&node_id={{ $labels.node_id | urlquery }}&incident={{ $labels.incident | urlquery }}
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadDriverUnhealthy.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&node_id={{ $labels.node_id | urlquery }}
-      dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&viewPanel=173775
-      __dashboardUid__: outrider-clients
-      __panelId__: '173775'
-
-  # `serve` decides this alert.
-  - alert: NomadVaultSecretsUnavailable
-    expr: |-
-      label_replace(
-        label_join(
-          topk without (text) (
-            1,
-            max without (server, client, node_id, driver) (
-              last_over_time(outrider:open_starting{cluster="demo", alertname="NomadVaultSecretsUnavailable"}[1d])
-              > 0
-            )
-          ),
-          "__name__", "", "text"
-        ),
-        "text", "", "", ""
-      )
-    labels:
-      severity: warning
-    annotations:
-      summary: Several Nomad jobs cannot get their secrets from Vault (cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: Run `vault status`, and check that the Nomad clients can reach Vault. {{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }} The tasks cannot start, because they cannot log in to Vault or cannot read a secret. The runbook lists all affected jobs. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
-      affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
-      incident_url: http://127.0.0.1:4650/incident?alert=NomadVaultSecretsUnavailable&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&incident={{ $labels.incident | urlquery }}
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadVaultSecretsUnavailable.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
-      dashboard: http://127.0.0.1:3000/d/outrider-jobs?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}
-      __dashboardUid__: outrider-jobs
-      __panelId__: '819939'
 
   # The value is the step that failed. With two processes of `outrider serve`, one successful run is enough.
   - alert: NomadTestJobFailing
@@ -2492,64 +2077,6 @@ groups:
       )
       or sum by (cluster, region) (nomad_nomad_job_summary_queued{cluster="demo"} > bool 0)
       or clamp_min(max by (cluster, region) (nomad_nomad_blocked_evals_total_blocked{cluster="demo"}), 0)
-
-  # When `outrider serve` last confirmed each open alert of this group; 0 at its end. An alert ends when a newer
-  # evaluation by `serve` omits it.
-  - record: outrider:open_broker
-    expr: |-
-      max by (cluster, region, incident, alertname, text) (
-        label_join(
-          (
-            last_over_time(outrider_alert{cluster="demo", alert="NomadEvalBrokerPaused"}[10m])
-            unless last_over_time(outrider_alert{cluster="demo", alert="NomadEvalBrokerPaused"}[10m])
-              > 0
-              < on (cluster, region, alert) group_left () max by (cluster, region, alert) (
-                last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadEvalBrokerPaused"}[1h] offset 12s)
-              )
-          )
-          or (
-            outrider_alert{cluster="demo", alert="NomadEvalBrokerPaused"}
-            and idelta(outrider_alert{cluster="demo", alert="NomadEvalBrokerPaused"}[22s]) > 0
-          ),
-          "alertname", "", "alert"
-        )
-        or 0
-          * (
-            last_over_time(outrider:open_broker{cluster="demo"}[1d])
-            > 0
-            < on (cluster, region, alertname) group_left () max by (cluster, region, alertname) (
-              label_join(
-                last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadEvalBrokerPaused"}[10m] offset 12s),
-                "alertname", "", "alert"
-              )
-            )
-          )
-      )
-
-  # `serve` decides this alert.
-  - alert: NomadEvalBrokerPaused
-    expr: |-
-      label_replace(
-        label_join(
-          topk without (text) (
-            1,
-            last_over_time(outrider:open_broker{cluster="demo", alertname="NomadEvalBrokerPaused"}[1d]) > 0
-          ),
-          "__name__", "", "text"
-        ),
-        "text", "", "", ""
-      )
-    keep_firing_for: 20s
-    labels:
-      severity: warning
-    annotations:
-      summary: Nomad has stopped scheduling because the evaluation broker is paused (cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: Run `nomad operator scheduler set-config -address http://server-1:4646 -region global -pause-eval-broker=false`, unless the pause is intended. {{ index $labels "__name__" }} Nomad does not place new allocations or replace failed allocations. Running tasks keep running. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
-      incident_url: http://127.0.0.1:4650/incident?alert=NomadEvalBrokerPaused&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&incident={{ $labels.incident | urlquery }}
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadEvalBrokerPaused.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
-      dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&viewPanel=108733
-      __dashboardUid__: outrider-scheduler
-      __panelId__: '108733'
 
   # Workers hold evaluations and finish none. Nomad takes an evaluation from a hung worker after a minute, and the next
   # worker hangs on it too.
@@ -3149,33 +2676,6 @@ groups:
   interval: 5s
   rules:
 
-  # When `outrider serve` last confirmed each open alert of this group; 0 at its end. An alert ends when a newer
-  # evaluation by `serve` omits it.
-  - record: outrider:open_serve
-    expr: |-
-      max by (cluster, region, instance, incident, namespace, reason, alertname, text) (
-        label_join(
-          last_over_time(outrider_alert{cluster="demo", alert=~"OutriderJobsUnwatched|OutriderNamespacesUnwatched|OutriderExporterDenied|OutriderJobsSkipped"}[10m])
-          unless last_over_time(outrider_alert{cluster="demo", alert=~"OutriderJobsUnwatched|OutriderNamespacesUnwatched|OutriderExporterDenied|OutriderJobsSkipped"}[10m])
-            > 0
-            < on (cluster, region, instance, alert) group_left () max by (cluster, region, instance, alert) (
-              last_over_time(outrider_alert_judged_seconds{cluster="demo", alert=~"OutriderJobsUnwatched|OutriderNamespacesUnwatched|OutriderExporterDenied|OutriderJobsSkipped"}[1h] offset 12s)
-            ),
-          "alertname", "", "alert"
-        )
-        or 0
-          * (
-            last_over_time(outrider:open_serve{cluster="demo"}[1d])
-            > 0
-            < on (cluster, region, instance, alertname) group_left () max by (cluster, region, instance, alertname) (
-              label_join(
-                last_over_time(outrider_alert_judged_seconds{cluster="demo", alert=~"OutriderJobsUnwatched|OutriderNamespacesUnwatched|OutriderExporterDenied|OutriderJobsSkipped"}[10m] offset 12s),
-                "alertname", "", "alert"
-              )
-            )
-          )
-      )
-
   # 1 while most servers are gone, and `serve` does not find them alive; otherwise 0.
   - record: outrider:servers_in_outage
     expr: |-
@@ -3194,31 +2694,6 @@ groups:
   # Sources in Nomad's API that the token of `serve` cannot read.
   - record: outrider:denied_sources
     expr: sum by (cluster, region, instance) (outrider_exporter_source_denied{cluster="demo"})
-
-  # 1 while Nomad's own metrics meet the condition of OutriderJobsUnwatched; 0 afterwards. A `serve` that keeps
-  # restarting, or is older than the rules, opens no record. An outage of the servers has its own page.
-  - record: outrider:jobs_unwatched_by_metrics
-    expr: |-
-      group by (cluster, region, instance) (
-        (
-          (
-            outrider_jobs_blind{cluster="demo"}
-            and on (cluster, region, instance) present_over_time(outrider_jobs_blind{cluster="demo", reason!="no leader"}[37s500ms])
-          )
-          or outrider_exporter_source_denied{cluster="demo", source="workload"} == 1
-          or (
-            outrider_jobs_left_out{cluster="demo"}
-            and present_over_time(outrider_jobs_left_out{cluster="demo"}[22s])
-            unless on (cluster, region, instance) (
-              outrider_alert_judged_seconds{cluster="demo", alert="OutriderJobsUnwatched"}
-              or outrider_jobs_blind{cluster="demo"}
-            )
-          )
-          or up{cluster="demo", role="exporter"} < max_over_time(up{cluster="demo", role="exporter"}[1m])
-        )
-        unless on (cluster, region) outrider:servers_in_outage{cluster="demo"} > 0
-      )
-      or 0 * (outrider:jobs_unwatched_by_metrics{cluster="demo"} == 1)
 
   # OutriderJobsUnwatched reports a token that may not read the jobs either.
   - alert: OutriderTestJobDenied
@@ -3262,41 +2737,44 @@ groups:
       __dashboardUid__: outrider-telemetry
       __panelId__: '256574'
 
-  # 1 once `outrider:jobs_unwatched_by_metrics` has lasted; otherwise 0.
-  - record: outrider:jobs_unwatched_by_metrics_held
-    expr: |-
-      (
-        outrider:jobs_unwatched_by_metrics{cluster="demo"} == 1
-        and outrider:jobs_unwatched_by_metrics{cluster="demo"} offset 1m == 1
-        unless min_over_time(outrider:jobs_unwatched_by_metrics{cluster="demo"}[1m]) == 0
-      )
-      or 0 * outrider:jobs_unwatched_by_metrics{cluster="demo"}
-
-  # `serve` reports the fault, or else Nomad's metrics do.
+  # A `serve` that keeps restarting, cannot deliver, or is older than the rules cannot report that itself. An outage of
+  # the servers has its own page. The rule is silent while `serve` evaluates and sends this alert.
   - alert: OutriderJobsUnwatched
     expr: |-
-      label_replace(
-        label_join(
-          topk without (text) (
-            1,
-            max without (namespace, reason) (
-              last_over_time(outrider:open_serve{cluster="demo", alertname="OutriderJobsUnwatched"}[1d]) > 0
-              and on (cluster, region, instance) present_over_time(up{cluster="demo", role="exporter"}[37s500ms])
+      group by (cluster, region, instance) (
+        (
+          (
+            outrider_jobs_blind{cluster="demo"}
+            and on (cluster, region, instance) present_over_time(outrider_jobs_blind{cluster="demo", reason!="no leader"}[37s500ms])
+          )
+          or outrider_exporter_source_denied{cluster="demo", source="workload"} == 1
+          or (
+            outrider_jobs_left_out{cluster="demo"}
+            and present_over_time(outrider_jobs_left_out{cluster="demo"}[22s])
+            unless on (cluster, region, instance) (
+              (
+                outrider_alert_judged_seconds{cluster="demo", alert="OutriderJobsUnwatched"}
+                and on (cluster, region, instance) outrider_delivery_failing_seconds{cluster="demo"}
+              )
+              or outrider_jobs_blind{cluster="demo"}
             )
-          ),
-          "__name__", "", "text"
-        ),
-        "text", "", "", ""
+          )
+          or up{cluster="demo", role="exporter"} < max_over_time(up{cluster="demo", role="exporter"}[1m])
+        )
+        unless on (cluster, region) outrider:servers_in_outage{cluster="demo"} > 0
       )
-      or on (cluster, region, instance) group by (cluster, region, instance) (
-        outrider:jobs_unwatched_by_metrics_held{cluster="demo"} == 1
-        unless on (cluster, region, instance) present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="OutriderJobsUnwatched"}[1m30s])
+      unless on (cluster, region, instance) (
+        present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="OutriderJobsUnwatched"}[30s])
+        and on (cluster, region, instance) last_over_time(outrider_delivery_failing_seconds{cluster="demo"}[30s])
+          < 10
       )
+    for: 1m
     labels:
       severity: warning
+      decided_by: prometheus
     annotations:
       summary: Outrider serve (instance {{ $labels.instance }}) of Nomad cluster {{ $labels.cluster }} cannot monitor the jobs of region {{ $labels.region }}.
-      description: '{{ with $text := index $labels "__name__" }}{{ $text }}{{ else }}Upgrade and restart `outrider serve` if it is older than the rules. Otherwise read its log, because it keeps restarting.{{ end }} If a job goes down now, you may not be paged. Job alerts that are already firing do not resolve. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster''s problems.'
+      description: Read the log of `outrider serve`. If it cannot reach Alertmanager, check the network between them and `alertmanager_login`. Otherwise it keeps restarting, or needs a restart with the current release and outrider.yaml. If a job goes down now, you may not be paged. Job alerts that are already firing do not resolve. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=OutriderJobsUnwatched&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderJobsUnwatched.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=628172
@@ -3311,6 +2789,7 @@ groups:
       unless on (cluster, region) (
         outrider_jobs_left_out{cluster="demo"}
         and on (cluster, region, instance) outrider_alert_judged_seconds{cluster="demo", alert=~"NomadJob.+"}
+        and on (cluster, region, instance) outrider_delivery_failing_seconds{cluster="demo"}
         unless on (cluster, region, instance) outrider_jobs_blind{cluster="demo", reason=~"starting|denied|unreachable|no leader|unreadable"}
       )
       unless on (cluster, region) (
@@ -3322,92 +2801,11 @@ groups:
       severity: critical
     annotations:
       summary: The jobs of Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }} are not being monitored.
-      description: Run `outrider check`. The serve process is down, cannot read Nomad, or is older than the rules. No serve process has been able to read the jobs for 15m. If a job goes down, you may not be paged. Job alerts that are already firing do not resolve. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
+      description: Run `outrider check`. The serve process is down, cannot read Nomad, cannot reach Alertmanager, or is older than the rules. No serve process has been able to report on the jobs for 15m. If a job goes down now, you may not be paged. Job alerts that are already firing do not resolve. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       runbook_url: runbooks/OutriderBlind.md
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&viewPanel=628172
       __dashboardUid__: outrider-telemetry
       __panelId__: '628172'
-
-  # `serve` decides this alert.
-  - alert: OutriderNamespacesUnwatched
-    expr: |-
-      label_replace(
-        label_join(
-          topk without (text) (
-            1,
-            max without (namespace, reason) (
-              last_over_time(outrider:open_serve{cluster="demo", alertname="OutriderNamespacesUnwatched"}[1d]) > 0
-              and on (cluster, region, instance) present_over_time(up{cluster="demo", role="exporter"}[37s500ms])
-            )
-          ),
-          "__name__", "", "text"
-        ),
-        "text", "", "", ""
-      )
-    labels:
-      severity: warning
-    annotations:
-      summary: Outrider serve (instance {{ $labels.instance }}) of Nomad cluster {{ $labels.cluster }} monitors only some namespaces.
-      description: Give the serve process a token that has the policy from generated/policy.hcl. {{ index $labels "__name__" }} No alerts fire for jobs in the other namespaces of region {{ $labels.region }}. If this is intended, set `rules.OutriderNamespacesUnwatched.enabled` to `false` in outrider.yaml. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
-      incident_url: http://127.0.0.1:4650/incident?alert=OutriderNamespacesUnwatched&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}&incident={{ $labels.incident | urlquery }}
-      runbook_url: http://127.0.0.1:4650/runbooks/OutriderNamespacesUnwatched.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
-      dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=628172
-      __dashboardUid__: outrider-telemetry
-      __panelId__: '628172'
-
-  # `serve` decides this alert.
-  - alert: OutriderExporterDenied
-    expr: |-
-      label_replace(
-        label_join(
-          topk without (text) (
-            1,
-            max without (namespace, reason) (
-              last_over_time(outrider:open_serve{cluster="demo", alertname="OutriderExporterDenied"}[1d]) > 0
-              and on (cluster, region, instance) present_over_time(up{cluster="demo", role="exporter"}[37s500ms])
-            )
-          ),
-          "__name__", "", "text"
-        ),
-        "text", "", "", ""
-      )
-    labels:
-      severity: warning
-    annotations:
-      summary: Outrider serve (instance {{ $labels.instance }}) of Nomad cluster {{ $labels.cluster }} has a token with too few permissions.
-      description: Give the serve process a token that has the policy from generated/policy.hcl. {{ index $labels "__name__" }} Alerts that need these sources fire late or not at all. `outrider check` names the missing rules. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
-      incident_url: http://127.0.0.1:4650/incident?alert=OutriderExporterDenied&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}&incident={{ $labels.incident | urlquery }}
-      runbook_url: http://127.0.0.1:4650/runbooks/OutriderExporterDenied.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
-      dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=994930
-      __dashboardUid__: outrider-telemetry
-      __panelId__: '994930'
-
-  # `serve` decides this alert.
-  - alert: OutriderJobsSkipped
-    expr: |-
-      label_replace(
-        label_join(
-          topk without (text) (
-            1,
-            max without (instance) (
-              last_over_time(outrider:open_serve{cluster="demo", alertname="OutriderJobsSkipped"}[1d]) > 0
-              and on (cluster, region, instance) present_over_time(up{cluster="demo", role="exporter"}[37s500ms])
-            )
-          ),
-          "__name__", "", "text"
-        ),
-        "text", "", "", ""
-      )
-    labels:
-      severity: warning
-    annotations:
-      summary: Some jobs in namespace {{ $labels.namespace }} are not fully monitored (Nomad cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: Run `outrider check`. {{ index $labels "__name__" }} If one of them fails, you may not be notified. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
-      incident_url: http://127.0.0.1:4650/incident?alert=OutriderJobsSkipped&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&incident={{ $labels.incident | urlquery }}
-      runbook_url: http://127.0.0.1:4650/runbooks/OutriderJobsSkipped.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}
-      dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&viewPanel=994930
-      __dashboardUid__: outrider-telemetry
-      __panelId__: '994930'
 
   # Without its certificate or token, `serve` is blind. Prometheus usually has the same certificate.
   - alert: OutriderCredentialExpiring
@@ -3486,235 +2884,25 @@ groups:
       )
       unless on (cluster, region) present_over_time(outrider_jobs_left_out{cluster="demo"}[1h])
 
-  # When `outrider serve` last confirmed each open alert of this group; 0 at its end. An alert ends when a newer
-  # evaluation by `serve` omits it.
-  - record: outrider:open_warn
-    expr: |-
-      max by (cluster, region, namespace, exported_job, task_group, incident, together, about, team, severity, runbook, alertname, text) (
-        label_join(
-          label_replace(
-            label_join(
-              (
-                last_over_time(outrider_alert{cluster="demo", alert=~"NomadJobCrashLooping|NomadJobOutOfMemory|NomadDeploymentFailed|NomadDeploymentStuck|NomadAllocationNotStarting|NomadJobAllocationsMissing|NomadSystemJobMissing"}[10m])
-                unless last_over_time(outrider_alert{cluster="demo", alert=~"NomadJobCrashLooping|NomadJobOutOfMemory|NomadDeploymentFailed|NomadDeploymentStuck|NomadAllocationNotStarting|NomadJobAllocationsMissing|NomadSystemJobMissing"}[10m])
-                  > 0
-                  < on (cluster, region, alert) group_left () max by (cluster, region, alert) (
-                    last_over_time(outrider_alert_judged_seconds{cluster="demo", alert=~"NomadJobCrashLooping|NomadJobOutOfMemory|NomadDeploymentFailed|NomadDeploymentStuck|NomadAllocationNotStarting|NomadJobAllocationsMissing|NomadSystemJobMissing"}[1h] offset 12s)
-                  )
-              )
-              or (
-                outrider_alert{cluster="demo", alert=~"NomadJobCrashLooping|NomadJobOutOfMemory|NomadDeploymentFailed|NomadDeploymentStuck|NomadAllocationNotStarting|NomadJobAllocationsMissing|NomadSystemJobMissing"}
-                and idelta(outrider_alert{cluster="demo", alert=~"NomadJobCrashLooping|NomadJobOutOfMemory|NomadDeploymentFailed|NomadDeploymentStuck|NomadAllocationNotStarting|NomadJobAllocationsMissing|NomadSystemJobMissing"}[22s])
-                  > 0
-              ),
-              "chosen", "", "alert", "severity"
-            ),
-            "severity", "warning", "chosen", "NomadJobCrashLooping|NomadJobOutOfMemory|NomadDeploymentFailed|NomadDeploymentStuck|NomadAllocationNotStarting|NomadJobAllocationsMissing|NomadSystemJobMissing"
-          ),
-          "alertname", "", "alert"
-        )
-        or 0
-          * (
-            last_over_time(outrider:open_warn{cluster="demo"}[1d])
-              > 0
-              < on (cluster, region, alertname) group_left () max by (cluster, region, alertname) (
-                label_join(
-                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert=~"NomadJobCrashLooping|NomadJobOutOfMemory|NomadDeploymentFailed|NomadDeploymentStuck|NomadAllocationNotStarting|NomadJobAllocationsMissing|NomadSystemJobMissing"}[10m] offset 12s),
-                  "alertname", "", "alert"
-                )
-              )
-            or (
-              outrider:open_warn{cluster="demo"} > 0
-              and on (cluster, region, namespace, exported_job, task_group, incident, together, about, team, runbook, text) outrider_alert{cluster="demo", text!=""}
-            )
-          )
-      )
-
-  # 1 while Nomad's own metrics meet the condition of NomadJobOutOfMemory; 0 afterwards. Nomad counts the kills itself.
-  - record: outrider:job_out_of_memory_by_metrics
-    expr: |-
-      group by (cluster, region, namespace, exported_job, task_group) (outrider:group_oom_kills{cluster="demo"})
-      or 0 * (outrider:job_out_of_memory_by_metrics{cluster="demo"} == 1)
-
-  # `serve` decides this alert.
-  - alert: NomadJobCrashLooping
-    expr: |-
-      label_replace(
-        label_join(
-          topk without (text) (
-            1,
-            last_over_time(outrider:open_warn{cluster="demo", alertname="NomadJobCrashLooping"}[1d]) > 0
-          ),
-          "__name__", "", "text"
-        ),
-        "text", "", "", ""
-      )
-    labels:
-      severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
-    annotations:
-      summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} keeps failing (namespace {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}'
-      affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
-      incident_url: http://127.0.0.1:4650/incident?alert=NomadJobCrashLooping&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery }}&incident={{ $labels.incident | urlquery }}
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobCrashLooping.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
-      dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
-      __dashboardUid__: outrider-job
-      __panelId__: '594281'
-
-  # `serve` reports the fault, or else Nomad's metrics do.
+  # Nomad counts the kills itself. The rule is silent while `serve` evaluates and sends this alert.
   - alert: NomadJobOutOfMemory
     expr: |-
-      label_replace(
-        label_join(
-          topk without (text) (
-            1,
-            last_over_time(outrider:open_warn{cluster="demo", alertname="NomadJobOutOfMemory"}[1d]) > 0
-          ),
-          "__name__", "", "text"
-        ),
-        "text", "", "", ""
-      )
-      or on (cluster, region, namespace, exported_job, task_group) group by (cluster, region, namespace, exported_job, task_group) (
-        outrider:job_out_of_memory_by_metrics{cluster="demo"}
-          == 1
-        unless on (cluster, region) present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadJobOutOfMemory"}[1m30s])
+      group by (cluster, region, namespace, exported_job, task_group) (outrider:group_oom_kills{cluster="demo"})
+      unless on (cluster, region) (
+        present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadJobOutOfMemory"}[1m30s])
+        and on (cluster, region, instance) present_over_time(outrider_delivery_failing_seconds{cluster="demo"}[1m30s])
       )
     labels:
-      severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
+      severity: warning
+      decided_by: prometheus
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} ran out of memory (namespace {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ with $text := reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}{{ $text }}{{ else }}In the last hour, the kernel killed a task that reached its memory limit. `outrider why -address http://server-1:4646 -region global -cluster demo -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause. `nomad alloc logs -address http://server-1:4646 -region global -stderr -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs.{{ end }} Raise `memory` in the task''s `resources`, or fix the leak.{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
-      affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
+      description: In the last hour, the kernel killed a task that reached its memory limit. `outrider why -address http://server-1:4646 -region global -cluster demo -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause. `nomad alloc logs -address http://server-1:4646 -region global -stderr -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs. Raise `memory` in the task's `resources`, or fix the leak.{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$'{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}'{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}
       incident_url: http://127.0.0.1:4650/incident?alert=NomadJobOutOfMemory&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery }}&incident={{ $labels.incident | urlquery }}
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobOutOfMemory.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadJobOutOfMemory.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
       __panelId__: '170570'
-
-  # `serve` decides this alert.
-  - alert: NomadDeploymentFailed
-    expr: |-
-      label_replace(
-        label_join(
-          topk without (text) (
-            1,
-            last_over_time(outrider:open_warn{cluster="demo", alertname="NomadDeploymentFailed"}[1d]) > 0
-          ),
-          "__name__", "", "text"
-        ),
-        "text", "", "", ""
-      )
-    labels:
-      severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
-    annotations:
-      summary: The last deployment of Nomad job {{ $labels.exported_job }} failed (namespace {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}'
-      affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
-      incident_url: http://127.0.0.1:4650/incident?alert=NomadDeploymentFailed&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery }}&incident={{ $labels.incident | urlquery }}
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadDeploymentFailed.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery }}{{ end }}'
-      dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
-      __dashboardUid__: outrider-job
-      __panelId__: '510759'
-
-  # `serve` decides this alert.
-  - alert: NomadDeploymentStuck
-    expr: |-
-      label_replace(
-        label_join(
-          topk without (text) (
-            1,
-            last_over_time(outrider:open_warn{cluster="demo", alertname="NomadDeploymentStuck"}[1d]) > 0
-          ),
-          "__name__", "", "text"
-        ),
-        "text", "", "", ""
-      )
-    labels:
-      severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
-    annotations:
-      summary: The deployment of Nomad job {{ $labels.exported_job }} is stuck (namespace {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}'
-      affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
-      incident_url: http://127.0.0.1:4650/incident?alert=NomadDeploymentStuck&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery }}&incident={{ $labels.incident | urlquery }}
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadDeploymentStuck.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery }}{{ end }}'
-      dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
-      __dashboardUid__: outrider-job
-      __panelId__: '510759'
-
-  # `serve` decides this alert.
-  - alert: NomadAllocationNotStarting
-    expr: |-
-      label_replace(
-        label_join(
-          topk without (text) (
-            1,
-            last_over_time(outrider:open_warn{cluster="demo", alertname="NomadAllocationNotStarting"}[1d]) > 0
-          ),
-          "__name__", "", "text"
-        ),
-        "text", "", "", ""
-      )
-    labels:
-      severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
-    annotations:
-      summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} is not starting (namespace {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}'
-      affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
-      incident_url: http://127.0.0.1:4650/incident?alert=NomadAllocationNotStarting&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery }}&incident={{ $labels.incident | urlquery }}
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadAllocationNotStarting.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
-      dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
-      __dashboardUid__: outrider-job
-      __panelId__: '520670'
-
-  # `serve` decides this alert.
-  - alert: NomadJobAllocationsMissing
-    expr: |-
-      label_replace(
-        label_join(
-          topk without (text) (
-            1,
-            last_over_time(outrider:open_warn{cluster="demo", alertname="NomadJobAllocationsMissing"}[1d]) > 0
-          ),
-          "__name__", "", "text"
-        ),
-        "text", "", "", ""
-      )
-    labels:
-      severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
-    annotations:
-      summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} has too few working allocations (namespace {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}'
-      affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
-      incident_url: http://127.0.0.1:4650/incident?alert=NomadJobAllocationsMissing&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery }}&incident={{ $labels.incident | urlquery }}
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobAllocationsMissing.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
-      dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
-      __dashboardUid__: outrider-job
-      __panelId__: '520670'
-
-  # `serve` decides this alert.
-  - alert: NomadSystemJobMissing
-    expr: |-
-      label_replace(
-        label_join(
-          topk without (text) (
-            1,
-            last_over_time(outrider:open_warn{cluster="demo", alertname="NomadSystemJobMissing"}[1d]) > 0
-          ),
-          "__name__", "", "text"
-        ),
-        "text", "", "", ""
-      )
-    labels:
-      severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
-    annotations:
-      summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} does not run everywhere it should (namespace {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}'
-      affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
-      incident_url: http://127.0.0.1:4650/incident?alert=NomadSystemJobMissing&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery }}&incident={{ $labels.incident | urlquery }}
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadSystemJobMissing.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
-      dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
-      __dashboardUid__: outrider-job
-      __panelId__: '520670'
 
 # Jobs that are down, or that run with a broken part.
 - name: outrider-job-health
@@ -3740,327 +2928,6 @@ groups:
           )
         ) > 0
       )
-
-  # When `outrider serve` last confirmed each open alert of this group; 0 at its end. An alert ends when a newer
-  # evaluation by `serve` omits it.
-  - record: outrider:open_jobs
-    expr: |-
-      max by (cluster, region, namespace, exported_job, task_group, incident, together, about, team, severity, runbook, alertname, text) (
-        label_join(
-          label_replace(
-            label_replace(
-              label_join(
-                (
-                  last_over_time(outrider_alert{cluster="demo", alert=~"NomadJobDown|NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown"}[10m])
-                  unless last_over_time(outrider_alert{cluster="demo", alert=~"NomadJobDown|NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown"}[10m])
-                    > 0
-                    < on (cluster, region, alert) group_left () max by (cluster, region, alert) (
-                      last_over_time(outrider_alert_judged_seconds{cluster="demo", alert=~"NomadJobDown|NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown"}[1h] offset 12s)
-                    )
-                )
-                or (
-                  outrider_alert{cluster="demo", alert=~"NomadJobDown|NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown"}
-                  and idelta(outrider_alert{cluster="demo", alert=~"NomadJobDown|NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown"}[22s])
-                    > 0
-                ),
-                "chosen", "", "alert", "severity"
-              ),
-              "severity", "critical", "chosen", "NomadJobDown"
-            ),
-            "severity", "warning", "chosen", "NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown"
-          ),
-          "alertname", "", "alert"
-        )
-        or 0
-          * (
-            last_over_time(outrider:open_jobs{cluster="demo"}[1d])
-              > 0
-              < on (cluster, region, alertname) group_left () max by (cluster, region, alertname) (
-                label_join(
-                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert=~"NomadJobDown|NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown"}[10m] offset 12s),
-                  "alertname", "", "alert"
-                )
-              )
-            or (
-              outrider:open_jobs{cluster="demo"} > 0
-              and on (cluster, region, namespace, exported_job, task_group, incident, together, about, team, runbook, text) outrider_alert{cluster="demo", text!=""}
-            )
-          )
-      )
-
-  # `serve` decides this alert.
-  - alert: NomadJobDown
-    expr: |-
-      label_replace(
-        label_join(
-          topk without (text) (
-            1,
-            last_over_time(outrider:open_jobs{cluster="demo", alertname="NomadJobDown"}[1d]) > 0
-          ),
-          "__name__", "", "text"
-        ),
-        "text", "", "", ""
-      )
-    labels:
-      severity: '{{ with $labels.severity }}{{ . }}{{ else }}critical{{ end }}'
-    annotations:
-      summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} is down (namespace {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: The group stopped serving. {{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}
-      affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
-      incident_url: http://127.0.0.1:4650/incident?alert=NomadJobDown&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery }}&incident={{ $labels.incident | urlquery }}
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobDown.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
-      dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
-      __dashboardUid__: outrider-job
-      __panelId__: '377622'
-
-  # `serve` decides this alert.
-  - alert: NomadJobSidecarDown
-    expr: |-
-      label_replace(
-        label_join(
-          topk without (text) (
-            1,
-            last_over_time(outrider:open_jobs{cluster="demo", alertname="NomadJobSidecarDown"}[1d]) > 0
-          ),
-          "__name__", "", "text"
-        ),
-        "text", "", "", ""
-      )
-    labels:
-      severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
-    annotations:
-      summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} has a sidecar that is down (namespace {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}'
-      affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
-      incident_url: http://127.0.0.1:4650/incident?alert=NomadJobSidecarDown&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery }}&incident={{ $labels.incident | urlquery }}
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobSidecarDown.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
-      dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
-      __dashboardUid__: outrider-job
-      __panelId__: '594281'
-
-  # `serve` decides this alert.
-  - alert: NomadJobServiceFailing
-    expr: |-
-      label_replace(
-        label_join(
-          topk without (text) (
-            1,
-            last_over_time(outrider:open_jobs{cluster="demo", alertname="NomadJobServiceFailing"}[1d]) > 0
-          ),
-          "__name__", "", "text"
-        ),
-        "text", "", "", ""
-      )
-    labels:
-      severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
-    annotations:
-      summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} is failing its health checks (namespace {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: The checks have been failing for 5m. Outrider has never seen them pass. {{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }} Make sure that the health check uses the right port and path for the task.
-      affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
-      incident_url: http://127.0.0.1:4650/incident?alert=NomadJobServiceFailing&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery }}&incident={{ $labels.incident | urlquery }}
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobServiceFailing.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
-      dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
-      __dashboardUid__: outrider-job
-      __panelId__: '184241'
-
-  # `serve` decides this alert.
-  - alert: NomadJobAllocationsUnknown
-    expr: |-
-      label_replace(
-        label_join(
-          topk without (text) (
-            1,
-            last_over_time(outrider:open_jobs{cluster="demo", alertname="NomadJobAllocationsUnknown"}[1d]) > 0
-          ),
-          "__name__", "", "text"
-        ),
-        "text", "", "", ""
-      )
-    labels:
-      severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
-    annotations:
-      summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} has allocations in an unknown state (namespace {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}'
-      affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
-      incident_url: http://127.0.0.1:4650/incident?alert=NomadJobAllocationsUnknown&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery }}&incident={{ $labels.incident | urlquery }}
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobAllocationsUnknown.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
-      dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
-      __dashboardUid__: outrider-job
-      __panelId__: '184241'
-
-# Batch and periodic jobs.
-- name: outrider-batch
-  interval: 5s
-  rules:
-
-  # When `outrider serve` last confirmed each open alert of this group; 0 at its end. An alert ends when a newer
-  # evaluation by `serve` omits it.
-  - record: outrider:open_runs
-    expr: |-
-      max by (cluster, region, namespace, exported_job, incident, together, about, team, severity, runbook, alertname, text) (
-        label_join(
-          label_replace(
-            label_join(
-              (
-                last_over_time(outrider_alert{cluster="demo", alert=~"NomadBatchJobFailed|NomadPeriodicJobMissed|NomadBatchJobSlow|NomadBatchJobNotStarting|NomadPeriodicJobBlocked"}[10m])
-                unless last_over_time(outrider_alert{cluster="demo", alert=~"NomadBatchJobFailed|NomadPeriodicJobMissed|NomadBatchJobSlow|NomadBatchJobNotStarting|NomadPeriodicJobBlocked"}[10m])
-                  > 0
-                  < on (cluster, region, alert) group_left () max by (cluster, region, alert) (
-                    last_over_time(outrider_alert_judged_seconds{cluster="demo", alert=~"NomadBatchJobFailed|NomadPeriodicJobMissed|NomadBatchJobSlow|NomadBatchJobNotStarting|NomadPeriodicJobBlocked"}[1h] offset 12s)
-                  )
-              )
-              or (
-                outrider_alert{cluster="demo", alert=~"NomadBatchJobFailed|NomadPeriodicJobMissed|NomadBatchJobSlow|NomadBatchJobNotStarting|NomadPeriodicJobBlocked"}
-                and idelta(outrider_alert{cluster="demo", alert=~"NomadBatchJobFailed|NomadPeriodicJobMissed|NomadBatchJobSlow|NomadBatchJobNotStarting|NomadPeriodicJobBlocked"}[22s])
-                  > 0
-              ),
-              "chosen", "", "alert", "severity"
-            ),
-            "severity", "warning", "chosen", "NomadBatchJobFailed|NomadPeriodicJobMissed|NomadBatchJobSlow|NomadBatchJobNotStarting|NomadPeriodicJobBlocked"
-          ),
-          "alertname", "", "alert"
-        )
-        or 0
-          * (
-            last_over_time(outrider:open_runs{cluster="demo"}[1d])
-              > 0
-              < on (cluster, region, alertname) group_left () max by (cluster, region, alertname) (
-                label_join(
-                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert=~"NomadBatchJobFailed|NomadPeriodicJobMissed|NomadBatchJobSlow|NomadBatchJobNotStarting|NomadPeriodicJobBlocked"}[10m] offset 12s),
-                  "alertname", "", "alert"
-                )
-              )
-            or (
-              outrider:open_runs{cluster="demo"} > 0
-              and on (cluster, region, namespace, exported_job, incident, together, about, team, runbook, text) outrider_alert{cluster="demo", text!=""}
-            )
-          )
-      )
-
-  # `serve` decides this alert.
-  - alert: NomadBatchJobFailed
-    expr: |-
-      label_replace(
-        label_join(
-          topk without (text) (
-            1,
-            last_over_time(outrider:open_runs{cluster="demo", alertname="NomadBatchJobFailed"}[1d]) > 0
-          ),
-          "__name__", "", "text"
-        ),
-        "text", "", "", ""
-      )
-    labels:
-      severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
-    annotations:
-      summary: A run of Nomad job {{ $labels.exported_job }} failed (namespace {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}'
-      affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
-      incident_url: http://127.0.0.1:4650/incident?alert=NomadBatchJobFailed&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery }}&incident={{ $labels.incident | urlquery }}
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadBatchJobFailed.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery }}{{ end }}'
-      dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
-      __dashboardUid__: outrider-job
-      __panelId__: '196478'
-
-  # `serve` decides this alert.
-  - alert: NomadPeriodicJobMissed
-    expr: |-
-      label_replace(
-        label_join(
-          topk without (text) (
-            1,
-            last_over_time(outrider:open_runs{cluster="demo", alertname="NomadPeriodicJobMissed"}[1d]) > 0
-          ),
-          "__name__", "", "text"
-        ),
-        "text", "", "", ""
-      )
-    labels:
-      severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
-    annotations:
-      summary: Nomad job {{ $labels.exported_job }} did not start when it was due (namespace {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}'
-      affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
-      incident_url: http://127.0.0.1:4650/incident?alert=NomadPeriodicJobMissed&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery }}&incident={{ $labels.incident | urlquery }}
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadPeriodicJobMissed.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery }}{{ end }}'
-      dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
-      __dashboardUid__: outrider-job
-      __panelId__: '196478'
-
-  # `serve` decides this alert.
-  - alert: NomadBatchJobSlow
-    expr: |-
-      label_replace(
-        label_join(
-          topk without (text) (
-            1,
-            last_over_time(outrider:open_runs{cluster="demo", alertname="NomadBatchJobSlow"}[1d]) > 0
-          ),
-          "__name__", "", "text"
-        ),
-        "text", "", "", ""
-      )
-    labels:
-      severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
-    annotations:
-      summary: A run of Nomad job {{ $labels.exported_job }} is taking too long (namespace {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}'
-      affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
-      incident_url: http://127.0.0.1:4650/incident?alert=NomadBatchJobSlow&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery }}&incident={{ $labels.incident | urlquery }}
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadBatchJobSlow.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery }}{{ end }}'
-      dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
-      __dashboardUid__: outrider-job
-      __panelId__: '587692'
-
-  # `serve` decides this alert.
-  - alert: NomadBatchJobNotStarting
-    expr: |-
-      label_replace(
-        label_join(
-          topk without (text) (
-            1,
-            last_over_time(outrider:open_runs{cluster="demo", alertname="NomadBatchJobNotStarting"}[1d]) > 0
-          ),
-          "__name__", "", "text"
-        ),
-        "text", "", "", ""
-      )
-    labels:
-      severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
-    annotations:
-      summary: A run of Nomad job {{ $labels.exported_job }} has not started (namespace {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}'
-      affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
-      incident_url: http://127.0.0.1:4650/incident?alert=NomadBatchJobNotStarting&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery }}&incident={{ $labels.incident | urlquery }}
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadBatchJobNotStarting.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery }}{{ end }}'
-      dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
-      __dashboardUid__: outrider-job
-      __panelId__: '196478'
-
-  # `serve` decides this alert.
-  - alert: NomadPeriodicJobBlocked
-    expr: |-
-      label_replace(
-        label_join(
-          topk without (text) (
-            1,
-            last_over_time(outrider:open_runs{cluster="demo", alertname="NomadPeriodicJobBlocked"}[1d]) > 0
-          ),
-          "__name__", "", "text"
-        ),
-        "text", "", "", ""
-      )
-    labels:
-      severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
-    annotations:
-      summary: A run of Nomad job {{ $labels.exported_job }} is blocking all later runs (namespace {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }}'
-      affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
-      incident_url: http://127.0.0.1:4650/incident?alert=NomadPeriodicJobBlocked&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery }}&incident={{ $labels.incident | urlquery }}
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadPeriodicJobBlocked.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery }}{{ end }}'
-      dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
-      __dashboardUid__: outrider-job
-      __panelId__: '196478'
 
 # Resource usage. These rules read every allocation or client, so they run once a minute.
 - name: outrider-usage
@@ -4259,49 +3126,6 @@ groups:
   interval: 5s
   rules:
 
-  # When `outrider serve` last confirmed each open alert of this group; 0 at its end. An alert ends when a newer
-  # evaluation by `serve` omits it.
-  - record: outrider:open_capacity
-    expr: |-
-      max by (cluster, region, namespace, exported_job, task_group, incident, together, about, team, severity, runbook, plugin, alertname, text) (
-        label_join(
-          label_replace(
-            label_join(
-              (
-                last_over_time(outrider_alert{cluster="demo", alert=~"NomadJobAtMaximum|NomadCsiUnhealthy"}[10m])
-                unless last_over_time(outrider_alert{cluster="demo", alert=~"NomadJobAtMaximum|NomadCsiUnhealthy"}[10m])
-                  > 0
-                  < on (cluster, region, alert) group_left () max by (cluster, region, alert) (
-                    last_over_time(outrider_alert_judged_seconds{cluster="demo", alert=~"NomadJobAtMaximum|NomadCsiUnhealthy"}[1h] offset 12s)
-                  )
-              )
-              or (
-                outrider_alert{cluster="demo", alert=~"NomadJobAtMaximum|NomadCsiUnhealthy"}
-                and idelta(outrider_alert{cluster="demo", alert=~"NomadJobAtMaximum|NomadCsiUnhealthy"}[22s]) > 0
-              ),
-              "chosen", "", "alert", "severity"
-            ),
-            "severity", "warning", "chosen", "NomadJobAtMaximum"
-          ),
-          "alertname", "", "alert"
-        )
-        or 0
-          * (
-            last_over_time(outrider:open_capacity{cluster="demo"}[1d])
-              > 0
-              < on (cluster, region, alertname) group_left () max by (cluster, region, alertname) (
-                label_join(
-                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert=~"NomadJobAtMaximum|NomadCsiUnhealthy"}[10m] offset 12s),
-                  "alertname", "", "alert"
-                )
-              )
-            or (
-              outrider:open_capacity{cluster="demo"} > 0
-              and on (cluster, region, namespace, exported_job, task_group, incident, together, about, team, runbook, plugin, text) outrider_alert{cluster="demo", text!=""}
-            )
-          )
-      )
-
   # The series exists only while the work of one client would not fit on the other clients of its node pool.
   - alert: NomadNoRoomForLostClient
     expr: outrider:pool_shortage_ratio{cluster="demo"}
@@ -4336,57 +3160,6 @@ groups:
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&viewPanel=990092
       __dashboardUid__: outrider-clients
       __panelId__: '990092'
-
-  # `serve` decides this alert.
-  - alert: NomadJobAtMaximum
-    expr: |-
-      label_replace(
-        label_join(
-          topk without (text) (
-            1,
-            last_over_time(outrider:open_capacity{cluster="demo", alertname="NomadJobAtMaximum"}[1d]) > 0
-          ),
-          "__name__", "", "text"
-        ),
-        "text", "", "", ""
-      )
-    labels:
-      severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
-    annotations:
-      summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} has reached its autoscaling maximum (namespace {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ reReplaceAll "(?s)\t.*" "" (index $labels "__name__") }} Raise `max` in the group''s `scaling` block if the cluster has capacity.'
-      affected_jobs: '{{ reReplaceAll "^[^\t]*\t?" "" (index $labels "__name__") }}'
-      incident_url: http://127.0.0.1:4650/incident?alert=NomadJobAtMaximum&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery }}&incident={{ $labels.incident | urlquery }}
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobAtMaximum.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
-      dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
-      __dashboardUid__: outrider-job
-      __panelId__: '520670'
-
-  # `serve` decides this alert.
-  - alert: NomadCsiUnhealthy
-    expr: |-
-      label_replace(
-        label_join(
-          topk without (text) (
-            1,
-            max without (namespace, team, severity, runbook) (
-              last_over_time(outrider:open_capacity{cluster="demo", alertname="NomadCsiUnhealthy"}[1d]) > 0
-            )
-          ),
-          "__name__", "", "text"
-        ),
-        "text", "", "", ""
-      )
-    labels:
-      severity: warning
-    annotations:
-      summary: CSI plugin {{ $labels.plugin }} of Nomad cluster {{ $labels.cluster }} is unhealthy in region {{ $labels.region }}.
-      description: '{{ index $labels "__name__" }} This has lasted longer than 10m. Tasks that need the plugin''s volumes may not start. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster''s problems.'
-      incident_url: http://127.0.0.1:4650/incident?alert=NomadCsiUnhealthy&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&plugin={{ $labels.plugin | urlquery }}&incident={{ $labels.incident | urlquery }}
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadCsiUnhealthy.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&plugin={{ $labels.plugin | urlquery }}
-      dashboard: http://127.0.0.1:3000/d/outrider-jobs?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}
-      __dashboardUid__: outrider-jobs
-      __panelId__: '819939'
 
 # Prometheus and Alertmanager.
 - name: outrider-monitoring
@@ -4541,14 +3314,17 @@ groups:
       __dashboardUid__: outrider-telemetry
       __panelId__: '977050'
 
-  # Always fires, once for each cluster. Send it to a service that notifies you when it stops arriving.
+  # Always fires, once for each cluster. Send it to a service that notifies you when it stops arriving. It needs a fresh
+  # recorded sample, because a Prometheus that stores nothing can fire no other alert.
   - alert: Watchdog
-    expr: label_replace(vector(1), "cluster", "demo", "", "")
+    expr: |-
+      label_replace(vector(1), "cluster", "demo", "", "")
+      and on () present_over_time(outrider:servers_expected{cluster="demo"}[45s])
     labels:
       severity: none
     annotations:
       summary: Alerting for Nomad cluster {{ $labels.cluster }} works.
-      description: 'Do nothing: this alert always fires (value: {{ $value }}). If this alert stops arriving, other alerts cannot reach you either. In that case, check Prometheus, Alertmanager and the connection to the receiver. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster''s problems.'
+      description: 'Do nothing: this alert always fires (value: {{ $value }}). If this alert stops arriving, other alerts cannot reach you either. In that case, check Prometheus and its disk, Alertmanager, and the connection to the receiver. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/Watchdog.md?cluster={{ $labels.cluster | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&viewPanel=594582
       __dashboardUid__: outrider-telemetry

@@ -5,6 +5,7 @@ The board has no clock. Callers pass *now* in monotonic seconds, and *wall* in U
 
 import math
 import threading
+from collections import deque
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import TypeVar
@@ -113,6 +114,7 @@ class Board:
         """Whether each source was refused when it was last read or refused."""
         self._shown: dict[str, tuple[list[Sampled], float]] = {}
         self._reported = {each.alert: (list[Judgement](), -math.inf) for each in FIGURES}
+        self._scraped_at = deque([-math.inf, -math.inf], maxlen=2)
         self._keyrings: dict[str, tuple[bool, float]] = {}
         self.left_on_drains: Mapping[str, str] = {}
         """The allocations on each draining client, in words, by node ID."""
@@ -249,9 +251,19 @@ class Board:
             self._shown[topic] = samples, until
 
     def report(self, alert: Alert, said: list[Judgement], until: float) -> None:
-        """Store what a figure says. It expires at *until*."""
+        """Store what a reader says about *alert*. It expires at *until*."""
         with self._lock:
             self._reported[alert] = said, until
+
+    def scraped(self, now: float) -> None:
+        """Record a request for the series."""
+        with self._lock:
+            self._scraped_at.append(now)
+
+    def is_scraped_since(self, since: float) -> bool:
+        """Return whether the series were requested twice after *since*. A single request can come from a person."""
+        with self._lock:
+            return self._scraped_at[0] >= since
 
     def keyring_read(self, server: str, until: float, *, is_broken: bool) -> None:
         """Record whether *server* lacks a root key. The result expires at *until*."""

@@ -3,8 +3,10 @@
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from pathlib import Path
+from typing import Protocol
 
 from telemetry.apis.nomad_api import ApiSettings
+from telemetry.apis.prometheus_api import Credentials
 from telemetry.exporting.state.memory import Memory
 from telemetry.jobs.judged import Recorder
 from telemetry.jobs.owner import Default
@@ -57,6 +59,25 @@ class SyntheticJob:
     node_pool: str = ""
 
 
+class QueryLogin(Protocol):
+    """A login for Prometheus's query API."""
+
+    def credentials(self) -> Credentials:
+        """Return it in the form that the client takes."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PrometheusWatch:
+    """How to find out whether Prometheus works."""
+
+    urls: tuple[str, ...]
+    login: QueryLogin
+    query: str
+    """Returns 1 if a recent sample is stored, 0 if there are only old ones, and nothing without any."""
+    scraped_seconds: float
+    """A working Prometheus scrapes at least twice in this time."""
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ExporterSettings:
     """Which servers to watch and how. *api* supplies the token and TLS files; its address and region are ignored.
@@ -99,6 +120,7 @@ class ExporterSettings:
     recorder: Recorder | None = None
     synthetic_job: SyntheticJob | None = None
     """If None, the exporter writes nothing to Nomad."""
+    prometheus: PrometheusWatch | None = None
 
     def __post_init__(self) -> None:
         if not self.servers:

@@ -577,6 +577,14 @@ def job_has_a_long_name(region, network, name):
     job.purge()
 
 
+@case("OutriderPrometheusUnavailable", opens=145, ends=20, source="network")
+def prometheus_stores_nothing(region, network, name):
+    yield {}
+    network.prometheus_stores = False
+    yield
+    network.prometheus_stores = True
+
+
 def named(name):
     """Return the first case whose script has *name*."""
     return next(each for each in CASES if each.script.__name__ == name)

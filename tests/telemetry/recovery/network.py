@@ -15,6 +15,7 @@ import msgspec
 
 from telemetry.apis import nomad_api
 from telemetry.apis.nomad_api import ApiUnreachable, NomadApi
+from telemetry.apis.prometheus_api import Prometheus, Result
 from telemetry.exporting.polling import job_reader
 
 CONSUL = "192.0.2.100:8500"
@@ -48,6 +49,7 @@ class Network:
         self.is_buffering = False
         """Whether a proxy holds back the event stream. Other requests pass."""
         self.hides_indexes = False
+        self.prometheus_stores = True
         self.more_consul_checks = []
         self._lists = {}
         self._consul = 1, []
@@ -69,6 +71,7 @@ class Network:
             (socket.socket, "connect", _refuse_sockets),
             (nomad_api, "_session", lambda _: SimpleNamespace(close=lambda: None)),
             (NomadApi, "_send_once", lambda api, _, path, query, *__: self._send(api.settings.address, path, query)),
+            (Prometheus, "query_now", lambda *_: self._of_prometheus()),
             (job_reader, "Stream", lambda api, namespace, _: _Stream(self, api.settings.address, namespace)),
             *((each, "ThreadPoolExecutor", _Inline) for each in pooling),
         ]
@@ -76,6 +79,9 @@ class Network:
             for each in replacements:
                 stack.enter_context(patch.object(*each))
             yield
+
+    def _of_prometheus(self):
+        return [Result({}, ((self.region.now, float(self.prometheus_stores)),))]
 
     def server_at(self, address):
         return self._servers.get(address.removeprefix("http://"))

@@ -6,6 +6,7 @@ from dataclasses import replace
 from random import Random
 from typing import NamedTuple
 
+from compose.settings.backend import Login
 from telemetry.catalogue.verdicts import ALERT, ALERT_JUDGED
 from telemetry.exporting.poller import Poller
 from telemetry.exporting.polling.judges import ClusterJudge
@@ -15,7 +16,7 @@ from telemetry.exporting.state.board import Board
 from telemetry.exporting.state.journal import Journal
 from telemetry.exporting.state.memory import Memory, decoded, encoded
 from telemetry.exporting.state.region_clock import RegionClock
-from telemetry.exporting.state.settings import ConsulSettings, ExporterSettings
+from telemetry.exporting.state.settings import ConsulSettings, ExporterSettings, PrometheusWatch
 from telemetry.judging.alerts import BY_NAME, MEMORY_SECONDS, Thresholds
 from telemetry.scrape.description import Target
 from tests.places import PLACE
@@ -58,6 +59,7 @@ class Process:
             consul=ConsulSettings(server=CONSUL),
             peers=tuple(f"http://{each}/state" for each in _ADDRESSES.values()),
             thresholds=THRESHOLDS,
+            prometheus=PrometheusWatch(urls=("http://192.0.2.203:9090",), login=Login(), query="", scraped_seconds=22),
             scrape_seconds=TICK_SECONDS,
             evaluation_seconds=TICK_SECONDS,
         )
