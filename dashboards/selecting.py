@@ -48,7 +48,9 @@ def firing(matchers: str, seen: Callable[[str], str] = str) -> str:
     of_rules = seen(f'ALERTS{{alertstate="firing", {matchers}}}')
     of_serve = seen(f"outrider_alert_firing{{{matchers}}}")
     merged = f"max by (alertname, severity, cluster, region, {_SUBJECTS}) ({of_serve})"
-    return f"({merged} or on (alertname, cluster, region, namespace, exported_job) {of_rules})"
+    return (
+        f"({merged} or on (alertname, cluster, region, namespace, exported_job) max without (alertstate) ({of_rules}))"
+    )
 
 
 FIRING = firing(f"{NOTIFYING}, {WHERE}")

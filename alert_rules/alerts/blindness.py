@@ -65,6 +65,7 @@ EXPORTER_DOWN = AlertSpec(
     or (
       0 * present_over_time(up{role="exporter"}[$memory])
       unless on (cluster, region) (up{role="exporter"} and present_over_time(up{role="exporter"}[$window]))
+      $and_stores
     )
     """,
     onset=lambda context: budget.WINDOW if context.times.gap_seconds else budget.GONE,

@@ -316,9 +316,12 @@ def standard(settings: RuleSettings) -> dict[str, str]:
     - `$scrape_seconds`, `$window_seconds`, `$gap_seconds` and `$alertmanagers` are plain numbers.
     - `$clusters` is a vector with the value 1 for each cluster.
     - `$stored` is the greatest age of the newest recorded sample in a working back end.
+    - `$and_stores` is a clause that drops everything while Prometheus stores nothing, if `serve` can report that.
     - `$and_sends` is a clause that drops a `serve` which has not loaded `delivery: direct` yet.
     """
     times = settings.times
+    stored = format_duration(budget.stored_seconds(times))
+    and_stores = f"and on (cluster, region) present_over_time(outrider:servers_expected[{stored}])"
     and_sends = "and on (cluster, region, instance) outrider_delivery_failing_seconds"
     return {
         **windows(settings),
@@ -340,7 +343,8 @@ def standard(settings: RuleSettings) -> dict[str, str]:
         "memory": format_duration(judging.MEMORY_SECONDS),
         "drains": format_duration(settings.windows.recent_seconds + budget.LINGER_SECONDS),
         "gap_seconds": f"{times.gap_seconds:.15g}",
-        "stored": format_duration(budget.stored_seconds(times)),
+        "stored": stored,
+        "and_stores": and_stores if settings.is_direct else "",
         "and_sends": and_sends if settings.is_direct else "",
         "turn": format_duration(budget.turn_seconds(times)),
     }

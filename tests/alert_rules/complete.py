@@ -48,6 +48,8 @@ def missing(spec):
 
 
 def _cases(spec):
+    if spec.special.needs_direct:
+        return  # It has no rule. tests/telemetry/recovery requires its case.
     kinds = {case.is_firing for case in cases() if case.alert == spec.alert}
     if True not in kinds:
         yield "a case in which it fires: add it to the subject's module in tests/alert_rules/cases"
@@ -85,6 +87,8 @@ def _parts(name):
 
 def _on_promtool(name):
     """Run the cases about *name*; for an alert, also its `for`."""
+    if name in BY_NAME and BY_NAME[name].special.needs_direct:
+        return
     promtools, absent = find_or_explain("promtool")
     if not promtools:
         yield absent

@@ -90,7 +90,7 @@ def _names(page):
     text = re.sub(r"  ```text\n.*?```", "", page.text, flags=re.DOTALL)
     for name in sorted(set(re.findall(r"\b(?:Nomad|Outrider)(?:[A-Z][a-z]+)+\b", text)) - BY_NAME.keys()):
         yield f"there is no alert {name}"
-    settings = {"prometheus_metrics", *(f"{PREFIX}{name}" for name in SETTINGS)}
+    settings = {"prometheus_metrics", "alertmanager_login", *(f"{PREFIX}{name}" for name in SETTINGS)}
     for name, star in re.findall(r"\b((?:outrider[:_]|nomad_|prometheus_|alertmanager_|process_)[\w:]+)(\*?)", text):
         is_known = any(each.startswith(name) for each in KNOWN.series_names()) if star else KNOWN.find(name)
         if not is_known and name not in settings:

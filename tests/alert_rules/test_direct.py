@@ -113,6 +113,17 @@ def with_for(alert=alerts.TWO_LEADERS):
     )
 
 
+def without_samples():
+    ended = until(100, then=GAP)
+    return table(
+        "OutriderExporterDown",
+        {of("up", "e", role="exporter"): ended},
+        row("serve is no target any more", 0),
+        row("Prometheus stores nothing", False, servers_expected=ended),
+        seconds=120,
+    )
+
+
 def own_trials():
     for cases in (
         core_cases(alerts.QUORUM_LOST, under_another_name(alerts.QUORUM_LOST, alerts.NO_LEADER)),
@@ -123,6 +134,7 @@ def own_trials():
         undelivered("OutriderJobsUnwatched", "OutriderJobsUnwatched", 70),
         undelivered("OutriderBlind", "NomadJobDown", 910, severity="critical"),
         with_for(),
+        without_samples(),
     ):
         rows = list(cases)
         yield CaseTrial(f"beside serve: {rows[0].table}", tuple(crossed(rows)), delivery=Delivery.DIRECT)

@@ -3,7 +3,7 @@
 import pytest
 
 from alert_rules.alerts import SPECS
-from alert_rules.choices.settings import ExpectedRegion, RuleSettings
+from alert_rules.choices.settings import Delivery, ExpectedRegion, RuleSettings
 from alert_rules.reach import Reach
 from alert_rules.rule_set import rule_set
 from telemetry.catalogue import CATALOGUE
@@ -13,15 +13,15 @@ ALWAYS = {"Watchdog", "NomadMetricsMissing", "NomadServerCountUnwise"}
 """They need no series of any target."""
 
 
-def rules(servers=3):
+def rules(servers=3, delivery=Delivery.RELAY):
     """Return the rules of one region of so many servers."""
     regions = (ExpectedRegion(name="global", expected_servers=servers),)
-    return rule_set(RuleSettings(cluster="demo", regions=regions))
+    return rule_set(RuleSettings(cluster="demo", regions=regions, delivery=delivery))
 
 
-def silent(lacks, servers=3):
+def silent(lacks, servers=3, delivery=Delivery.RELAY):
     """Return the alerts that cannot fire, each with its reasons."""
-    given = rules(servers)
+    given = rules(servers, delivery)
     reach = Reach(given, lacks)
     found = {alert.alert: reach.can_fire(alert) for alert in given.alerts}
     return {name: reasons for name, (can_fire, reasons) in found.items() if not can_fire}
@@ -69,4 +69,7 @@ def test_the_versions_that_alerts_name_follow_from_their_expressions(version):
         is_lacking = name.startswith("outrider_") or (entry and is_older(version, entry.metric.oldest_nomad))
         return name if is_lacking else ""
 
-    assert {spec.alert for spec in SPECS if not spec.can_fire(version, has_exporter=False)} == silent(lacks).keys()
+    unable = [spec for spec in SPECS if not spec.can_fire(version, has_exporter=False)]
+
+    assert {spec.alert for spec in unable} == silent(lacks, delivery=Delivery.DIRECT).keys()
+    assert {spec.alert for spec in unable if not spec.special.needs_direct} == silent(lacks).keys()

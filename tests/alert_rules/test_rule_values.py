@@ -7,7 +7,7 @@ import pytest
 
 from alert_rules.alertmanager.routes import EQUAL_LABELS
 from alert_rules.alerts import SPECS, causes_first
-from alert_rules.choices.settings import ExpectedRegion, Links, RuleSettings, Severity, Times
+from alert_rules.choices.settings import Delivery, ExpectedRegion, Links, RuleSettings, Severity, Times
 from alert_rules.model import budget
 from alert_rules.model.budget import PROMISE_SECONDS_MAX
 from alert_rules.model.rule_types import AlertRule, RecordingRule, RuleError
@@ -145,14 +145,18 @@ def test_each_region_has_its_own_expected_size():
 
 
 @pytest.mark.parametrize("servers", [3, 5])
-@pytest.mark.parametrize("has_serve", [False, True])
-def test_the_default_settings_keep_the_promised_times(has_serve, servers):
+@pytest.mark.parametrize(("has_serve", "is_direct"), [(False, False), (True, False), (True, True)])
+def test_the_default_settings_keep_the_promised_times(has_serve, is_direct, servers):
     alerts = BY_NAME.keys() | PROMISES.keys()
     settings = replace(SHIPPED, regions=(ExpectedRegion(name="global", expected_servers=servers),), has_serve=has_serve)
+    if is_direct:
+        settings = replace(settings, delivery=Delivery.DIRECT)
+    else:
+        alerts -= {spec.alert for spec in SPECS if spec.special.needs_direct}
     computed = {name: computed_seconds(rule_set(settings).alert(name), settings.times) for name in alerts}
 
     assert {} == {
         name: seconds
         for name, seconds in computed.items()
-        if seconds > PROMISES[name].of(servers=servers, has_serve=has_serve)
+        if seconds > PROMISES[name].of(servers=servers, has_serve=has_serve, is_direct=is_direct)
     }

@@ -3,7 +3,7 @@
 import pytest
 
 from alert_rules.alerts import SPECS
-from alert_rules.choices.settings import Choice, ExpectedRegion, RuleSettings, Severity, Times, Windows
+from alert_rules.choices.settings import SHIPPED_DIRECT, Choice, ExpectedRegion, RuleSettings, Severity, Times, Windows
 from alert_rules.model.rule_types import RuleError
 from alert_rules.model.spec import substitute
 from alert_rules.output.alerts_page import defaults_yaml, document
@@ -113,12 +113,12 @@ def test_the_defaults_are_settings_that_change_nothing():
     pasted = parse_settings(f"cluster: demo\nservers:\n{servers}{defaults_yaml(plain.rules)}")
 
     assert rule_set(plain.rules) == rule_set(pasted.rules)
-    assert len(pasted.rules.choices) == len(SPECS)
+    assert len(pasted.rules.choices) == len([spec for spec in SPECS if not spec.special.needs_direct])
 
 
 def test_the_page_of_alerts_names_every_number():
     """Each alert has its section, with hold and numbers."""
-    text = document(SHIPPED)
+    text = document(SHIPPED_DIRECT)
 
     for spec in SPECS:
         section = text.partition(f"## {spec.alert}\n")[2].partition("\n## ")[0]

@@ -160,6 +160,12 @@ def _memory(answers: Callable[[int, int], bool]) -> Callable[[int, int], float |
     return lambda number, second: 1.5e8 + 1e5 * number + 100 * second if answers(number, second) else None
 
 
+def _alerts_of_serve(_clients: int) -> list[Series]:
+    target = {"job": "outrider-exporters", "role": "exporter", "instance": "serve", "datacenter": "dc1"}
+    alert = {"alertname": "NomadJobCrashLooping", "severity": "warning", "namespace": NAMESPACE, "exported_job": JOB}
+    return [Series(target | alert, lambda second: _in_trouble(1)(0, second))]
+
+
 def _alerts(_clients: int) -> list[Series]:
     def alert(name: str, severity: str, value: Value, **labels: str) -> Series:
         return Series({"alertname": name, "alertstate": "firing", "severity": severity, **labels}, value)
@@ -301,6 +307,7 @@ _MADE: Mapping[str, Callable[[int], list[Series]]] = {
     ),
     "outrider_nodes": _nodes,
     "ALERTS": _alerts,
+    "outrider_alert_firing": _alerts_of_serve,
     "nomad_nomad_job_summary_running": _groups(
         "server", lambda number, second: ALLOCATIONS_PER_JOB - _missing(number, second)
     ),

@@ -271,7 +271,7 @@ def test_a_new_leader_and_a_short_alert_are_marked_whatever_the_step(answers, in
     answers(
         notes["Alerts"],
         [series("ALERTS", "_x41 1 stale", fires)],
-        {marked: [(f"ALERTS{{{fires}}}", 1)], unmarked: []},
+        {marked: [(f'{{{PLACE}, alertname="A", severity="warning"}}', 1)], unmarked: []},
         __interval=interval,
     )
 

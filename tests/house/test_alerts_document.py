@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from alert_rules.choices.settings import SHIPPED, ExpectedRegion, RuleSettings
+from alert_rules.choices.settings import SHIPPED_DIRECT
 from alert_rules.output import rules_page
 from alert_rules.output.alerts_page import document
 
@@ -11,11 +11,9 @@ PAGE = Path(__file__).parents[2] / "docs/reference/alerts.md"
 
 def test_the_page_of_alerts_is_current():
     """docs/reference/alerts.md is what the rules say; `make generated` writes it."""
-    shipped = RuleSettings(cluster="demo", regions=(ExpectedRegion(name="global", expected_servers=3),))
-
-    assert PAGE.read_text(encoding="utf-8") == document(shipped)
+    assert PAGE.read_text(encoding="utf-8") == document(SHIPPED_DIRECT)
 
 
 def test_the_page_of_the_rule_file_is_current():
     """`make generated` writes docs/reference/rules.md."""
-    assert rules_page.PAGE.read_text(encoding="utf-8") == rules_page.document(SHIPPED)
+    assert rules_page.PAGE.read_text(encoding="utf-8") == rules_page.document(SHIPPED_DIRECT)

@@ -7,7 +7,7 @@ from alert_rules.queries.series import BY_METRICS, DISPROVED, FALLBACK, OPEN, re
 from tests.alert_rules.case import Case, fires, recorded
 from tests.alert_rules.cases.records import judges, record
 
-_JUDGED = [spec for spec in SPECS if spec.judged]
+_JUDGED = [spec for spec in SPECS if spec.judged and not spec.special.needs_direct]
 _UP = {'up{role="exporter",instance="e"}': "1x200"}
 
 

@@ -200,7 +200,7 @@ def _of_own(alert):
     yield replace(case("an ended alert stays ended", days, quiet=(86_400,)), interval=540.0)
 
 
-_SHARED = [alert for alert in alerts.BY_NAME.values() if not alert.is_own]
+_SHARED = [alert for alert in alerts.BY_NAME.values() if not (alert.is_own or BY_NAME[alert.name].special.needs_direct)]
 
 CASES = (
     *(case for alert in _SHARED for case in _of_records(alert)),
