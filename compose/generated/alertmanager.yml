@@ -32,6 +32,9 @@ route:
     - region
     - incident
     routes:
+    - receiver: nobody
+      matchers:
+      - audience="team"
     - matchers:
       - together="yes"
       - about!=""
@@ -41,7 +44,7 @@ route:
       - region
       - incident
       group_wait: 2s
-      group_interval: 5m
+      group_interval: 13s
     - matchers:
       - exported_job!=""
       - about=""
@@ -244,6 +247,166 @@ inhibit_rules:
   equal:
   - cluster
   - region
+- source_matchers:
+  - alertname="NomadQuorumLost"
+  - decided_by=""
+  target_matchers:
+  - alertname="NomadQuorumLost"
+  - decided_by="prometheus"
+  equal:
+  - cluster
+  - region
+- source_matchers:
+  - alertname="NomadNoLeader"
+  - decided_by=""
+  target_matchers:
+  - alertname="NomadQuorumLost"
+  - decided_by="prometheus"
+  equal:
+  - cluster
+  - region
+- source_matchers:
+  - alertname="NomadNoLeader"
+  - decided_by=""
+  target_matchers:
+  - alertname="NomadNoLeader"
+  - decided_by="prometheus"
+  equal:
+  - cluster
+  - region
+- source_matchers:
+  - alertname="NomadQuorumLost"
+  - decided_by=""
+  target_matchers:
+  - alertname="NomadNoLeader"
+  - decided_by="prometheus"
+  equal:
+  - cluster
+  - region
+- source_matchers:
+  - alertname="NomadTwoLeaders"
+  - decided_by=""
+  target_matchers:
+  - alertname="NomadTwoLeaders"
+  - decided_by="prometheus"
+  equal:
+  - cluster
+  - region
+- source_matchers:
+  - alertname="NomadQuorumAtRisk"
+  - decided_by=""
+  target_matchers:
+  - alertname="NomadQuorumAtRisk"
+  - decided_by="prometheus"
+  equal:
+  - cluster
+  - region
+- source_matchers:
+  - alertname="NomadClusterShrunk"
+  - decided_by=""
+  target_matchers:
+  - alertname="NomadClusterShrunk"
+  - decided_by="prometheus"
+  equal:
+  - cluster
+  - region
+- source_matchers:
+  - alertname="NomadServerDown"
+  - decided_by=""
+  target_matchers:
+  - alertname="NomadServerDown"
+  - decided_by="prometheus"
+  equal:
+  - cluster
+  - region
+  - instance
+- source_matchers:
+  - alertname="NomadServerUnhealthy"
+  - decided_by=""
+  target_matchers:
+  - alertname="NomadServerUnhealthy"
+  - decided_by="prometheus"
+  equal:
+  - cluster
+  - region
+- source_matchers:
+  - alertname="NomadZoneDown"
+  - decided_by=""
+  target_matchers:
+  - alertname="NomadZoneDown"
+  - decided_by="prometheus"
+  equal:
+  - cluster
+  - region
+  - datacenter
+- source_matchers:
+  - alertname="NomadManyClientsDown"
+  - decided_by=""
+  target_matchers:
+  - alertname="NomadZoneDown"
+  - decided_by="prometheus"
+  equal:
+  - cluster
+  - region
+- source_matchers:
+  - alertname="NomadManyClientsDown"
+  - decided_by=""
+  target_matchers:
+  - alertname="NomadManyClientsDown"
+  - decided_by="prometheus"
+  equal:
+  - cluster
+  - region
+- source_matchers:
+  - alertname="NomadZoneDown"
+  - decided_by=""
+  target_matchers:
+  - alertname="NomadManyClientsDown"
+  - decided_by="prometheus"
+  equal:
+  - cluster
+  - region
+- source_matchers:
+  - alertname="NomadClientDown"
+  - decided_by=""
+  target_matchers:
+  - alertname="NomadClientDown"
+  - decided_by="prometheus"
+  equal:
+  - cluster
+  - region
+  - instance
+- source_matchers:
+  - alertname="NomadDrainStuck"
+  - decided_by=""
+  target_matchers:
+  - alertname="NomadDrainStuck"
+  - decided_by="prometheus"
+  equal:
+  - cluster
+  - region
+- source_matchers:
+  - alertname="OutriderJobsUnwatched"
+  - decided_by=""
+  target_matchers:
+  - alertname="OutriderJobsUnwatched"
+  - decided_by="prometheus"
+  equal:
+  - cluster
+  - region
+  - instance
+- source_matchers:
+  - alertname="NomadJobOutOfMemory"
+  - decided_by=""
+  target_matchers:
+  - alertname="NomadJobOutOfMemory"
+  - decided_by="prometheus"
+  equal:
+  - cluster
+  - region
+  - namespace
+  - exported_job
+  - task_group
 time_intervals:
-- name: outrider/demo/built-90346da4
+- name: outrider/demo/built-d88379f4
   time_intervals: []

@@ -161,7 +161,7 @@ def _memory(answers: Callable[[int, int], bool]) -> Callable[[int, int], float |
 
 
 def _alerts_of_serve(_clients: int) -> list[Series]:
-    target = {"job": "outrider-exporters", "role": "exporter", "instance": "serve", "datacenter": "dc1"}
+    target = {"job": "outrider-exporters", "role": "exporter", "instance": "serve"}
     alert = {"alertname": "NomadJobCrashLooping", "severity": "warning", "namespace": NAMESPACE, "exported_job": JOB}
     return [Series(target | alert, lambda second: _in_trouble(1)(0, second))]
 

@@ -551,7 +551,10 @@ FAULTS = (
         Page(_NOTIFICATIONS, ("Failures from Prometheus to Alertmanager",), "prometheus"),
         Page("OutriderAlertmanagerDown", ("Scrapes of the Alertmanagers", "Readiness of the process")),
     )),
-    Fault(nothing_watches, (Page("Watchdog", ("Watchdog in Prometheus", "Watchdog in Alertmanager"), is_due=False),)),
+    Fault(nothing_watches, (
+        Page("Watchdog", ("Watchdog in Prometheus", "Watchdog in Alertmanager"), is_due=False),
+        Page("OutriderPrometheusUnavailable", ("Watchdog in Prometheus",), is_due=False),
+    )),
 )
 """In the order in which they are made."""
 # fmt: on

@@ -2725,6 +2725,7 @@ groups:
           up{cluster="demo", role="exporter"}
           and present_over_time(up{cluster="demo", role="exporter"}[22s])
         )
+        and on (cluster, region) present_over_time(outrider:servers_expected{cluster="demo"}[45s])
       )
     for: 1m
     labels:

@@ -39,7 +39,13 @@ _OF_ITS_VIEW = (
     workload.SERVICE_UNWATCHED,
     workload.CHECKS_ROUND_SECONDS,
 )
-_OF_ITS_RELEASE = (workload.LEFT_OUT, verdicts.ALERT_JUDGED, verdicts.ALERT_SETTING, exporter.INFO)
+_OF_ITS_RELEASE = (
+    workload.LEFT_OUT,
+    verdicts.ALERT_JUDGED,
+    verdicts.ALERT_SETTING,
+    verdicts.DELIVERY_FAILING,
+    exporter.INFO,
+)
 _UNSAVED = f'{outrider.TASK_FAILURES_TOTAL.name}{{task="{StateWriter.task}"}}'
 VIEW_QUERY = (
     f'{{__name__=~"{"|".join(metric.name for metric in (*_OF_ITS_VIEW, *_OF_ITS_RELEASE, exporter.SOURCE_DENIED, DELIVERY_FAILING))}"}}'
@@ -331,6 +337,14 @@ def _release(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
                 "the loaded rules are of an older release than `outrider serve`",
                 why="The old rules still page, but they can overrule `outrider serve`.",
                 remedy="Run `outrider build`, and load the new rules.",
+            )
+        elif not judges and each.of(verdicts.DELIVERY_FAILING):
+            yield Seen(
+                Weight.ERROR,
+                place,
+                "`outrider serve` cannot deliver its alerts to Alertmanager",
+                why="You are not paged when a job goes down.",
+                remedy="Read the log of `outrider serve`. Check its network, `alertmanager` and `alertmanager_login`.",
             )
         elif reads_records and not judges and each.all_of(workload.LEFT_OUT) and not is_blind:
             yield Seen(Weight.ERROR, place, "`outrider serve` is of an older release than the loaded rules")
