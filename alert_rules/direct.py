@@ -14,14 +14,13 @@ from alert_rules.model.rule_types import AlertRule, Recorded, RecordingRule
 from alert_rules.model.spec import AlertSpec
 from alert_rules.queries.matchers import one_of
 from alert_rules.queries.series import BY_METRICS, FALLBACK, OVERRULED, judges_of, labels_of, subject_of
+from alert_rules.recording.evidence import current
 from alert_rules.texts.causes import with_cause
 from telemetry.judging.definition import Alert
 from telemetry.scrape.duration import format_duration
 
 _PROCESS = "cluster, region, instance"
 _FAILING = "outrider_delivery_failing_seconds"
-_UNDELIVERED_SECONDS = 10.0
-"""`serve` counts as blind once it has reached no Alertmanager for this long."""
 
 
 def rules_of(spec: AlertSpec, settings: RuleSettings, hold_seconds: float) -> tuple[list[RecordingRule], AlertRule]:
@@ -78,8 +77,11 @@ class _Writer:
     def _with_for(self) -> _Form:
         restart_seconds = max(TAKEOVER_SECONDS - self.hold_seconds, budget.window_seconds(self.settings.times))
         condition = f"group by ({', '.join(labels_of(self.alert))}) ({self.fallback.condition})"
+        expr = self._unless(condition, self._overruled(restart_seconds))
+        if self.fallback.reports_delivery:
+            expr += f" or group by ({_PROCESS}) (min by ({_PROCESS}) {current(_FAILING)} > 0)"
         return _Form(
-            expr=self._unless(condition, self._overruled(restart_seconds)),
+            expr=expr,
             why=f"{self.fallback.why} {self._relation_to_serve()}",
             for_seconds=self.hold_seconds,
         )
@@ -142,11 +144,7 @@ class _Writer:
 
     def _if_direct(self, processes: str, within: str) -> str:
         """Leave out those *processes* that still run with `delivery: relay`: they judge, but send nothing."""
-        senders = f"present_over_time({_FAILING}[{within}])"
-        if self.alert.is_own:
-            # This fall-back reports the failing delivery, so it does not wait for a restart then.
-            senders = f"last_over_time({_FAILING}[{within}]) < {_UNDELIVERED_SECONDS:g}"
-        return f"({processes} and on ({_PROCESS}) {senders})"
+        return f"({processes} and on ({_PROCESS}) present_over_time({_FAILING}[{within}]))"
 
     def _unless(self, expr: str, overruled: str) -> str:
         return f"{expr} unless on ({', '.join(judges_of(self.alert))}) {overruled}"

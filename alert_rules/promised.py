@@ -108,7 +108,7 @@ PROMISES: Mapping[str, Promise] = {
     "NomadSystemJobMissing": Promise(76),
     "NomadTaskMemoryFilling": Promise(1_875),
     "NomadTaskThrottled": Promise(675),
-    "NomadTestJobFailing": Promise(27, direct=20, direct_from_servers=30),
+    "NomadTestJobFailing": Promise(270),
     "NomadVaultSecretsUnavailable": Promise(76),
     "NomadVersionSkew": Promise(3_615),
     "OutriderAlertmanagerDown": Promise(80),

@@ -120,6 +120,7 @@ JOBS_UNWATCHED = decided(
     group=Group.EXPORTER,
     fallback=Fallback(
         condition=_UNWATCHED,
+        reports_delivery=True,
         why="A `serve` that keeps restarting, cannot deliver, or is older than the rules cannot report that itself."
         " An outage of the servers has its own page.",
         onset=_NOTICED,

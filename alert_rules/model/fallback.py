@@ -43,6 +43,8 @@ class Fallback:
     """PromQL that keeps the alert firing after the condition becomes false."""
     can_be_dismissed: bool = False
     """Whether it stays silent, while `serve` restarts, about a fault that `serve` had seen and not reported."""
+    reports_delivery: bool = False
+    """Whether it also fires for a `serve` that reaches no Alertmanager."""
     names_subject: bool = True
     """False if the metrics show the fault only for the whole region."""
 

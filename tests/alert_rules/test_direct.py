@@ -91,6 +91,7 @@ def undelivered(name, judged, after, **options):
         {of("up", "e", role="exporter"): 1, of("outrider_jobs_left_out", "e"): 0, judges(judged): 1, FAILING: 0},
         row("serve delivers", False),
         row("serve is cut off", 1, cut_off(after)),
+        row("the servers fail meanwhile", 1, cut_off(after), servers_in_outage=since(10, before=0)),
         row("the cut is too short", False, cut_off(after - 5)),
         row("one of two Alertmanagers is down", False, {FAILING.replace('"a"', '"b"'): 1_000}),
         row("serve still runs with the relay", 1, {FAILING: None}),
@@ -130,8 +131,8 @@ def own_trials():
         core_cases(alerts.NO_LEADER, under_another_name(alerts.NO_LEADER, alerts.QUORUM_LOST)),
         core_cases(alerts.AT_RISK),
         undelivered_loss(),
-        # A scrape, an evaluation and `group_wait` make these 70 s the promised 85 s.
-        undelivered("OutriderJobsUnwatched", "OutriderJobsUnwatched", 70),
+        # A scrape, an evaluation and `group_wait` add 15 s, and 85 s are promised.
+        undelivered("OutriderJobsUnwatched", "OutriderJobsUnwatched", 65),
         undelivered("OutriderBlind", "NomadJobDown", 910, severity="critical"),
         with_for(),
         without_samples(),

@@ -71,7 +71,7 @@ def write(file, clients):
     for name in names:
         entry = KNOWN.find(name)
         if (entry.metric.exporter is Role.RULE and name != "outrider:client_silent") or name.startswith(
-            ("ALERTS", "prom", "alertm")
+            ("ALERTS", "outrider_alert_firing", "prom", "alertm")
         ):
             continue
         own = {label: "own" for label in entry.labels if label not in {"cluster", "region", "instance", "role", "job"}}

@@ -2742,32 +2742,39 @@ groups:
   # the servers has its own page. The rule is silent while `serve` evaluates and sends this alert.
   - alert: OutriderJobsUnwatched
     expr: |-
-      group by (cluster, region, instance) (
-        (
+      (
+        group by (cluster, region, instance) (
           (
-            outrider_jobs_blind{cluster="demo"}
-            and on (cluster, region, instance) present_over_time(outrider_jobs_blind{cluster="demo", reason!="no leader"}[37s500ms])
-          )
-          or outrider_exporter_source_denied{cluster="demo", source="workload"} == 1
-          or (
-            outrider_jobs_left_out{cluster="demo"}
-            and present_over_time(outrider_jobs_left_out{cluster="demo"}[22s])
-            unless on (cluster, region, instance) (
-              (
-                outrider_alert_judged_seconds{cluster="demo", alert="OutriderJobsUnwatched"}
-                and on (cluster, region, instance) outrider_delivery_failing_seconds{cluster="demo"}
-              )
-              or outrider_jobs_blind{cluster="demo"}
+            (
+              outrider_jobs_blind{cluster="demo"}
+              and on (cluster, region, instance) present_over_time(outrider_jobs_blind{cluster="demo", reason!="no leader"}[37s500ms])
             )
+            or outrider_exporter_source_denied{cluster="demo", source="workload"} == 1
+            or (
+              outrider_jobs_left_out{cluster="demo"}
+              and present_over_time(outrider_jobs_left_out{cluster="demo"}[22s])
+              unless on (cluster, region, instance) (
+                (
+                  outrider_alert_judged_seconds{cluster="demo", alert="OutriderJobsUnwatched"}
+                  and on (cluster, region, instance) outrider_delivery_failing_seconds{cluster="demo"}
+                )
+                or outrider_jobs_blind{cluster="demo"}
+              )
+            )
+            or up{cluster="demo", role="exporter"} < max_over_time(up{cluster="demo", role="exporter"}[1m])
           )
-          or up{cluster="demo", role="exporter"} < max_over_time(up{cluster="demo", role="exporter"}[1m])
+          unless on (cluster, region) outrider:servers_in_outage{cluster="demo"} > 0
         )
-        unless on (cluster, region) outrider:servers_in_outage{cluster="demo"} > 0
+        unless on (cluster, region, instance) (
+          present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="OutriderJobsUnwatched"}[30s])
+          and on (cluster, region, instance) present_over_time(outrider_delivery_failing_seconds{cluster="demo"}[30s])
+        )
       )
-      unless on (cluster, region, instance) (
-        present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="OutriderJobsUnwatched"}[30s])
-        and on (cluster, region, instance) last_over_time(outrider_delivery_failing_seconds{cluster="demo"}[30s])
-          < 10
+      or group by (cluster, region, instance) (
+        min by (cluster, region, instance) (
+          outrider_delivery_failing_seconds{cluster="demo"}
+          and present_over_time(outrider_delivery_failing_seconds{cluster="demo"}[22s])
+        ) > 0
       )
     for: 1m
     labels:

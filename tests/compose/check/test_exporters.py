@@ -14,7 +14,7 @@ from telemetry.apis.prometheus_api import Result
 from telemetry.catalogue import workload
 from telemetry.catalogue.exporter import SOURCE_DENIED
 from telemetry.catalogue.outrider import TASK_FAILURES_TOTAL
-from telemetry.catalogue.verdicts import ALERT_JUDGED, ALERT_SETTING
+from telemetry.catalogue.verdicts import ALERT_JUDGED, ALERT_SETTING, DELIVERY_FAILING
 from telemetry.shared.finding import Weight
 from tests.compose.check.world import healthy, target, with_prometheus
 
@@ -151,6 +151,7 @@ OLD_RULES = (LoadedRule(name="NomadJobDown", expr="outrider_job_down"),)
     ("samples", "changes", "older"),
     [
         ([JUDGES], {}, []),
+        ([series(DELIVERY_FAILING, 20)], {}, ["`outrider serve` cannot deliver its alerts to Alertmanager"]),
         ([], {"rules": OLD_RULES}, []),
         ([], {}, ["`outrider serve` is"]),
         ([JUDGES], {"rules": OLD_RULES}, ["the loaded rules are"]),
