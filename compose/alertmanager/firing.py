@@ -89,7 +89,7 @@ class AlertSources:
         # Alertmanager knows which alerts are only consequences of others.
         if self.alertmanagers:
             sources.append(("Alertmanager", Alertmanagers(self.alertmanagers, self.login).alerts))
-        sources += ((each.shown, partial(self._alerts_in, each, now)) for each in self.prometheuses)
+        sources += ((each.shown, partial(self._alerts_in, each, now, note)) for each in self.prometheuses)
         place, dialect = self.place(region), self.dialect
         for source, ask in sources:
             try:
@@ -108,10 +108,13 @@ class AlertSources:
                 note(f"{source} does not answer with a list of alerts.")
         return None
 
-    def _alerts_in(self, prometheus: Prometheus, now: float) -> list[Any]:
+    def _alerts_in(self, prometheus: Prometheus, now: float, note: Callable[[str], object]) -> list[Any]:
         alerts = list(_alerts_of(prometheus, now))
         if self.rules is None or self.rules.is_direct:
-            alerts += ({"labels": labels} for labels in sent_by_serve(prometheus, self.dialect, now))
+            try:
+                alerts += ({"labels": labels} for labels in sent_by_serve(prometheus, self.dialect, now))
+            except PrometheusFailure as error:
+                note(f"The alerts that `outrider serve` sends were not read: {error}")
         return alerts
 
 
