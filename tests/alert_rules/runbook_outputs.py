@@ -173,6 +173,7 @@ OUTPUTS = dict(_from_the_pages()) | {
     "Last reload": _IS_UP,
     "Failed rule evaluations": _COUNTS,
     "Errors of the rules": _ERRORS,
+    "Fresh samples in Prometheus": Output(r"=> 1 @", r"query error"),
     "Watchdog in Prometheus": Output(r"=> 1 @", r"query error"),
     "Watchdog in Alertmanager": Output(r"^Watchdog .* active", r"amtool: error"),
 }

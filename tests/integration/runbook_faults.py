@@ -553,7 +553,7 @@ FAULTS = (
     )),
     Fault(nothing_watches, (
         Page("Watchdog", ("Watchdog in Prometheus", "Watchdog in Alertmanager"), is_due=False),
-        Page("OutriderPrometheusUnavailable", ("Watchdog in Prometheus",), is_due=False),
+        Page("OutriderPrometheusUnavailable", ("Fresh samples in Prometheus",), is_due=False),
     )),
 )
 """In the order in which they are made."""
