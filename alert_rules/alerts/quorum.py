@@ -30,8 +30,8 @@ _GOSSIP_SECONDS = 66.0
 """How long autopilot may count a server that hangs as healthy."""
 
 _WITHOUT_QUORUM = (
-    "Running tasks keep running. Until a majority of servers is back, Nomad cannot schedule work, replace lost clients or"
-    " accept changes."
+    "Until a majority of servers is back, Nomad cannot schedule work, replace lost clients or accept changes. The loss of"
+    " the quorum itself stops no task, but Outrider cannot see whether the jobs still run."
 )
 
 _UNWITNESSED = Recorded(

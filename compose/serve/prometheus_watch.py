@@ -1,14 +1,10 @@
 """Decides how `outrider serve` watches Prometheus."""
 
-import os
-from dataclasses import replace
-
 from alert_rules.choices.settings import Choice
 from alert_rules.model import budget
 from alert_rules.queries.series import SERVERS_EXPECTED
-from compose.settings.backend import Login
+from compose.serve.logins import in_this_process
 from compose.settings.file import Settings
-from telemetry.apis.job_login import FILE_VARIABLE, USER
 from telemetry.exporting.state.settings import PrometheusWatch
 from telemetry.judging.alerts import PROMETHEUS_UNAVAILABLE
 from telemetry.scrape.duration import format_duration
@@ -28,15 +24,7 @@ def prometheus_watch(settings: Settings, cluster: str, region: str) -> Prometheu
     query = f"max(present_over_time({series}[{fresh}])) or 0 * max(present_over_time({series}[1d]))"
     return PrometheusWatch(
         urls=tuple(watcher(address).url for address in description.prometheus_servers),
-        login=_login(settings),
+        login=in_this_process(settings.login, settings),
         query=rules.dialect.expression(query),
         scraped_seconds=budget.WINDOW_SCRAPES * rules.times.scrape_interval_seconds,
     )
-
-
-def _login(settings: Settings) -> Login:
-    """Return the login under `backend`, or else that of the deployed job."""
-    password_file = os.environ.get(FILE_VARIABLE)
-    if password_file and settings.login == settings.deploy.login:
-        return replace(settings.login, username=USER, password_file=password_file)
-    return settings.login

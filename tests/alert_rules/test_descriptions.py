@@ -55,7 +55,7 @@ TEXTS = {
         *recorded("NomadDrainStuck", "Left: db.", "n1", 'client="c1"'),
         f"Left: db. `nomad node status {FOR_NOMAD} n1`",
     ),
-    "the silent servers": (*recorded("NomadQuorumLost", "Silent: s2."), "--lost NAME`. Silent: s2. Running tasks"),
+    "the silent servers": (*recorded("NomadQuorumLost", "Silent: s2."), "--lost NAME`. Silent: s2. Until a majority"),
     "the fall-back": (
         "NomadQuorumLost",
         {"outrider:quorum_lost_fallback": ALWAYS},

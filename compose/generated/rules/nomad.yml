@@ -405,7 +405,7 @@ groups:
     annotations:
       title: Quorum lost
       summary: Nomad cluster {{ $labels.cluster }} has lost its quorum in region {{ $labels.region }}.
-      description: Start the servers that are down, or restore the network to them. If they cannot come back, run `outrider recovery-plan -address http://server-1:4646 -region global -cluster demo --lost NAME`. Most servers do not answer Prometheus. Either the region is down, or the monitoring is cut off from it. Running tasks keep running. Until a majority of servers is back, Nomad cannot schedule work, replace lost clients or accept changes.
+      description: Start the servers that are down, or restore the network to them. If they cannot come back, run `outrider recovery-plan -address http://server-1:4646 -region global -cluster demo --lost NAME`. Most servers do not answer Prometheus. Either the region is down, or the monitoring is cut off from it. Until a majority of servers is back, Nomad cannot schedule work, replace lost clients or accept changes. The loss of the quorum itself stops no task, but Outrider cannot see whether the jobs still run.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadQuorumLost&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadQuorumLost.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}

@@ -2,13 +2,10 @@
 
 import logging
 import math
-import os
 import socket
 import threading
 from collections.abc import Callable, Iterator
-from dataclasses import replace
 from functools import partial
-from typing import Any
 
 from alert_rules.messages import Messages
 from compose.alertmanager.api import AlertmanagerError, Alertmanagers
@@ -16,11 +13,9 @@ from compose.serve.damaged_state import read_state
 from compose.serve.delivery.entries import decoded, encoded
 from compose.serve.delivery.outbox import Outbox
 from compose.serve.delivery.sender import RETRY_SECONDS, Sender, Source
+from compose.serve.logins import in_this_process
 from compose.serve.state import RegionState
-from compose.settings.backend import Login
 from compose.settings.file import Settings
-from compose.settings.topology import handed_over
-from telemetry.apis.job_login import FILE_VARIABLE, USER
 from telemetry.catalogue.verdicts import ALERT_FIRING, DELIVERY_FAILING
 from telemetry.exporting.exporter import RegionExporter
 from telemetry.jobs.jobs import text_of
@@ -176,13 +171,6 @@ class RegionDelivery:
 def alertmanagers_of(settings: Settings) -> dict[str, Alertmanagers]:
     """Return a client for each Alertmanager, by its URL."""
     urls = (watcher(address).url for address in settings.description.alertmanagers)
-    return {url: Alertmanagers([url], _login(settings).credentials()) for url in urls}
-
-
-def _login(settings: Settings) -> Login:
-    """Return the login for the Alertmanagers, with the paths that systemd or the deployed job gives its files."""
-    login = settings.alertmanager_login
-    if password_file := os.environ.get(FILE_VARIABLE):
-        login = replace(login, username=USER, password_file=password_file)
-    files: dict[str, Any] = {name: handed_over(path) for name, path in login.files.items()}
-    return replace(login, **files)
+    return {
+        url: Alertmanagers([url], in_this_process(settings.alertmanager_login, settings).credentials()) for url in urls
+    }

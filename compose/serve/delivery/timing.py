@@ -99,9 +99,11 @@ def _may_end(entry: Entry, situation: Situation) -> bool:
         return False  # A "resolved" must not arrive during the subject's next outage.
     if _is_within(entry.announced_at or 0.0, NOTIFIED_SECONDS, situation.now):
         return False
-    if _is_within(record.ended_at, situation.outlasting_seconds.get(record.alert, 0.0), situation.now):
-        return False
-    return not (_is_within(record.ended_at, FALLBACK_SECONDS, situation.now) and situation.has_fallback(entry))
+    wait = situation.outlasting_seconds.get(record.alert, 0.0)
+    if situation.has_fallback(entry):
+        # The fall-back's own `keep_firing_for` begins only when Prometheus has seen the recovery.
+        wait = max(FALLBACK_SECONDS, 2 * wait)
+    return not _is_within(record.ended_at, wait, situation.now)
 
 
 def _of_incident(members: Sequence[Entry], changes: list[Entry], situation: Situation) -> list[Entry]:
