@@ -211,6 +211,13 @@ class Workload(JobTable):
             known = self._jobs.get((key[0], key[1]))
             return known is None or any(each.verdict.state.is_paged for each in known.groups.values())
 
+    def is_interrupted(self, subject: Subject) -> bool:
+        """Return whether a group that has served is not known to serve now. It does not wait for the lock."""
+        namespace, job, name = subject
+        known = self._jobs.get((namespace, job))
+        group = known.groups.get(name) if known else None
+        return group is not None and group.verdict.state not in (GroupState.STARTING, GroupState.SERVING)
+
     def serving(self, key: JobKey) -> tuple[int, int]:
         """Return how many allocations of a job serve, and how many should."""
         with self._lock:

@@ -86,7 +86,8 @@ class Mirror:
     def posts(self, outbox: Outbox, now: float) -> list[Post]:
         """Return the alerts to send, in order."""
         firing = {fingerprint: entry for fingerprint, entry in outbox.entries.items() if entry.is_firing}
-        doubtful = {fingerprint for fingerprint in firing if self._may_have_been_ended(outbox, fingerprint, now)}
+        going_on = outbox.incidents_going_on()
+        doubtful = {each for each in firing if self._may_have_been_ended(outbox, each, going_on, now)}
         # In the group of such an incident, any end would resolve the whole incident.
         hollow = {firing[fingerprint].incident for fingerprint in doubtful}
         hollow -= {"", *(firing[fingerprint].incident for fingerprint in firing.keys() - doubtful)}
@@ -105,13 +106,13 @@ class Mirror:
             if entry := outbox.entries.get(post.fingerprint):
                 entry.holders[self.url] = self.started_at
 
-    def _may_have_been_ended(self, outbox: Outbox, fingerprint: Fingerprint, now: float) -> bool:
+    def _may_have_been_ended(self, outbox: Outbox, fingerprint: Fingerprint, going_on: set[str], now: float) -> bool:
         """Return whether a peer may have sent the end of a firing entry, so that posting it would page again."""
         entry = outbox.entries[fingerprint]
         if not outbox.other_instances:
             return False
         if entry.record.ended_at:
-            return bool(entry.holders) and fingerprint not in self._seen
+            return entry.incident not in going_on and bool(entry.holders) and fingerprint not in self._seen
         if fingerprint not in self._vanished_at:
             return False
         return bool(entry.record.unknown_since) or abs(now - self._vanished_at[fingerprint]) < VANISHED_SECONDS

@@ -6,7 +6,7 @@ or a peer that gives the outage other labels.
 
 import logging
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 
 import msgspec
 from msgspec.structs import replace
@@ -49,11 +49,12 @@ class Outbox:
         self._unreadable: set[Fingerprint] = set()
 
     def follow(
-        self, records: Sequence[Record], open_at_peers: Collection[RecordKey] | None, now: float
+        self, records: Sequence[Record], open_at_peers: Collection[RecordKey] | None, is_interrupted: Callable[[Subject], bool], now: float
     ) -> list[Record]:
         """Bring the entries up to date. Return the records of firing entries that are missing from *records*.
 
         *open_at_peers* is None if no peer answers. A peer may still reach Alertmanager, so its posts count then.
+        *is_interrupted* tells whether a group has stopped serving. Its last page is not resolved in that time.
         """
         self._signed_by_peers = {key: each for key, each in self._signed_by_peers.items() if _is_renewed(each, now)}
         if open_at_peers is None:
@@ -62,6 +63,7 @@ class Outbox:
         opened = {record.key: record for record in records if not record.ended_at and record.alert in enabled}
         ended = {record.key: record for record in records if record.ended_at}
         self._open = opened.keys() | {key for key in open_at_peers if key.alert in enabled and not _is_of_process(key)}
+        self._open |= {key for key in self._recovered_groups() if is_interrupted(key.subject)}
         self._down_jobs = {key.subject[: len(alerts.JOB)] for key in self._open if key.alert == alerts.JOB_DOWN.name}
         missing = []
         covered = defaultdict[RecordKey, set[str]](set)
@@ -141,13 +143,18 @@ class Outbox:
                 entry.resolved_at = now
 
     def is_open(self, key: RecordKey) -> bool:
-        """Return whether this process or a peer has an open record with *key*."""
+        """Return whether this process or a peer has an open record with *key*, or its group is interrupted."""
         return key in self._open
 
     def is_down(self, entry: Entry) -> bool:
         """Return whether the subject of *entry* is in this outage or a later one, or another group of its job is."""
         record = entry.record
         return not record.ended_at or record.key in self._open or record.job in self._down_jobs
+
+    def incidents_going_on(self) -> set[str]:
+        """Return the shared incidents with a member or a culprit that is down."""
+        unresolved = (entry for entry in self.entries.values() if entry.incident and entry.resolved_at is None)
+        return {entry.incident for entry in unresolved if self.is_down(entry) or entry.record.culprit in self._down_jobs}
 
     def fallbacks_of(self, entry: Entry) -> list[ListedAlert]:
         """Return the alerts that Prometheus has sent about the subject of *entry*."""
@@ -157,6 +164,12 @@ class Outbox:
     def _has_our_routes(self) -> bool:
         """Without receivers, the operator's own routes apply. They may send each alert to another person."""
         return bool(self.messages.settings.receivers)
+
+    def _recovered_groups(self) -> Iterator[RecordKey]:
+        for entry in self.entries.values():
+            record = entry.record
+            if record.alert == alerts.JOB_DOWN.name and record.ended_at and record.ending is Ending.RECOVERED:
+                yield record.key
 
     def _add(self, record: Record, audiences: set[str]) -> None:
         whole = Entry(labels=self.messages.labels(record, self.instance), record=record, starts_at=record.opened_at)

@@ -12,7 +12,7 @@ from compose.serve.delivery.entries import fingerprint_of
 from compose.serve.delivery.mirror import Mirror, Post
 from compose.serve.delivery.outbox import Outbox
 from telemetry.exporting.state.board import Board
-from telemetry.judging.records import Ending
+from telemetry.judging.records import Ending, Subject
 from telemetry.shared.clock import Clock
 
 log = logging.getLogger("outrider.serve")
@@ -47,7 +47,13 @@ class Source:
         """Give the outbox the present records, and the ledger those that only the outbox has."""
         now = self.clock.wall()
         ledger = self.board.ledger
-        ledger.take_over(self.outbox.follow(ledger.records(), self.board.peers.open_records(now), now), now)
+        open_at_peers = self.board.peers.open_records(now)
+        missing = self.outbox.follow(ledger.records(), open_at_peers, self._is_interrupted, now)
+        ledger.take_over(missing, now)
+
+    def _is_interrupted(self, group: Subject) -> bool:
+        workload = self.board.workload
+        return workload is not None and workload.is_interrupted(group)
 
 
 class Sender:

@@ -250,6 +250,26 @@ def test_a_reboot_of_the_monitoring_does_not_resolve_an_incident_whose_culprit_i
     assert 2 == sum(text.startswith("/") for text in world.up("db").wait(30).got())
 
 
+def test_a_reboot_of_the_monitoring_does_not_resolve_a_job_that_is_down_again(world):
+    world.down("a", "b", "c", origin=LOST).wait(60).up("a", "b").wait(20).down("a").wait(20)
+    world.alertmanager.restart()
+    for serve in world.serves:
+        serve.start()
+
+    assert 4 == len(world.wait(3).alertmanager.firing())
+    assert not any(text.startswith("/") for text in world.up("c").wait(400).got())
+
+
+def test_an_update_does_not_resolve_a_job_that_has_stopped_serving_but_has_no_page_yet():
+    world = World().down("a", "b", origin=LOST).wait(60).up("a").wait(60)
+    interrupted = {("default", "a", "g")}
+    world.serve.board.workload = Mock(is_interrupted=interrupted.__contains__)
+
+    assert ["a b/"] == world.wait(300).got()
+    interrupted.clear()
+    assert ["a b/", "b/a"] == world.wait(20).got()
+
+
 @pytest.mark.parametrize(("attribute", "value"), [("can_see", False), ("sees_no_fault", True)])
 def test_two_copies_that_cannot_reach_each_other_do_not_flap(attribute, value):
     world = World(serves=2).down("a").wait(70)
