@@ -10,7 +10,7 @@ from telemetry.jobs.alerts.warnings import note_reported
 from telemetry.jobs.groups import Group, GroupKey
 from telemetry.jobs.jobs import JobKey, Known
 from telemetry.jobs.policies.durations import ENDED_SECONDS, WELL_SECONDS
-from telemetry.jobs.policies.page import GroupState, may_open_page, with_recovery
+from telemetry.jobs.policies.page import GroupState, may_open_page, with_recovery, without_page
 from telemetry.jobs.timeline.model import CATALOG, Timeline
 from telemetry.jobs.wording import cause_of
 from telemetry.judging.alerts import JOB_DOWN
@@ -26,11 +26,15 @@ def follow_pages(register: Register, moment: Moment, ledger: Ledger) -> Iterator
 
     A group also learns of a recovery that only a peer has seen, so that the failures before it open no warning.
     """
+    open_pages = ledger.open(JOB_DOWN)
     for record in ledger.ended(JOB_DOWN, moment.now - 2 * WELL_SECONDS):
         case = register.fate(record, moment)
         if isinstance(case, GroupCase) and record.ending is Ending.RECOVERED:
-            case.group.verdict = with_recovery(case.group.verdict, record.opened_at, record.ended_at)
-    for record in ledger.open(JOB_DOWN).values():
+            group = case.group
+            if group.verdict.state.is_paged and record.subject not in open_pages:
+                group.verdict = without_page(group.verdict, group.situation(moment.now), record.ended_at)
+            group.verdict = with_recovery(group.verdict, record.opened_at, record.ended_at)
+    for record in open_pages.values():
         case = register.fate(record, moment)
         if isinstance(case, GroupCase) and case.group.followed_at != record.opened_at:
             case.group.follow(record.opened_at, record.basis.names, moment.now)

@@ -124,6 +124,14 @@ def with_recovery(verdict: Verdict, opened_at: float, ended_at: float) -> Verdic
     return replace(verdict, recovered_at=latest_steady_start(ended_at))
 
 
+def without_page(verdict: Verdict, situation: Situation, ended_at: float) -> Verdict:
+    """Return *verdict* after a peer has resolved its page, because the peer had watched the present run for longer."""
+    running_since = situation.timeline.running_since(situation.now)
+    if verdict.state is not GroupState.RECOVERING or running_since > ended_at:
+        return verdict
+    return replace(verdict, state=GroupState.SERVING, served_from=running_since, recovered_at=running_since)
+
+
 def is_emptied_on_purpose(verdict: Verdict, timeline: Timeline) -> bool:
     """Return whether a drain, `alloc stop` or an autoscaler removed the last allocation of a system job."""
     if not timeline.is_system or timeline.counts.placed_or_queued:

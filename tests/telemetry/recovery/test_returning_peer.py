@@ -2,6 +2,7 @@
 
 import pytest
 
+from telemetry.judging.alerts import JOB_DOWN
 from tests.telemetry.recovery.jobs import Job, always, never
 from tests.telemetry.recovery.world import living
 
@@ -25,3 +26,24 @@ def test_it_does_not_warn_of_the_failures_that_have_paged(monkeypatch, reads_pee
         world.run(120)
 
         assert {"NomadJobDown"} == {each.alert for each in world.second.board.ledger.records() if each.job}
+
+
+@pytest.mark.parametrize("seconds", [20, 25, 30, 35])
+def test_it_accepts_the_recovery_that_ended_the_page(seconds):
+    """Otherwise the next short failure would count as part of the old outage."""
+    with living(1) as world:
+        world.second.start()
+        job = Job(world.region, "web", restarts=1_000, restart_seconds=10).submit()
+        world.run(60)
+        world.second.stop()
+        job.crashes = always
+        job.live()[0].crash()
+        world.run(60)
+        job.crashes = never
+        world.run(seconds)
+        world.second.start()
+        world.run(50 - seconds)
+
+        board = world.second.board
+        assert not board.ledger.open(JOB_DOWN)
+        assert not board.workload.is_down(("default", "web"))
