@@ -15,6 +15,7 @@ from alert_rules.alertmanager.routes import label, route_of
 from alert_rules.alertmanager.templates import TEMPLATES_FILE
 from alert_rules.choices.settings import PREFIX, WATCHDOG, RuleSettings, Severity
 from alert_rules.queries.matchers import equal, one_of
+from telemetry.judging.alerts import PROMETHEUS_UNAVAILABLE
 
 MARK_LABEL = "outrider_merged_by"
 """A label that no alert has: `!=` with it is always true."""
@@ -95,8 +96,14 @@ def routed_clusters(settings: RuleSettings) -> list[str]:
 
 
 def parent_routes(settings: RuleSettings, alerts: list[str], scope: list[str]) -> Iterator[dict[str, Any]]:
-    """Yield the top-level routes for those *alerts* that match *scope*. Skip empty routes."""
-    for taken, ours in _told_apart(settings, sorted(alerts)):
+    """Yield the top-level routes for those *alerts* that match *scope*. Skip empty routes.
+
+    A route's matchers are part of its groups' keys. So the alert that only direct delivery has gets its own route, or
+    else a change of `delivery` would repeat every open page.
+    """
+    only_direct = {PROMETHEUS_UNAVAILABLE.name}.intersection(alerts)
+    usual = set(alerts) - only_direct
+    for taken, ours in (*_told_apart(settings, sorted(usual)), *_told_apart(settings, sorted(only_direct))):
         if taken:
             route = route_of(settings, prefix_of(settings))
             yield {"receiver": route.pop("receiver"), "matchers": [one_of("alertname", taken), *scope, *ours], **route}

@@ -408,5 +408,5 @@ inhibit_rules:
   - exported_job
   - task_group
 time_intervals:
-- name: outrider/demo/built-d88379f4
+- name: outrider/demo/built-2dba0bbb
   time_intervals: []

@@ -121,4 +121,5 @@ def test_a_released_file_opens_whole_and_keeps_its_format(tmp_path, caplog):
 
     new = json.loads(file.read_text())
     old["ended"] = [each | {"facts": {}} for each in old["ended"]]  # Earlier releases ignore this field.
+    assert new.pop("unreachable") is None
     assert (1, old, "") == (len(new.pop("snapshots")), new, caplog.text)

@@ -13,6 +13,7 @@ ROOT = Path(__file__).parent.parent.parent
 SOURCES = sorted(
     [
         *(ROOT / "agent").rglob("*.py"),
+        *(ROOT / "compose" / "serve").rglob("*.py"),
         *(path for path in (ROOT / "telemetry").rglob("*.py") if "catalogue" not in path.parts),
     ]
 )

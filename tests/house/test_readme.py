@@ -38,7 +38,7 @@ def test_every_example_of_settings_is_accepted():
 def test_the_times_are_the_promised_ones():
     printed = dict(re.findall(r"\| (Nomad\w+), .*\| (\d+) \|$", README, re.MULTILINE))
 
-    assert {alert: str(PROMISES[alert].seconds) for alert in printed} == printed
+    assert {alert: str(PROMISES[alert].direct or PROMISES[alert].seconds) for alert in printed} == printed
     assert f"within {printed['NomadQuorumLost']} seconds" in README
 
 

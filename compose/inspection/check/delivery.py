@@ -32,11 +32,17 @@ def step_to_direct(facts: Facts, settings: Settings | None) -> Iterator[str]:
     )
 
 
-def _with_direct(facts: Facts) -> Sequence[PrometheusFacts]:
-    return facts.prometheus[:1] if facts.settings is not None and facts.settings.is_direct else ()
+def _first_prometheus(facts: Facts) -> Sequence[PrometheusFacts]:
+    return facts.prometheus[:1]
+
+
+def _is_direct(facts: Facts) -> bool:
+    return facts.settings is not None and facts.settings.is_direct
 
 
 def _sends(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
+    if not _is_direct(facts):
+        return
     cluster, instance = facts.dialect.label("cluster"), facts.dialect.label("instance")
     views = [each for each in prometheus.exporter_views if each.labels.get(cluster, "") in {"", *facts.clusters}]
     watching = {each.labels.get(instance, "serve") for each in views if each.labels.get("__name__") == LEFT_OUT.name}
@@ -52,6 +58,8 @@ def _sends(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
 
 
 def _same_way(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
+    if not _is_direct(facts):
+        return
     for step in facts.delivery_steps:
         seen = "Prometheus sends its alerts with other labels, or to more Alertmanagers, than `outrider serve`"
         yield Seen(Weight.WARNING, prometheus.url, seen, remedy=f"In outrider.yaml, {step}.")
@@ -64,7 +72,7 @@ DELIVERY_CHECKS = (
         why="A job that goes down may page nobody.",
         remedy="Read the reason in the log of `outrider serve`. Check `alertmanager` and `alertmanager_login` in"
         " outrider.yaml.",
-        subjects=_with_direct,
+        subjects=_first_prometheus,
         look=_sends,
     ),
     Check(
@@ -72,7 +80,7 @@ DELIVERY_CHECKS = (
         what="With `delivery: direct`, outrider.yaml should have the external labels and Alertmanagers of Prometheus.",
         why="Your routes and silences may miss the alerts of `outrider serve`, and an outage may page twice.",
         remedy="Correct `external_labels` and `alertmanager` in outrider.yaml.",
-        subjects=_with_direct,
+        subjects=_first_prometheus,
         look=_same_way,
     ),
 )

@@ -16,7 +16,6 @@ from telemetry.apis.prometheus_api import Result
 from telemetry.catalogue import conditions, exporter, outrider, verdicts, workload
 from telemetry.catalogue.catalogue import metrics_of
 from telemetry.catalogue.metric import Metric
-from telemetry.catalogue.verdicts import DELIVERY_FAILING
 from telemetry.exporting.polling.check_readers import ROUND_SECONDS_MAX
 from telemetry.exporting.polling.state_file import StateWriter
 from telemetry.judging.alerts import BY_NAME
@@ -48,7 +47,7 @@ _OF_ITS_RELEASE = (
 )
 _UNSAVED = f'{outrider.TASK_FAILURES_TOTAL.name}{{task="{StateWriter.task}"}}'
 VIEW_QUERY = (
-    f'{{__name__=~"{"|".join(metric.name for metric in (*_OF_ITS_VIEW, *_OF_ITS_RELEASE, exporter.SOURCE_DENIED, DELIVERY_FAILING))}"}}'
+    f'{{__name__=~"{"|".join(metric.name for metric in (*_OF_ITS_VIEW, *_OF_ITS_RELEASE, exporter.SOURCE_DENIED))}"}}'
     f" or ({_UNSAVED} unless {_UNSAVED} == {_UNSAVED} offset 1m)"
 )
 """Selects the metrics that show what each exporter can see, and any recent failures to save its state."""
@@ -338,14 +337,8 @@ def _release(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
                 why="The old rules still page, but they can overrule `outrider serve`.",
                 remedy="Run `outrider build`, and load the new rules.",
             )
-        elif not judges and each.of(verdicts.DELIVERY_FAILING):
-            yield Seen(
-                Weight.ERROR,
-                place,
-                "`outrider serve` cannot deliver its alerts to Alertmanager",
-                why="You are not paged when a job goes down.",
-                remedy="Read the log of `outrider serve`. Check its network, `alertmanager` and `alertmanager_login`.",
-            )
+        elif each.of(verdicts.DELIVERY_FAILING):
+            pass  # It exports no verdicts then. The check `serve-sends` reports that.
         elif reads_records and not judges and each.all_of(workload.LEFT_OUT) and not is_blind:
             yield Seen(Weight.ERROR, place, "`outrider serve` is of an older release than the loaded rules")
         for other in {_label(info, "version") for info in each.of(exporter.INFO)} - {facts.version, ""}:

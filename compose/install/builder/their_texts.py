@@ -14,6 +14,7 @@ from alert_rules.alertmanager.integrations import receiver_entry
 from alert_rules.alertmanager.templates import message_templates
 from alert_rules.choices.receivers import Existing
 from alert_rules.rule_set import rule_set
+from compose.alertmanager.notified import TEST_ALERT
 from compose.install.builder.merged import FOLDER, Merged
 from compose.settings.file import Settings
 from compose.settings.topology import read_text
@@ -49,7 +50,8 @@ def merged_templates(settings: Settings, existing: Path) -> str:
     if not settings.outrider_texts:
         return text
     taken = {name for file in _their_files(existing) for name in _DEFINE.findall(read_text(file))}
-    return text + default_templates(settings.rules, [each.alert for each in rule_set(settings.rules).alerts], taken)
+    alerts = [*(each.alert for each in rule_set(settings.rules).alerts), TEST_ALERT]
+    return text + default_templates(settings.rules, alerts, taken)
 
 
 def unread_templates(settings: Settings, existing: Path, ours: str) -> Iterator[str]:

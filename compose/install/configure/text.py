@@ -254,9 +254,7 @@ def _watchers(found: Found) -> Iterator[Block]:
         if listed:
             yield Block("alertmanager", list(listed), "The Alertmanagers that receive alerts from Prometheus.")
         else:
-            yield _watcher(
-                "alertmanager", found.alertmanager.url, "The Alertmanager that receives alerts from Prometheus"
-            )
+            yield _watcher("alertmanager", found.alertmanager.url, "The Alertmanager that receives the alerts")
         version = _minor(found.alertmanager.version)
         if version != str(OLDEST):
             yield Block(

@@ -49,7 +49,11 @@ class Outbox:
         self._unreadable: set[Fingerprint] = set()
 
     def follow(
-        self, records: Sequence[Record], open_at_peers: Collection[RecordKey] | None, is_interrupted: Callable[[Subject], bool], now: float
+        self,
+        records: Sequence[Record],
+        open_at_peers: Collection[RecordKey] | None,
+        is_interrupted: Callable[[Subject], bool],
+        now: float,
     ) -> list[Record]:
         """Bring the entries up to date. Return the records of firing entries that are missing from *records*.
 
@@ -154,7 +158,9 @@ class Outbox:
     def incidents_going_on(self) -> set[str]:
         """Return the shared incidents with a member or a culprit that is down."""
         unresolved = (entry for entry in self.entries.values() if entry.incident and entry.resolved_at is None)
-        return {entry.incident for entry in unresolved if self.is_down(entry) or entry.record.culprit in self._down_jobs}
+        return {
+            entry.incident for entry in unresolved if self.is_down(entry) or entry.record.culprit in self._down_jobs
+        }
 
     def fallbacks_of(self, entry: Entry) -> list[ListedAlert]:
         """Return the alerts that Prometheus has sent about the subject of *entry*."""

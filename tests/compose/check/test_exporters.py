@@ -151,7 +151,7 @@ OLD_RULES = (LoadedRule(name="NomadJobDown", expr="outrider_job_down"),)
     ("samples", "changes", "older"),
     [
         ([JUDGES], {}, []),
-        ([series(DELIVERY_FAILING, 20)], {}, ["`outrider serve` cannot deliver its alerts to Alertmanager"]),
+        ([series(DELIVERY_FAILING, 20)], {}, []),
         ([], {"rules": OLD_RULES}, []),
         ([], {}, ["`outrider serve` is"]),
         ([JUDGES], {"rules": OLD_RULES}, ["the loaded rules are"]),

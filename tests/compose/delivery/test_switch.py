@@ -124,3 +124,10 @@ def test_the_job_of_serve_knows_the_teams_and_the_login_but_no_receiver_secret()
 
     assert [(), ("shop",)] == [receiver.teams for receiver in parse_settings(inside.text).rules.receivers]
     assert ("9095" not in inside.text, ["/etc/am-token"]) == (True, list(inside.items.values()))
+
+
+def test_the_switch_keeps_the_matchers_that_open_pages_are_grouped_under():
+    def matchers(text):
+        return [route["matchers"] for route in generate.alertmanager_fragment(parse_settings(text))["route"]["routes"]]
+
+    assert [] == [each for each in matchers(RELAY) if each not in matchers(SETTINGS)]

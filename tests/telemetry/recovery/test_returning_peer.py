@@ -28,7 +28,7 @@ def test_it_does_not_warn_of_the_failures_that_have_paged(monkeypatch, reads_pee
         assert {"NomadJobDown"} == {each.alert for each in world.second.board.ledger.records() if each.job}
 
 
-@pytest.mark.parametrize("seconds", [20, 25, 30, 35])
+@pytest.mark.parametrize("seconds", [5, 15, 25])
 def test_it_accepts_the_recovery_that_ended_the_page(seconds):
     """Otherwise the next short failure would count as part of the old outage."""
     with living(1) as world:
@@ -42,8 +42,9 @@ def test_it_accepts_the_recovery_that_ended_the_page(seconds):
         job.crashes = never
         world.run(seconds)
         world.second.start()
-        world.run(50 - seconds)
+        world.run_until(lambda: not world.second.board.ledger.open(JOB_DOWN), 60)
+        world.run(3)
 
         board = world.second.board
         assert not board.ledger.open(JOB_DOWN)
-        assert not board.workload.is_down(("default", "web"))
+        assert not board.workload.is_down(("shop", "web"))
