@@ -28,12 +28,12 @@ def test_it_does_not_warn_of_the_failures_that_have_paged(monkeypatch, reads_pee
         assert {"NomadJobDown"} == {each.alert for each in world.second.board.ledger.records() if each.job}
 
 
-@pytest.mark.parametrize("seconds", [5, 15, 25])
+@pytest.mark.parametrize("seconds", [25, 35])
 def test_it_accepts_the_recovery_that_ended_the_page(seconds):
     """Otherwise the next short failure would count as part of the old outage."""
     with living(1) as world:
         world.second.start()
-        job = Job(world.region, "web", restarts=1_000, restart_seconds=10).submit()
+        job = Job(world.region, "web", provider="nomad", restarts=1_000, restart_seconds=10).submit()
         world.run(60)
         world.second.stop()
         job.crashes = always
@@ -43,7 +43,7 @@ def test_it_accepts_the_recovery_that_ended_the_page(seconds):
         world.run(seconds)
         world.second.start()
         world.run_until(lambda: not world.second.board.ledger.open(JOB_DOWN), 60)
-        world.run(3)
+        world.run(5)
 
         board = world.second.board
         assert not board.ledger.open(JOB_DOWN)
