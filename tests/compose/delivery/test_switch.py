@@ -128,6 +128,6 @@ def test_the_job_of_serve_knows_the_teams_and_the_login_but_no_receiver_secret()
 
 def test_the_switch_keeps_the_matchers_that_open_pages_are_grouped_under():
     def matchers(text):
-        return [route["matchers"] for route in generate.alertmanager_fragment(parse_settings(text))["route"]["routes"]]
+        return [route["matchers"] for route in generate.alertmanager_fragment(parse_settings(text))["routes"]]
 
     assert [] == [each for each in matchers(RELAY) if each not in matchers(SETTINGS)]
