@@ -76,6 +76,9 @@ class DirectJudge:
         last_firing = max(notice.at for notice in notices if notice.is_firing)
         closed = min((notice.at for notice in notices if notice.at > last_firing), default=self._record.seconds)
         causes = union(self._causes(member) for member in members)
+        # A job that joined and recovered between two updates appears only as resolved.
+        listed = {notice.job for notice in notices if notice.alert == JOB_DOWN}
+        causes |= union(self._down(truth) for truth in self._held if truth.job.key in listed)
         # The key has the title, which names a culprit job.
         causes |= union(self._down(truth) for truth in self._held if names(key, truth.job.key))
         within = RESOLVED_WITHIN + self._record.ends_later

@@ -105,6 +105,15 @@ def test_a_shared_incident_reaches_the_pager_once_and_ends_within_100_s(closed, 
     assert expected == direct(notices, lives=OUTAGE, messages=TRUE_PAGE)
 
 
+@pytest.mark.parametrize("is_listed", [True, False])
+def test_a_job_that_only_the_last_message_lists_keeps_its_incident_open(is_listed):
+    notices = list(paged("NomadJobDown", 142, 299, key='{}:{about="x"}', job="default/other", group="frontend"))
+    if is_listed:
+        notices.append(replace(notices[-1], job=WEB.key))
+
+    assert is_listed == (ENDLESS not in direct(notices, lives=OUTAGE, messages=TRUE_PAGE))
+
+
 @pytest.mark.parametrize(("at", "line", "is_missed"), [(189, "New", False), (191, "New", True), (189, "Over", True)])
 def test_the_first_later_job_is_announced_within_a_minute(at, line, is_missed):
     first = Message(120, OPERATORS, "CRITICAL: Zone b is down", LINK)
