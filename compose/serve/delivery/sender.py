@@ -4,6 +4,7 @@ import logging
 import math
 import threading
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 
 from compose.alertmanager.api import AlertmanagerError, AlertmanagerRefused, Alertmanagers, ListedAlert
@@ -145,6 +146,10 @@ class Sender:
     def _exchange(self) -> None:
         """Read before posting, because a peer or Prometheus may have just reported the same outage."""
         source = self._source
+        if self.problem:
+            # Otherwise a network that returns while the list times out would look like a slow list.
+            with suppress(AlertmanagerRefused):
+                self.api.started_at()
         refusal: AlertmanagerError | None = None
         try:
             self._compare()
