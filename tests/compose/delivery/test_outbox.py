@@ -294,7 +294,7 @@ def test_a_page_does_not_wait_for_a_list_that_times_out():
 @pytest.mark.parametrize("lost_requests", range(4, 8))
 def test_a_page_of_prometheus_is_continued_whenever_the_network_returns(lost_requests):
     world = World().wait(3)
-    world.alertmanager.post_alerts([from_prometheus(world, "NomadQuorumLost", decided_by="prometheus")])
+    world.alertmanager.post_alerts([from_prometheus(world, "NomadNoLeader", decided_by="prometheus")])
     world.wait(3).findings[QUORUM_LOST][0] = Finding()
     world.alertmanager._admit = Mock(side_effect=[AlertmanagerError("timed out")] * lost_requests + [None] * 100)
     world.wait(25)
