@@ -287,7 +287,10 @@ class GroupTruth:
         unnoticed = Spans(span for span in away if running.within(span[0] - MARGIN, span[1]))
         if self.job.disconnects:
             return running | (unnoticed - Spans((mark.start, mark.end) for mark in self._record.marks))
-        return (running | unnoticed).within(0.0, marked - lost_before)
+        maybe = (running | unnoticed).within(0.0, marked - lost_before)
+        if any(act.kind in _UNWANTED and act.made <= marked < act.undoing for act in self.acts):
+            return maybe | running.within(0.0, marked)  # It ran until a person stopped it, so Nomad did not lose it.
+        return maybe
 
     def _excused(self, alloc: str, lost_before: float) -> Spans:
         """Return when an allocation counts as serving for the certain outages."""

@@ -25,6 +25,7 @@ from compose.lab.drill.randomized.record import (
     Message,
     Record,
 )
+from compose.lab.drill.randomized.truth import GroupTruth, Sight
 from compose.lab.drill.randomized.violations import Excuse, Promise
 
 END = 600
@@ -211,6 +212,16 @@ def test_blind_time_comes_on_top():
 
     assert ([], [MISSED]) == (broken(lives, [page(215)], dead), broken(lives, [page(216)], dead))
     assert (Fate.DELAYED,) == judge(record(lives, [page(215)], dead)).fates
+
+
+@pytest.mark.parametrize(
+    ("ran_until", "stopped_at", "is_down"), [(END, 119, False), (END, 121, True), (100, 119, True)]
+)
+def test_a_task_that_runs_until_its_job_is_stopped_is_not_lost_afterwards(ran_until, stopped_at, is_down):
+    acts = [act(Kind.CLIENT_PAUSED, 100, 250, target="client-1"), of_web(Kind.STOP, stopped_at, END)]
+    drill = record([life(0, ran_until)], acts=acts, marks=[Mark("client-1", 120, 252)])
+
+    assert is_down == bool(GroupTruth(drill, WEB, WEB.groups[0], Sight(drill)).certain)
 
 
 def test_a_lost_allocation_is_down_and_a_disconnected_one_is_unknown():
