@@ -184,11 +184,10 @@ def _while_paged(verdict: Verdict, situation: Situation) -> Verdict:
 
 
 def _still_serves(verdict: Verdict, timeline: Timeline, now: float) -> bool:
-    running_since = timeline.running_since(now)
-    if running_since == OPEN:
+    """Return whether the run that began at `served_from` goes on."""
+    if timeline.running_since(now) == OPEN:
         return False
-    was_interrupted = any(verdict.served_from <= run.end <= now for run in timeline.runs)
-    return not was_interrupted or is_steady(now - running_since)
+    return not any(verdict.served_from <= run.end <= now for run in timeline.runs)
 
 
 def _with_outage_times(verdict: Verdict, situation: Situation) -> Verdict:
