@@ -26,7 +26,7 @@ _IF_LABELLED = re.compile(r"\{\{ with (\$labels\.\w+) \}\}(.*?)\{\{ \. \}\}\{\{ 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Message:
-    """What a person is told about one record. The annotations have its title, text and links."""
+    """The alert for one record. The annotations have its title, text and links."""
 
     labels: Mapping[str, str]
     annotations: Mapping[str, str]

@@ -1,4 +1,4 @@
-"""`top` and `why` list each alert once, whoever has sent it."""
+"""`top` and `why` list each alert once, whether `serve` or Prometheus sent it."""
 
 from types import SimpleNamespace
 

@@ -124,7 +124,7 @@ def test_an_incident_survives_a_restart_of_alertmanager_and_the_loss_of_the_stat
         wait_until(lambda: chain.down("") or not chain.ledger.open(JOB_DOWN), 60, "the records end")
 
         assert chain.message(3).startswith("RESOLVED: Client c1 is lost")
-        wait_until(lambda: len(chain.found.to("/shop")) > 1, 60, "the team is told")
+        wait_until(lambda: len(chain.found.to("/shop")) > 1, 60, "the team is notified")
         assert [["firing"], ["resolved"]] == [
             [alert["status"] for alert in each.body["alerts"]] for each in chain.found.to("/shop")
         ]

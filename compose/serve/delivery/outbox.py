@@ -60,32 +60,16 @@ class Outbox:
         *open_at_peers* is None if no peer answers. A peer may still reach Alertmanager, so its posts count then.
         *is_interrupted* tells whether a group has stopped serving. Its last page is not resolved in that time.
         """
-        self._signed_by_peers = {key: each for key, each in self._signed_by_peers.items() if _is_renewed(each, now)}
-        if open_at_peers is None:
-            open_at_peers = [key for key, signature in self._signed_by_peers.items() if signature.confirms]
         enabled = self.messages.rules
         opened = {record.key: record for record in records if not record.ended_at and record.alert in enabled}
         ended = {record.key: record for record in records if record.ended_at}
-        self._open = opened.keys() | {key for key in open_at_peers if key.alert in enabled and not _is_of_process(key)}
+        self._open = opened.keys() | self._open_elsewhere(open_at_peers, now)
         self._open |= {key for key in self._recovered_groups() if is_interrupted(key.subject)}
         self._down_jobs = {key.subject[: len(alerts.JOB)] for key in self._open if key.alert == alerts.JOB_DOWN.name}
-        missing = []
-        covered = defaultdict[RecordKey, set[str]](set)
-        for entry in self.entries.values():
-            key = entry.record.key
-            if not entry.record.ended_at:
-                if key.alert not in enabled:
-                    entry.record = replace(entry.record, ended_at=now, ending=Ending.TURNED_OFF)
-                elif latest := _latest(entry.record, opened.get(key), ended.get(key)):
-                    entry.record = latest
-                elif abs(now - entry.record.opened_at) > PEER_SECONDS:
-                    missing.append(entry.record)
-            if not entry.record.ended_at:
-                covered[key] |= entry.audiences
+        missing = self._update_records(opened, ended, now)
         # After a switch to the relay, the outbox only ends the alerts that it has begun.
-        for key, record in opened.items() if self.messages.settings.is_direct else ():
-            if uncovered := {FOR_TEAM, FOR_OPERATORS} - covered[key]:
-                self._add(record, uncovered)
+        if self.messages.settings.is_direct:
+            self._add_uncovered(opened)
         return missing
 
     def learn(self, listed: Sequence[ListedAlert], now: float) -> None:
@@ -170,6 +154,39 @@ class Outbox:
     def _has_our_routes(self) -> bool:
         """Without receivers, the operator's own routes apply. They may send each alert to another person."""
         return bool(self.messages.settings.receivers)
+
+    def _open_elsewhere(self, open_at_peers: Collection[RecordKey] | None, now: float) -> set[RecordKey]:
+        self._signed_by_peers = {key: each for key, each in self._signed_by_peers.items() if _is_renewed(each, now)}
+        if open_at_peers is None:
+            open_at_peers = [key for key, signature in self._signed_by_peers.items() if signature.confirms]
+        return {key for key in open_at_peers if key.alert in self.messages.rules and not _is_of_process(key)}
+
+    def _update_records(
+        self, opened: Mapping[RecordKey, Record], ended: Mapping[RecordKey, Record], now: float
+    ) -> list[Record]:
+        """Give each open entry its latest record. Return the records that the ledger lacks."""
+        missing = []
+        for entry in self.entries.values():
+            if entry.record.ended_at:
+                continue
+            key = entry.record.key
+            if key.alert not in self.messages.rules:
+                entry.record = replace(entry.record, ended_at=now, ending=Ending.TURNED_OFF)
+            elif latest := _latest(entry.record, opened.get(key), ended.get(key)):
+                entry.record = latest
+            elif abs(now - entry.record.opened_at) > PEER_SECONDS:
+                missing.append(entry.record)
+        return missing
+
+    def _add_uncovered(self, opened: Mapping[RecordKey, Record]) -> None:
+        """Add entries until each open record reaches both audiences."""
+        covered = defaultdict[RecordKey, set[str]](set)
+        for entry in self.entries.values():
+            if not entry.record.ended_at:
+                covered[entry.record.key] |= entry.audiences
+        for key, record in opened.items():
+            if uncovered := {FOR_TEAM, FOR_OPERATORS} - covered[key]:
+                self._add(record, uncovered)
 
     def _recovered_groups(self) -> Iterator[RecordKey]:
         for entry in self.entries.values():

@@ -118,7 +118,9 @@ class _Subject:
         """Return how long after the end of the alert its "resolved" may arrive."""
         expiry = self._sight.expiry(warning.opened, warning.closed, is_rule=warning.is_fall_back)
         later = self._record.slower + self._record.ends_later
-        return RESOLVED_WITHIN + UPDATE * warning.first.is_shared + expiry + later
+        if warning.first.is_shared:
+            later += UPDATE
+        return RESOLVED_WITHIN + expiry + later
 
     def may_fire(self, warning: Incident) -> Spans:
         """Return when a fault or a true relapse may keep *warning* open."""
