@@ -11,6 +11,8 @@ from importlib.resources import files
 from alert_rules.choices.settings import RuleSettings
 from telemetry.judging.records import CULPRIT, EXPIRED, FLAPPING
 
+INCIDENT_IS_OVER = "Every alert of this incident has ended. A job that is down again has its own notification."
+HAS_EXPIRED = "This is no recovery. The alert expired, because Outrider cannot find out whether the problem is over."
 TEMPLATES_FILE = "outrider.tmpl"
 """The template file's path, relative to alertmanager.yml."""
 
@@ -62,11 +64,11 @@ _VARIABLES = {
     # a separate notification.
     "SHARED": "(and .GroupLabels.about (not .GroupLabels.alertname))",
     "TITLE": "(index (or .Alerts.Firing .Alerts) 0).Annotations.title",
-    "IS_OVER": '"Every alert of this incident has ended. A job that is down again has its own notification."',
+    "IS_OVER": f'"{INCIDENT_IS_OVER}"',
     # $isExpired: nothing fires, and at least one alert has ended without a recovery.
     "EXPIRY": f"""$isExpired := false }}}}{{{{ if not .Alerts.Firing }}}}{{{{ range .Alerts }}}}
 {{{{- if {_IS_EXPIRED} }}}}{{{{ $isExpired = true }}}}{{{{ end }}}}{{{{ end }}}}{{{{ end""",
-    "HAS_EXPIRED": '"This is no recovery. The alert expired, because Outrider cannot find out whether the problem is over."',
+    "HAS_EXPIRED": f'"{HAS_EXPIRED}"',
     "IS_FLAPPING": f'(match "{FLAPPING[:-1]}[.]" (index (or .Alerts.Firing .Alerts) 0).Annotations.description)',
     # The sentence that names what broke the job, or "".
     "CULPRIT": f'(reReplaceAll "(?s)^.*?{CULPRIT}(.{{1,300}}?)[.]( .*)?$|^.*$" "$1" (index .Alerts.Firing 0).Annotations.description)',

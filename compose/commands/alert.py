@@ -1,9 +1,11 @@
 """`outrider alert`: lists the alerts, shows a runbook, and sends a test notification through the whole chain."""
 
+import os
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 import click
 
@@ -18,10 +20,12 @@ from compose.alertmanager.notified import read_routing
 from compose.alertmanager.trial import TEST_LASTS_SECONDS, labels_of_test, send_test
 from compose.api_access import alertmanagers_for
 from compose.commands.alert_trial import Confirmation, NotDelivered, send_through_serve
+from compose.commands.notify_options import send_test_notifications, with_notify
 from compose.commands.runbook import runbook_command
-from compose.commands.shared import errors_as_sentences, given_labels, note, settings_file
+from compose.commands.shared import DEFAULT_FILE, errors_as_sentences, given_labels, note, settings_file
 from compose.install.builder.generate import TEST_ALERT
 from compose.serve.delivery.trial import Trial
+from compose.serve.notify.urls import given_urls
 from compose.settings.file import load_settings
 from compose.settings.yaml_loader import YamlError
 from compose.settings.yaml_reader import SettingsError
@@ -73,6 +77,7 @@ alert_group.add_command(runbook_command)
 
 
 @alert_group.command("test")
+@with_notify
 @settings_file
 @click.option(
     "--alertmanager", help="Send straight to the Alertmanager at this URL. [default: the address in the settings]"
@@ -98,14 +103,31 @@ alert_group.add_command(runbook_command)
     help="Test the receivers of this cluster. For one region, add --label region=NAME.",
 )
 @click.option("--no-wait", is_flag=True, help="Only send the alert, and do not wait for its notifications.")
-def test_command(
-    file: Path, alertmanager: str | None, severity: str, labels: tuple[str, ...], cluster: str, *, no_wait: bool
-) -> None:
+def test_command(notify: tuple[str, ...], notify_file: Path | None, severity: str, **options: Any) -> None:
     """Send a test notification to your receivers, and wait until they have accepted it.
 
-    With `delivery: direct`, `outrider serve` sends it. The exit code is 1 if nobody is notified or a receiver refuses,
-    and 2 if Alertmanager's routes or metrics cannot be read.
+    With --notify, the command sends it straight to those services. With `delivery: direct`, `outrider serve` sends it
+    to Alertmanager. The exit code is 1 if nobody is notified or a receiver refuses, and 2 if Alertmanager's routes or
+    metrics cannot be read.
     """
+    severity = SEVERITY_ALIASES[severity].value if severity in SEVERITY_ALIASES else severity
+    with errors_as_sentences(SettingsError):
+        urls = given_urls(notify, notify_file, os.environ)
+        if urls and (options["alertmanager"] or options["labels"] or options["cluster"]):
+            raise click.UsageError("--alertmanager, --label and --cluster do not work with --notify or OUTRIDER_NOTIFY")
+        if urls:
+            send_test_notifications(urls, is_page=severity == Severity.CRITICAL.value, waits=not options["no_wait"])
+        elif options["file"] == DEFAULT_FILE and not DEFAULT_FILE.exists():
+            fail(
+                f"Error: {DEFAULT_FILE}: there is no such file; give a service with --notify URL, or the settings with -f"
+            )
+        else:
+            _test_alertmanager(severity=severity, **options)
+
+
+def _test_alertmanager(
+    file: Path, alertmanager: str | None, severity: str, labels: tuple[str, ...], cluster: str, *, no_wait: bool
+) -> None:
     with errors_as_sentences(SettingsError):
         settings = load_settings(file)
     if cluster and cluster not in settings.rules.clusters:
@@ -113,7 +135,6 @@ def test_command(
     if not cluster and settings.description.has_separate_credentials:
         fail(f"Error: {file} has several clusters; add --cluster {' or --cluster '.join(settings.rules.clusters)}")
     rules = replace(settings.rules, cluster=cluster or settings.cluster)
-    severity = SEVERITY_ALIASES[severity].value if severity in SEVERITY_ALIASES else severity
     alertmanagers = alertmanagers_for(alertmanager, settings)
     clock = SystemClock()
     # With a number of its own, a second test is no repeat of the first.

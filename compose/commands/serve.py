@@ -2,18 +2,28 @@
 
 import logging
 import os
+from collections.abc import Callable
+from dataclasses import dataclass
+from functools import partial
 from importlib.metadata import version
 from pathlib import Path
 from typing import Any
 
 import click
+from click.core import ParameterSource
 
+from compose.commands.notify_options import with_notify
 from compose.commands.shared import errors_as_sentences, settings_file
+from compose.install.standalone.moving import carry_state
+from compose.install.standalone.planning import StandalonePlans, listen_address
 from compose.serve.changes import Changes, with_successors
+from compose.serve.notify import heartbeat
+from compose.serve.notify.region import Standalone
+from compose.serve.notify.urls import GivenUrl, given_urls, services_of
 from compose.serve.plan import Options, Plan, read_plan
 from compose.serve.process import Process, given_api, listening, start_log, with_log_level
 from compose.serve.server import Server
-from compose.serve.service import Service
+from compose.serve.service import NOBODY_IS_NOTIFIED, Service
 from compose.serve.state import default_folder
 from compose.settings.serve import DEFAULT_ADDRESS
 from compose.settings.yaml_reader import SettingsError
@@ -30,12 +40,19 @@ log = logging.getLogger("outrider.serve")
 
 
 @click.command("serve", cls=DashedCommand)
+@with_notify
+@click.option(
+    "--dead-mans-switch",
+    metavar="URL",
+    envvar=heartbeat.VARIABLE,
+    help=f"With --notify: request this URL every minute while notifications work. [env: {heartbeat.VARIABLE}]",
+)
 @settings_file
 @click.option(
     "--listen",
     metavar="HOST:PORT",
-    help="Address to listen on. By default, the command listens on all interfaces, on the port in the setting"
-    " `serve.address`. If `serve.address` is a loopback address, the command listens only on that address.",
+    help="Address to listen on. The default is 127.0.0.1:4650. With the setting `serve.address`, it is that port on"
+    " all interfaces, unless the setting has a loopback address.",
 )
 @click.option(
     "--state-dir",
@@ -60,48 +77,128 @@ log = logging.getLogger("outrider.serve")
     help="Rate limit for reading Nomad service checks, in allocations per second. The limit applies per region.",
 )
 @with_log_level
-def serve_command(
-    file: Path,
-    listen: str | None,
-    state_dir: Path | None,
-    token_file: Path | None,
-    checks_per_second: float,
-    log_level: str,
-    **options: Any,
-) -> None:
-    """Detect the faults of jobs, servers and clients in all regions of outrider.yaml.
+def serve_command(file: Path, listen: str | None, state_dir: Path | None, **options: Any) -> None:
+    """Detect the faults of jobs, servers and clients, and serve the web pages about them.
 
-    Serves the incidents, /jobs, /metrics, /targets, /history, /report and /runbooks on one port.
-    The command only reads from Nomad, unless
-    you turn on `serve.test_job`. With ACLs, it needs a token that has the policy in generated/policy.hcl. SIGHUP reloads the
-    settings file.
+    Without a settings file, the command watches the cluster at NOMAD_ADDR, and notifies the services in --notify.
+    With outrider.yaml, it watches all regions in the file, and Alertmanager notifies.
+
+    Serves the incidents, /jobs, /metrics, /targets, /history, /report and /runbooks on one port. The command only reads
+    from Nomad, unless you turn on `serve.test_job`. With ACLs, it needs a token with Outrider's read-only policy.
+    SIGHUP reloads the settings and --notify-file.
     """
-    start_log(log_level)
-    credentials = taken_credentials(options)
-    changes = Changes(file)
+    start_log(options["log_level"])
+    is_named = click.get_current_context().get_parameter_source("file") is not ParameterSource.DEFAULT
+    given = _Given(
+        file=file,
+        has_file=is_named or os.path.lexists(file),
+        listen=listen,
+        state_dir=state_dir,
+        token_file=options["token_file"],
+        checks_per_second=options["checks_per_second"],
+        credentials=taken_credentials(options),
+        urls=partial(given_urls, options["notify"], options["notify_file"], os.environ),
+        dead_mans_switch=options["dead_mans_switch"],
+    )
+    with errors_as_sentences(SettingsError):
+        has_urls = bool(given.urls())
+        if given.dead_mans_switch is not None and not has_urls:
+            raise click.UsageError(
+                "--dead-mans-switch needs --notify. With Alertmanager, add a receiver with `watchdog: true` instead"
+            )
+        if has_urls or not given.has_file:
+            _serve_standalone(given)
+        else:
+            _serve_with_prometheus(given)
 
-    def read() -> Plan:
-        api = given_api(token_file, credentials)
-        return read_plan(Options(file=file, api=api, token_file=token_file, checks_per_second=checks_per_second))
+
+@dataclass(frozen=True, slots=True, kw_only=True, repr=False)
+class _Given:
+    """The command line. Its files are read again at each reload."""
+
+    file: Path
+    has_file: bool
+    listen: str | None
+    state_dir: Path | None
+    token_file: Path | None
+    checks_per_second: float
+    credentials: dict[str, Any]
+    urls: Callable[[], list[GivenUrl]]
+    dead_mans_switch: str | None
+
+    def options(self) -> Options:
+        api = given_api(self.token_file, self.credentials)
+        return Options(file=self.file, api=api, token_file=self.token_file, checks_per_second=self.checks_per_second)
+
+    def folder(self, server: Server) -> Path:
+        return self.state_dir or default_folder(os.environ, server.server_address[1])
+
+
+def _serve_with_prometheus(given: _Given) -> None:
+    changes = Changes(given.file)
+    plan = read_plan(given.options())
+    serve = plan.settings.serve
+    server = listening(given.listen or (serve.listen if serve else DEFAULT_ADDRESS), Server)
 
     def reload() -> str:
         changes.note_reload()
-        server.service.follow(with_successors(read(), server.service))
-        return f"regions={_names(server.service.plan)}"
+        return _follow(server.service, read_plan(given.options()))
 
-    with errors_as_sentences(SettingsError):
-        plan = read()
-    serve = plan.settings.serve
-    server = listening(listen or (serve.listen if serve else DEFAULT_ADDRESS), Server)
     process = Process(reload, lambda: changes.are_due(server.service))
     if serve is None:
         log.warning(
             "%s has no `serve` section, so Prometheus does not use `outrider serve`; add a `serve` section and"
             " run `outrider build`",
-            file,
+            given.file,
         )
+    carry_state(given.folder(server), plan)
+    _run(process, server, plan, given.folder(server))
+
+
+def _serve_standalone(given: _Given) -> None:
+    file = given.file if given.has_file else None
+    switch = "" if given.dead_mans_switch is None else heartbeat.checked_url(given.dead_mans_switch)
+    changes = Changes(given.file)
+    server = listening(given.listen or listen_address(file), Server)
+    folder = given.folder(server)
     host, port = server.server_address[:2]
-    folder = state_dir or default_folder(os.environ, port)
+    plans = StandalonePlans(file, folder, str(host), port, SystemClock())
+
+    def read() -> Plan:
+        services = services_of(given.urls(), folder / "apprise")
+        return plans.read(given.options(), Standalone(services=services, dead_mans_switch=switch))
+
+    def reload() -> str:
+        changes.note_reload()
+        summary = _follow(server.service, read())
+        plans.remember()
+        return summary
+
+    def is_due() -> bool:
+        plans.follow_token(server.service.plan)
+        return plans.is_outdated or (given.has_file and changes.are_due(server.service))
+
+    try:
+        plan = read()
+    except BaseException:
+        server.server_close()
+        raise
+    carry_state(folder, plan)
+    plans.remember()
+    if plan.standalone and plan.standalone.services:
+        log.info("notifying %s", ", ".join(service.name for service in plan.standalone.services))
+    else:
+        log.warning(NOBODY_IS_NOTIFIED)
+    _run(Process(reload, is_due), server, plan, folder)
+
+
+def _follow(service: Service, plan: Plan) -> str:
+    service.follow(with_successors(plan, service))
+    return f"regions={_names(service.plan)}"
+
+
+def _run(process: Process, server: Server, plan: Plan, folder: Path) -> None:
+    host, port = server.server_address[:2]
     server.service = Service(plan, folder, SystemClock(), version("outrider"))
     log.info("watching regions=%s state=%s at http://%s/", _names(plan), folder, join_host_port(str(host), port))
     try:

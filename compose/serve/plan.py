@@ -11,6 +11,7 @@ from urllib.parse import urlencode
 from alert_rules.choices.receivers import Existing, Raw, Webhook
 from alert_rules.choices.settings import Severity
 from compose.api_access import client_name, named, with_access
+from compose.serve.notify.region import Standalone
 from compose.serve.prometheus_watch import prometheus_watch
 from compose.settings.file import Settings, load_settings
 from compose.settings.jobs import load_job_defaults
@@ -61,6 +62,7 @@ class Plan:
     settings: Settings
     regions: dict[Key, RegionPlan]
     password_file: str = ""
+    standalone: Standalone | None = None
 
     @property
     def history(self) -> HistorySettings:
@@ -111,7 +113,11 @@ def cluster_logins(settings: Settings, options: Options) -> dict[str, ClusterLog
 
 def read_plan(options: Options) -> Plan:
     """Read outrider.yaml, the tokens and the TLS files. Raises SettingsError."""
-    settings = load_settings(options.file)
+    return plan_of(load_settings(options.file), options)
+
+
+def plan_of(settings: Settings, options: Options, standalone: Standalone | None = None) -> Plan:
+    """Read the tokens and the TLS files of *settings*. Raises SettingsError."""
     serve = settings.serve
     password_file = handed_over(serve.password_file) if serve and serve.password_file else ""
     logins = cluster_logins(settings, options)
@@ -122,8 +128,13 @@ def read_plan(options: Options) -> Plan:
     regions = {}
     for cluster, login in logins.items():
         for plan in _plans_of(cluster, login, settings, options, password_file):
-            regions[cluster, plan.region.name] = plan
-    return Plan(settings, regions, password_file)
+            regions[cluster, plan.region.name] = _without_prometheus(plan) if standalone else plan
+    return Plan(settings, regions, password_file, standalone)
+
+
+def _without_prometheus(plan: RegionPlan) -> RegionPlan:
+    thresholds = replace(plan.exporter.thresholds, has_second_opinion=False)
+    return replace(plan, exporter=replace(plan.exporter, prometheus=None, thresholds=thresholds))
 
 
 def _plans_of(
@@ -131,7 +142,8 @@ def _plans_of(
 ) -> Iterator[RegionPlan]:
     description, serve = settings.description, settings.serve
     listed = [replace(each, cluster=cluster) for each in description.regions if description.cluster_of(each) == cluster]
-    for region, shared in zip(listed, exporters_of(listed, login.access, login.api, options.file), strict=True):
+    exporters = exporters_of(listed, login.access, login.api, options.file, settings.source)
+    for region, shared in zip(listed, exporters, strict=True):
         thresholds = replace(thresholds_of(settings.rules), private=_private(settings, region.cluster))
         if settings.rules.is_direct:
             thresholds = replace(thresholds, end_wait_seconds=0.0)
@@ -162,11 +174,14 @@ def _private(settings: Settings, cluster: str) -> frozenset[tuple[str, bool]]:
 
 
 def exporters_of(
-    regions: Iterable[Region], access: Access, api: ApiSettings, file: Path | None
+    regions: Iterable[Region], access: Access, api: ApiSettings, file: Path | None, text: str = ""
 ) -> Iterator[ExporterSettings]:
-    """Yield the exporter settings of each region. The *file* need not be complete. Raises SettingsError."""
-    consuls, job_defaults = (load_consuls(file), load_job_defaults(file)) if file else ({}, ())
-    api, thresholds = (with_access(api, access, file), load_thresholds(file)) if file else (api, Thresholds())
+    """Yield the exporter settings of each region. Raises SettingsError.
+
+    The *file* need not be complete. It is read unless its *text* is given.
+    """
+    consuls, job_defaults = (load_consuls(file, text), load_job_defaults(file, text)) if file else ({}, ())
+    api, thresholds = (with_access(api, access, file), load_thresholds(file, text)) if file else (api, Thresholds())
     for region in regions:
         found = {consuls[key] for key in chosen_by({"cluster": region.cluster, "region": region.name}, consuls)}
         if len(found) > 1:
@@ -218,10 +233,10 @@ def peers_of(region: Region, cluster: str) -> tuple[str, ...]:
     return tuple(f"http://{each.address}/state?{query}" for each in region.exporters if len(region.exporters) > 1)
 
 
-def token_from(path: Path, settings: Settings) -> str:
+def token_from(path: Path, settings: Settings | None = None) -> str:
     """Return the token in the file. Raises SettingsError."""
     remedy = "save the token there, pass another file with --token-file, or set NOMAD_TOKEN"
-    if settings.description.has_separate_credentials:
+    if settings and settings.description.has_separate_credentials:
         remedy = "save the token there, or correct the cluster's `token_file`"
     try:
         return token_or_remedy(path, remedy)

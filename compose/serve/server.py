@@ -99,6 +99,8 @@ class Server(HttpServer):
         plan = self.service.plan
         if not self._admits("/state", request):
             return Response(HTTPStatus.UNAUTHORIZED, _LOGIN, headers=CHALLENGE)
+        if plan.standalone:
+            return Response(HTTPStatus.CONFLICT, b"it uses no Alertmanager; run `outrider alert test --notify URL`\n")
         has_proxy = plan.settings.serve is not None and bool(plan.settings.serve.url)
         is_private = is_loopback(str(self.server_address[0])) and not has_proxy
         if not (is_private or own_login(plan.password_file)):
@@ -153,6 +155,8 @@ class Server(HttpServer):
         ]
         if is_about_sight and self.service.certificate.problem:
             problems.append(f"{self.service.certificate.problem}\n")
+        if is_about_sight and self.service.heartbeat and self.service.heartbeat.problem:
+            problems.append(f"{self.service.heartbeat.problem}\n")
         status = HTTPStatus.SERVICE_UNAVAILABLE if problems else HTTPStatus.OK
         return Response(status, ("".join(problems) or "ok\n").encode())
 

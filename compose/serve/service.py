@@ -10,6 +10,8 @@ from compose.serve.certificate import Certificate
 from compose.serve.chronicle import BEFORE_SECONDS, Chronicle
 from compose.serve.delivery.region import RegionDelivery
 from compose.serve.month import MonthReader
+from compose.serve.notify.heartbeat import FAILING_SECONDS, Heartbeat
+from compose.serve.notify.region import RegionNotifications
 from compose.serve.plan import ClusterLogin, Key, Plan, RegionPlan, discovery_of, token_from
 from compose.serve.state import RegionState
 from compose.serve.unreachable import Reachability
@@ -30,6 +32,8 @@ from telemetry.shared.clock import Clock
 from telemetry.shared.whole_files import NotWritten
 
 log = logging.getLogger("outrider.serve")
+
+NOBODY_IS_NOTIFIED = "nobody is notified; start `outrider serve` with --notify URL"
 
 
 class Following:
@@ -73,9 +77,22 @@ class Following:
 class Watched:
     """One region: its exporter, and its discovery if Prometheus asks for one."""
 
-    def __init__(self, plan: RegionPlan, settings: Settings, state: RegionState, clock: Clock, version: str) -> None:
+    def __init__(
+        self,
+        plan: RegionPlan,
+        settings: Settings,
+        state: RegionState,
+        clock: Clock,
+        version: str,
+        *,
+        is_standalone: bool = False,
+    ) -> None:
         self.exporter = RegionExporter(replace(plan.exporter, memory=state.memory()), clock, version)
-        self.delivery = RegionDelivery(self.exporter, state, settings, clock)
+        self.delivery: RegionDelivery | RegionNotifications
+        if is_standalone:
+            self.delivery = RegionNotifications(self.exporter, state, settings, clock)
+        else:
+            self.delivery = RegionDelivery(self.exporter, state, settings, clock)
         self.history = Keeper(Store(state.history_file), clock)
         self.month = MonthReader(self.history, clock)
         self.chronicle = Chronicle(state.incidents_file)
@@ -111,6 +128,21 @@ class Watched:
         discovery = discovery_of(description, logins, self._clock, earlier=earlier, only=plan.region)
         self._following = Following(discovery, self._state, self.exporter.count_unsaved_state)
 
+    def deliver(self, plan: Plan) -> None:
+        """Send the alerts as *plan* says."""
+        if isinstance(self.delivery, RegionDelivery):
+            self.delivery.follow(plan.settings)
+        elif plan.standalone:
+            self.delivery.follow(plan.settings, plan.standalone)
+
+    @property
+    def can_notify(self) -> bool:
+        """Whether `--notify` would report a fault."""
+        if not isinstance(self.delivery, RegionNotifications):
+            return False
+        is_failing = any(trouble.seconds >= FAILING_SECONDS for trouble in self.delivery.notifier.troubles())
+        return self.exporter.is_alive and self.exporter.is_judging and not is_failing
+
     def stop(self, *, is_removed: bool = False) -> None:
         """Stop reading. The alerts end only if the region *is_removed* from the settings."""
         self.exporter.stop()
@@ -127,7 +159,9 @@ class Watched:
         # Pass only recent job submissions. The chronicle has already stored the older submissions that it needs.
         submitted = board.workload.submitted(now - 2 * BEFORE_SECONDS) if board.workload else {}
         snapshots = self._witness.hand_over()
-        has_paged = bool(board.ledger.notified(QUORUM_LOST, NO_LEADER))
+        has_paged = (
+            bool(board.ledger.notified(QUORUM_LOST, NO_LEADER)) or not board.ledger.thresholds.has_second_opinion
+        )
         records = board.ledger.records() + self._reachability.follow(
             self.exporter.status().quorum, now, has_paged=has_paged
         )
@@ -164,15 +198,35 @@ class Service:
         self._token_errors: dict[Path, str] = {}
         self.certificate = Certificate()
         self.follow(plan)
+        self.heartbeat: Heartbeat | None = None
+        if plan.standalone and plan.standalone.dead_mans_switch:
+            self.heartbeat = Heartbeat(plan.standalone.dead_mans_switch, self._can_notify)
+            self.heartbeat.start()
+
+    def notification_problems(self) -> list[str]:
+        """Say why a standalone `serve` may notify nobody. The texts have no secret and no name from Nomad."""
+        if self.plan.standalone is None:
+            return []
+        problems = [problem for watched in self.regions.values() for problem in watched.delivery.problems()]
+        if not self.plan.standalone.services:
+            problems.append(NOBODY_IS_NOTIFIED)
+        if self.heartbeat and self.heartbeat.problem:
+            problems.append(self.heartbeat.problem)
+        return problems
+
+    def _can_notify(self) -> bool:
+        return all(watched.can_notify for watched in self.regions.values())
 
     def follow(self, plan: Plan) -> None:
         """Watch the regions of *plan* from now on, and no others."""
         regions = {}
         for key, each in plan.regions.items():
             state = RegionState(self._folder, *key)
-            regions[key] = self.regions.get(key) or Watched(each, plan.settings, state, self._clock, self._version)
+            regions[key] = self.regions.get(key) or Watched(
+                each, plan.settings, state, self._clock, self._version, is_standalone=plan.standalone is not None
+            )
             regions[key].watch(each, plan.settings.description, plan.history)
-            regions[key].delivery.follow(plan.settings)
+            regions[key].deliver(plan)
         gone = [watched for key, watched in self.regions.items() if key not in regions]
         self.plan, self.regions = plan, regions
         for watched in gone:
@@ -205,5 +259,7 @@ class Service:
 
     def stop(self) -> None:
         """Stop reading."""
+        if self.heartbeat:
+            self.heartbeat.stop()
         for watched in self.regions.values():
             watched.stop()

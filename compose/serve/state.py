@@ -38,6 +38,11 @@ class RegionState:
     region: str
 
     @property
+    def suffix(self) -> str:
+        """The part of a file's name that says which region it is about."""
+        return f"@{quote(self.cluster, safe='')}@{quote(self.region, safe='')}"
+
+    @property
     def checks_file(self) -> Path:
         """The file that the exporter writes."""
         return self._file("checks")
@@ -57,6 +62,19 @@ class RegionState:
         """The file with the alerts that were sent to Alertmanager, or are waiting."""
         return self._file("outbox")
 
+    @property
+    def notifications_file(self) -> Path:
+        """The file with the alerts and the unsent messages of `--notify`."""
+        return self._file("notifications")
+
+    def move_to(self, other: "RegionState") -> None:
+        """Give these files to *other*, which must have none. Raises OSError."""
+        if other.checks_file.exists():
+            raise FileExistsError(f"{other.checks_file} exists")
+        # The file that marks a region as known moves last, so that an interrupted move is continued.
+        for path in sorted(self.folder.glob(f"*{self.suffix}.*"), key=lambda path: path == self.checks_file):
+            path.rename(path.with_name(path.name.replace(self.suffix, other.suffix)))
+
     def memory(self) -> Memory:
         """Return the stored alerts and verdicts."""
         return read_state(self.checks_file, decoded, "the saved alerts", BYTES_MAX) or Memory()
@@ -73,4 +91,4 @@ class RegionState:
         write_files([File(self._file("agents"), content, Way.REPLACE, mode=0o600)])
 
     def _file(self, subject: str) -> Path:
-        return self.folder / f"{subject}@{quote(self.cluster, safe='')}@{quote(self.region, safe='')}.json"
+        return self.folder / f"{subject}{self.suffix}.json"

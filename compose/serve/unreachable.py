@@ -11,13 +11,10 @@ from msgspec.structs import replace
 from telemetry.exporting.state.verdict_series import UNKNOWN_SECONDS
 from telemetry.judging.alerts import QUORUM_LOST
 from telemetry.judging.quorum import Quorum
+from telemetry.judging.quorum_texts import UNREACHABLE
 from telemetry.judging.records import CauseFacts, Ending, Record, Subject
 
 JOBS_MAX = 500
-_CAUSE = (
-    "No server or client answers Outrider. Either the region is down, or Outrider is cut off from it. It is unknown"
-    " whether its tasks still run."
-)
 
 
 class Reachability:
@@ -36,8 +33,7 @@ class Reachability:
                 self._record = None
                 record = replace(record, ended_at=now, ending=Ending.RECOVERED)
             return [record]
-        is_silent = bool(quorum.servers) and quorum.gone == set(quorum.servers) and quorum.is_leaderless is None
-        if has_paged or not is_silent:
+        if has_paged or not quorum.is_unreachable:
             self._silent_since = None
         elif self._silent_since is None:
             self._silent_since = now
@@ -55,7 +51,7 @@ class Reachability:
             subject=(),
             opened_at=since,
             number=1,
-            cause=_CAUSE + more,
+            cause=UNREACHABLE + more,
             argument=self._title,
             about=self._title,
             facts=CauseFacts(last_jobs=tuple(jobs[:JOBS_MAX])),

@@ -32,6 +32,6 @@ def read_job_defaults(top: Section) -> tuple[Default, ...]:
     return tuple(defaults)
 
 
-def load_job_defaults(path: Path) -> tuple[Default, ...]:
+def load_job_defaults(path: Path, text: str = "") -> tuple[Default, ...]:
     """Return the job defaults from the file at *path*; raises SettingsError."""
-    return read_job_defaults(read_sections(read_text(path), str(path)))
+    return read_job_defaults(read_sections(text or read_text(path), str(path)))

@@ -22,9 +22,9 @@ def thresholds_of(settings: RuleSettings) -> Thresholds:
     return _thresholds(choices)
 
 
-def load_thresholds(path: Path) -> Thresholds:
+def load_thresholds(path: Path, text: str = "") -> Thresholds:
     """Return the thresholds from the file at *path*, which need not be complete. Raises SettingsError."""
-    return _thresholds(rule_choices(read_sections(read_text(path), str(path))))
+    return _thresholds(rule_choices(read_sections(text or read_text(path), str(path))))
 
 
 def _thresholds(choices: Mapping[str, Choice]) -> Thresholds:

@@ -42,9 +42,9 @@ def load_regions(path: Path) -> tuple[tuple[Region, ...], Access]:
     return tuple(replace(region, cluster=region.cluster or cluster) for region in regions), read_access(top)
 
 
-def load_consuls(path: Path) -> dict[tuple[str, str], ConsulSettings | None]:
+def load_consuls(path: Path, text: str = "") -> dict[tuple[str, str], ConsulSettings | None]:
     """Return the Consul of each cluster and region in outrider.yaml, which need not list servers. Raises SettingsError."""
-    found = read_consuls(read_sections(read_text(path), str(path)))
+    found = read_consuls(read_sections(text or read_text(path), str(path)))
     return {key: consul and replace(consul, access=handed_over_access(consul.access)) for key, consul in found.items()}
 
 

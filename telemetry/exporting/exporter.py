@@ -33,6 +33,7 @@ from telemetry.shared.clock import Clock, SystemClock
 from telemetry.shared.http_server import HttpServer, Request, Response
 
 CONNECTIONS_MAX = 16
+JUDGED_SECONDS = 30.0
 REQUEST_TIMEOUT_SECONDS = 10.0
 
 _Family = CounterMetricFamily | GaugeMetricFamily
@@ -66,6 +67,11 @@ class RegionExporter:
         """Whether every reader runs."""
         with self._changing:
             return self._poller.is_alive
+
+    @property
+    def is_judging(self) -> bool:
+        """Whether the cluster and the jobs were both evaluated recently, with whatever result."""
+        return self.clock.monotonic() - min(self.board.cluster_judged_at, self.board.jobs_judged_at) < JUDGED_SECONDS
 
     def count_unsaved_state(self) -> None:
         """Count a state file that could not be written; `outrider check` reads the count."""

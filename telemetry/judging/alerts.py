@@ -120,6 +120,8 @@ class Thresholds:
     """The teams whose receivers show an incident's list of jobs: with True for pages, and with False for warnings."""
     end_wait_seconds: float = 300.0
     """How long after an incident's first message its "resolved" can still be waiting in Alertmanager."""
+    has_second_opinion: bool = True
+    """Whether a Prometheus pages if nothing answers. It can tell an outage from a firewall in front of `serve`."""
 
     def hold(self, alert: Alert) -> float:
         """Return the `for` of *alert*."""

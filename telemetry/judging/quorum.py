@@ -148,6 +148,11 @@ class Quorum:
             return True
         return None
 
+    @property
+    def is_unreachable(self) -> bool:
+        """Whether no server answers, and nothing shows whether the region has a leader."""
+        return bool(self.servers) and self.gone == set(self.servers) and self.is_leaderless is None
+
     def trouble(self, server: Server, contact_seconds: float) -> str:
         """Return why *server* is not proven to be a working voter, or "" if it is.
 

@@ -8,6 +8,11 @@ from telemetry.judging.quorum import GONE, Quorum, Server
 from telemetry.judging.records import listed
 from telemetry.nomad.answers import Answer
 
+UNREACHABLE = (
+    "No server or client answers Outrider. Either the region is down, or Outrider is cut off from it. It is unknown"
+    " whether its tasks still run."
+)
+
 
 class Seen(NamedTuple):
     """When a server last answered, in Unix seconds, and its last log index. Both are 0 if unknown."""

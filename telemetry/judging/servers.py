@@ -140,6 +140,13 @@ class Servers:
         """How many more servers may fail; None without a leader."""
         return self.quorum.tolerated
 
+    @property
+    def has_outage(self) -> bool:
+        """Whether the region is in a state for which this process pages."""
+        if self.quorum.is_unreachable:
+            return not self._ledger.thresholds.has_second_opinion
+        return bool(self.quorum.is_leaderless)
+
     def seen(self) -> dict[str, texts.Seen]:
         """Return what this process last saw of each server."""
         indexes = {name: own.last_index for name, own in self._views.items()}
@@ -185,6 +192,8 @@ class Servers:
         pages once.
         """
         quorum, ledger = self.quorum, self._ledger
+        if quorum.is_leaderless is None and self.has_outage:
+            return self._unreachable()
         if quorum.is_leaderless is None:
             is_alive = quorum.having(Answer.DENIED) and quorum.has_quorum_without(quorum.gone)
             return {alerts.QUORUM_LOST: [] if is_alive else None, alerts.NO_LEADER: None}
@@ -206,6 +215,13 @@ class Servers:
             each: [Finding((), cause, title, wait_seconds=wait, may_open=each is chosen)]
             for each, wait in waits.items()
         }
+
+    def _unreachable(self) -> Findings:
+        wait = SMALL_SECONDS if self._has_seen_leader else FORMING_SECONDS
+        title = f"Nomad does not answer on {listed(self.quorum.servers)}"
+        may_open = not self._ledger.notified(alerts.NO_LEADER)
+        finding = Finding((), texts.UNREACHABLE, title, wait_seconds=wait, may_open=may_open)
+        return {alerts.QUORUM_LOST: [finding], alerts.NO_LEADER: None}
 
     def _two_leaders(self, evidence: Evidence) -> Findings:
         if len(evidence.leaders) > 1:

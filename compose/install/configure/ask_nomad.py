@@ -64,7 +64,7 @@ def _resolved(address: str) -> set[str]:
 
 
 def _cluster(api: ApiSettings) -> FoundCluster:
-    reader, agent = _asked_agent(api)
+    reader, agent = asked_agent(api)
     access = _access(reader.api, agent)
     members = reader.get("/v1/agent/members", Gossip).Members or []
     found, denied = [], []
@@ -88,7 +88,7 @@ def _cluster(api: ApiSettings) -> FoundCluster:
     )
 
 
-def _asked_agent(api: ApiSettings) -> tuple[Reader, AgentFacts]:
+def asked_agent(api: ApiSettings) -> tuple[Reader, AgentFacts]:
     """Return the agent's self-description, and a reader that uses the right TLS server name."""
     reader = Reader(api)
     try:

@@ -96,7 +96,7 @@ class Writer:
         if entry.incident and record.shared:
             annotations["incident_start"] = f"{_moment(record.shared.opened_at):%Y-%m-%d %H:%M} UTC"
             if record.ended_at:
-                annotations["incident_duration"] = _duration(record.ended_at - record.shared.opened_at)
+                annotations["incident_duration"] = go_duration(record.ended_at - record.shared.opened_at)
         if change:
             annotations["change"] = change
         if entry.is_firing:
@@ -112,7 +112,7 @@ def _moment(seconds: float) -> datetime:
     return datetime.fromtimestamp(seconds, UTC)
 
 
-def _duration(seconds: float) -> str:
+def go_duration(seconds: float) -> str:
     """Write a duration as Alertmanager's templates do, such as 1h0m5s."""
     minutes, rest = divmod(max(0, round(seconds)), 60)
     hours, minutes = divmod(minutes, 60)

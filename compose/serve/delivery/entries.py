@@ -69,13 +69,21 @@ _DECODER = msgspec.json.Decoder(_File)
 
 def encoded(entries: Iterable[Entry]) -> bytes:
     """Return the content of the outbox's file."""
-    listed = list(entries)
-    return msgspec.json.encode(_File(_with_records(listed, packed(entry.record for entry in listed))))
+    return msgspec.json.encode(_File(packed_entries(list(entries))))
 
 
 def decoded(content: bytes) -> list[Entry]:
     """Return the entries in *content*. Raises msgspec.MsgspecError."""
-    entries = _DECODER.decode(content).entries
+    return unpacked_entries(_DECODER.decode(content).entries)
+
+
+def packed_entries(entries: list[Entry]) -> list[Entry]:
+    """Return *entries* in the form that is stored."""
+    return _with_records(entries, packed(entry.record for entry in entries))
+
+
+def unpacked_entries(entries: list[Entry]) -> list[Entry]:
+    """Undo `packed_entries`."""
     return _with_records(entries, unpacked([entry.record for entry in entries]))
 
 

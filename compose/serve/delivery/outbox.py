@@ -35,7 +35,8 @@ _LEADERLESS = frozenset({alerts.QUORUM_LOST.name, alerts.NO_LEADER.name})
 class Outbox:
     """Call `follow` with the records and `learn` with an Alertmanager's alerts, and then `release` the due changes."""
 
-    def __init__(self, messages: Messages, stored: Iterable[Entry] = ()) -> None:
+    def __init__(self, messages: Messages, stored: Iterable[Entry] = (), *, is_standalone: bool = False) -> None:
+        self._is_standalone = is_standalone
         self.messages = messages
         self.instance = ""
         """The label `instance` of this process."""
@@ -99,8 +100,8 @@ class Outbox:
             now=now,
             open=self._open,
             down_jobs=self._down_jobs,
-            outlasting_seconds=timing.outlasting_seconds(self.messages),
-            is_paced=self._has_our_routes,
+            outlasting_seconds=timing.outlasting_seconds(self.messages, is_standalone=self._is_standalone),
+            is_paced=self._has_our_routes or self._is_standalone,
             has_fallback=lambda entry: bool(self.fallbacks_of(entry)),
             is_muted=lambda entry: fingerprint_of(entry.labels) in self._muted,
         )

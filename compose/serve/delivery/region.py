@@ -47,7 +47,7 @@ class RegionDelivery:
         self._saved = encoded(outbox.entries.values())
         self._is_unsaved = False
         self._is_stopped = False
-        self._start(self._save, lambda: not self._is_stopped)
+        repeat_in_thread(state, self._save, lambda: not self._is_stopped)
 
     def follow(self, settings: Settings) -> None:
         """Use *settings* from now on."""
@@ -65,7 +65,7 @@ class RegionDelivery:
             senders[url].api = api
         self._senders = senders
         for url in senders.keys() - earlier.keys():
-            self._start(partial(self._step, senders[url]), partial(self._has, senders[url]))
+            repeat_in_thread(self._state, partial(self._step, senders[url]), partial(self._has, senders[url]))
 
     def stop(self, *, ends_alerts: bool = False) -> None:
         """Stop sending. The alerts keep firing, unless *ends_alerts*."""
@@ -153,19 +153,24 @@ class RegionDelivery:
             self._is_unsaved = False
         return max(SAVE_SECONDS, len(entries) / ENTRIES_SAVED_PER_SECOND)
 
-    def _start(self, step: Callable[[], float], is_wanted: Callable[[], bool]) -> None:
-        def run() -> None:
-            log_for(self._state.cluster, self._state.region)
-            timer = threading.Event()
-            while is_wanted():
-                try:
-                    timer.wait(step())
-                except Exception:
-                    # A sender that keeps failing here counts as cut off.
-                    log.exception("task failed task=delivery")
-                    timer.wait(RETRY_SECONDS)
 
-        threading.Thread(target=run, name="delivery", daemon=True).start()
+def repeat_in_thread(state: RegionState, step: Callable[[], float], is_wanted: Callable[[], bool]) -> threading.Thread:
+    """Call *step* while it *is_wanted*. It returns the seconds until its next call."""
+
+    def run() -> None:
+        log_for(state.cluster, state.region)
+        timer = threading.Event()
+        while is_wanted():
+            try:
+                timer.wait(step())
+            except Exception:
+                # A sender that keeps failing here counts as cut off.
+                log.exception("task failed task=delivery")
+                timer.wait(RETRY_SECONDS)
+
+    thread = threading.Thread(target=run, name="delivery", daemon=True)
+    thread.start()
+    return thread
 
 
 def alertmanagers_of(settings: Settings) -> dict[str, Alertmanagers]:

@@ -23,6 +23,8 @@ UPDATE_SECONDS = 300.0
 """The time between all other updates."""
 NOTIFIED_SECONDS = 20.0
 """An alert fires for at least this long. Alertmanager drops one that ends before its group is next sent."""
+SAVED_SECONDS = 10.0
+"""The end of a record is stored within this time. After an earlier "resolved", a crash would let it page again."""
 FALLBACK_SECONDS = 75.0
 """How long an end waits for that of the fall-back, which would notify as soon as it is no longer inhibited."""
 
@@ -43,11 +45,13 @@ class Situation:
     """Whether an entry is silenced or inhibited."""
 
 
-def outlasting_seconds(messages: Messages) -> dict[str, float]:
+def outlasting_seconds(messages: Messages, *, is_standalone: bool) -> dict[str, float]:
     """Return for how long each alert fires after its record has ended.
 
     An alert that inhibits alerts of Prometheus must last until Prometheus has seen the recovery too.
     """
+    if is_standalone:
+        return {name: max(rule.keep_firing_seconds, SAVED_SECONDS) for name, rule in messages.rules.items()}
     times = messages.settings.times
     lag = times.delay_seconds + times.scrape_interval_seconds + 2 * times.evaluation_interval_seconds
     inhibiting = inhibitions().keys() | {name for name, alert in BY_NAME.items() if alert.has_fallback}

@@ -146,6 +146,8 @@ def _page(service: Service, request: Visit, tokens: Mapping[str, str], error: st
         "query": query,
         "request": request,
         "error": error,
+        "is_standalone": service.plan.standalone is not None,
+        "notification_problems": service.notification_problems(),
         "signed_in": list(tokens),
         "keys": list(service.regions),
         "scope": chosen[0].name if len(chosen) == 1 else scope,

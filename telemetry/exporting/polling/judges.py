@@ -43,9 +43,11 @@ class JobsJudge(ClusterJudge):
         began = clock.monotonic()
         board.judge_sight(clock.wall())
         if board.workload is None:
+            board.jobs_judged_at = began
             return CLUSTER_SECONDS
         now = clock.wall()
         due_at = board.workload.judge(now, board.sight, board.signs)
+        board.jobs_judged_at = began
         board.sight.freshness.next_page_at = due_at
         if any(now - since < PATIENCE_SECONDS for since in board.ledger.awaited_reads().values()):
             due_at = min(due_at, now + AWAITING_SECONDS)

@@ -103,6 +103,8 @@ class Board:
 
     def __init__(self, settings: ExporterSettings, now: float, wall: float = 0.0) -> None:
         self.started_at = wall
+        self.cluster_judged_at = -math.inf
+        self.jobs_judged_at = -math.inf
         self._settings = settings
         self._lock = threading.Lock()
         self._started = now
@@ -317,6 +319,7 @@ class Board:
             ledger.judge(conditions.of_clients(nodes, self.left_on_drains, ledger), wall)
             ledger.judge(conditions.of_storage(plugins, volumes, ledger), wall)
             self._verdicts.update(nodes, wall, settings.hold_seconds)
+            self.cluster_judged_at = now
 
     def judge_sight(self, wall: float) -> None:
         """Judge the warnings about this process's own blindness."""
@@ -324,7 +327,7 @@ class Board:
         view = workload.view(wall, sight) if workload else View(reasons=[sight.lost or Blindness.STARTING])
         with self._lock:
             is_denied = {source.value: each for source, each in self._denied.items()}
-            access = Access(is_denied=is_denied, has_outage=bool(self._server_judge.quorum.is_leaderless))
+            access = Access(is_denied=is_denied, has_outage=self._server_judge.has_outage)
         self.ledger.judge(judge_blindness(view, sight, access, self.ledger), wall)
 
     def status(self, now: float) -> Status:

@@ -1,0 +1,157 @@
+"""Makes the plan of a standalone `serve` from the servers that it has found, and from an optional settings file."""
+
+import logging
+import os
+import socket
+from dataclasses import replace
+from pathlib import Path
+from urllib.parse import unquote, urlsplit
+
+import yaml
+from msgspec.structs import replace as with_fields
+
+from alert_rules.choices.settings import Delivery
+from compose.install.configure.text import DEFAULT_CLUSTER
+from compose.install.standalone.finding import host_port
+from compose.install.standalone.following import ServerFinder
+from compose.install.standalone.roster import Roster, save_roster
+from compose.serve.notify.region import Standalone
+from compose.serve.plan import Options, Plan, plan_of, token_from
+from compose.settings.file import parse_settings
+from compose.settings.serve import DEFAULT_ADDRESS, read_serve
+from compose.settings.topology import handed_over, read_text
+from compose.settings.yaml_reader import Section, SettingsError, read_sections
+from telemetry.apis import nomad_api
+from telemetry.shared.address import join_host_port
+from telemetry.shared.clock import Clock
+
+log = logging.getLogger("outrider.serve")
+
+_TOPOLOGY = ("servers", "regions", "clusters")
+_OF_THE_FULL_INSTALLATION = ("receivers", "alertmanager", "prometheus", "mute_times", "deploy")
+
+
+def listen_address(file: Path | None) -> str:
+    """Return the default of --listen. Raises SettingsError."""
+    serve = read_serve(_read(file)[1])
+    return serve.listen if serve else DEFAULT_ADDRESS
+
+
+class StandalonePlans:
+    """Reads the plan at the start and at each reload. `serve` listens at *host* and *port*."""
+
+    def __init__(self, file: Path | None, folder: Path, host: str, port: int, clock: Clock) -> None:
+        self._file = file
+        self._folder = folder
+        self._clock = clock
+        self._address = join_host_port(socket.gethostname() if host in {"0.0.0.0", "::"} else host, port)
+        self._finder: ServerFinder | None = None
+        self._roster: Roster | None = None
+        """The servers of the last plan."""
+        self._cluster = ""
+
+    @property
+    def is_outdated(self) -> bool:
+        """Whether the servers have changed after the last `read`."""
+        return self._finder is not None and self._finder.roster != self._roster
+
+    def read(self, options: Options, standalone: Standalone) -> Plan:
+        """Return the plan. Raises SettingsError."""
+        if self._finder is not None:
+            self._roster = self._finder.roster  # A broken file must not cause one reload after another.
+        text, top = _read(self._file)
+        added: dict[str, object] = {"serve": {"address": self._address}}
+        has_listed_servers = any(map(top.has, _TOPOLOGY))
+        if not has_listed_servers:
+            options = replace(options, api=_at_nomad_addr(options.api))
+            roster = self._find(options, top)
+            options = replace(options, api=replace(options.api, tls_server_name=roster.tls_server_name))
+            added |= _settings_of(roster)
+        missing = {name: value for name, value in added.items() if not top.has(name)}
+        if missing:
+            text += "\n" + yaml.safe_dump(missing)
+        settings = parse_settings(text, str(self._file or "the settings found through NOMAD_ADDR"))
+        if self._cluster not in {"", settings.cluster}:
+            raise SettingsError(f"{self._file} renames the cluster to {settings.cluster}; restart `outrider serve`")
+        self._cluster = settings.cluster
+        settings = replace(settings, rules=replace(settings.rules, delivery=Delivery.DIRECT))
+        return plan_of(settings, options, replace(standalone, has_listed_servers=has_listed_servers))
+
+    def remember(self) -> None:
+        """Save the servers of the last plan."""
+        if self._roster is not None:
+            save_roster(self._folder, with_fields(self._roster, cluster=self._cluster))
+
+    def _find(self, options: Options, top: Section) -> Roster:
+        api = options.api
+        serve = read_serve(top)
+        if not api.token and serve and serve.token_file:
+            api = replace(api, token=token_from(Path(handed_over(serve.token_file))))
+        if self._finder is None:
+            self._finder = ServerFinder(api, self._folder, self._clock)
+            _report(self._finder.roster)
+            self._finder.start()
+        self._finder.api = api
+        self._finder.expected_servers = top.integer("expected_servers", 0) or None
+        self._roster = self._finder.roster
+        return self._roster
+
+    def follow_token(self, plan: Plan) -> None:
+        """Ask for the servers with the token of *plan*, whose file may have changed."""
+        if self._finder is not None:
+            token = next(iter(plan.regions.values())).exporter.api.token
+            self._finder.api = replace(self._finder.api, token=token)
+
+
+def _read(file: Path | None) -> tuple[str, Section]:
+    text = read_text(file) if file else ""
+    has_settings = any(line.strip() and not line.lstrip().startswith("#") for line in text.splitlines())
+    top = read_sections(text if has_settings else "{}", str(file))
+    for name in filter(top.has, _OF_THE_FULL_INSTALLATION):
+        raise top.error(
+            name,
+            "belongs to an installation with Alertmanager, which would get no alerts with --notify; remove this"
+            " setting, or leave out --notify and OUTRIDER_NOTIFY",
+        )
+    serve = read_serve(top)
+    if serve and len(serve.addresses) > 1:
+        raise top.error("serve", "has several addresses, but with --notify each copy would notify; keep one")
+    return text, top
+
+
+def _at_nomad_addr(api: nomad_api.ApiSettings) -> nomad_api.ApiSettings:
+    """Return *api* with the address of the shell's agent, and the login that it may have."""
+    text = os.environ.get("NOMAD_ADDR", "").strip() or nomad_api.DEFAULT_ADDRESS
+    try:
+        parts = urlsplit(text)
+        api = replace(api, address=f"{parts.scheme}://{host_port(text)}")
+        is_valid = not parts.path.strip("/")
+    except ValueError:
+        is_valid = False
+    if not is_valid:
+        shown = text.rpartition("@")[2]
+        raise SettingsError(f"NOMAD_ADDR is {shown!r}; write a URL without a path, such as {nomad_api.DEFAULT_ADDRESS}")
+    if parts.username:
+        api = replace(api, http_auth=f"{unquote(parts.username)}:{unquote(parts.password or '')}")
+    if parts.scheme == "http":
+        # As for Nomad's own commands, the address decides whether TLS is used.
+        api = nomad_api.ApiSettings(address=api.address, token=api.token, http_auth=api.http_auth)
+    return api
+
+
+def _settings_of(roster: Roster) -> dict[str, object]:
+    return {
+        "cluster": roster.cluster or DEFAULT_CLUSTER,
+        "region": roster.region,
+        "expected_servers": roster.expected,
+        "servers": [{"name": server.name, "address": server.address} for server in roster.servers],
+        "scrape": {"scheme": urlsplit(roster.nomad_addr).scheme},
+    }
+
+
+def _report(roster: Roster) -> None:
+    log.info("servers: %s", ", ".join(f"{server.name} at {server.address}" for server in roster.servers))
+    if roster.is_indirect:
+        log.warning("the servers do not answer at their own addresses, so everything is read through NOMAD_ADDR")
+    if roster.other_regions:
+        log.warning("these regions are not watched; run a `serve` for each: %s", ", ".join(roster.other_regions))

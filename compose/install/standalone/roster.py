@@ -1,0 +1,76 @@
+"""The servers that `serve` has found, and how that list follows the cluster. Pure, except for its file."""
+
+import logging
+from pathlib import Path
+
+import msgspec
+from msgspec.structs import replace
+
+from compose.serve.damaged_state import read_state
+from telemetry.shared.whole_files import File, NotWritten, Way, write_files
+
+log = logging.getLogger("outrider.serve")
+
+FILE = "servers.json"
+GROWN_SECONDS = 86_400.0
+"""After this long, additional servers are expected. An upgrade can add new servers before it removes the old ones."""
+
+
+class FoundServer(msgspec.Struct, frozen=True, kw_only=True):
+    """*address* is host:port of its HTTP API."""
+
+    name: str
+    address: str
+    raft_id: str = ""
+
+
+class Roster(msgspec.Struct, frozen=True, kw_only=True, tag_field="version", tag=1):
+    """The servers of the region behind *nomad_addr*."""
+
+    nomad_addr: str
+    region: str
+    servers: tuple[FoundServer, ...]
+    expected: int
+    server_ids: tuple[str, ...] = ()
+    """Identify the cluster, also if *is_indirect*."""
+    is_indirect: bool = False
+    """Whether no server answers at its own address, so that *servers* has only NOMAD_ADDR."""
+    tls_server_name: str = ""
+    other_regions: tuple[str, ...] = ()
+    grown_at: float | None = None
+    cluster: str = ""
+    """The name under which the state is stored."""
+
+
+def merged(before: Roster, found: Roster, now: float, configured: int | None) -> Roster:
+    """Return the servers to watch. *configured* is the setting `expected_servers`.
+
+    Nomad forgets a dead server within a minute. It stays here until another one replaces it, or its alerts would end.
+    """
+    expected = configured or before.expected
+    grown_at = None
+    if found.expected > expected and not configured:
+        grown_at = before.grown_at or now
+        if now - grown_at >= GROWN_SECONDS:
+            expected = found.expected
+            grown_at = None
+    servers = list(found.servers)
+    if not (before.is_indirect or found.is_indirect):
+        taken = {word for server in servers for word in (server.name, server.address)}
+        departed = [server for server in before.servers if taken.isdisjoint((server.name, server.address))]
+        servers += departed[: max(0, expected - len(servers))]
+    servers.sort(key=lambda server: server.name)
+    return replace(found, servers=tuple(servers), expected=expected, grown_at=grown_at, cluster=before.cluster)
+
+
+def read_roster(folder: Path) -> Roster | None:
+    """Return the remembered servers."""
+    return read_state(folder / FILE, msgspec.json.Decoder(Roster).decode, "the remembered servers")
+
+
+def save_roster(folder: Path, roster: Roster) -> None:
+    """Remember *roster*."""
+    try:
+        write_files([File(folder / FILE, msgspec.json.encode(roster), Way.REPLACE, mode=0o600)])
+    except NotWritten as error:
+        log.warning("the servers cannot be saved, so `serve` cannot start while Nomad is down error=%r", str(error))

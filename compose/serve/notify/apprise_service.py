@@ -1,0 +1,175 @@
+"""Sends notifications with Apprise. Importing this module costs 20 MB, so only `urls.services_of` does.
+
+A URL is a secret. No text of Apprise or of an exception leaves this module, because each can quote a part of it.
+"""
+
+import hashlib
+import logging
+import re
+from collections.abc import Mapping
+from http import HTTPStatus
+from pathlib import Path
+from typing import Any, NamedTuple
+from urllib.parse import parse_qsl, urlencode
+
+import apprise
+import msgspec
+from apprise.plugins.custom_json import NotifyJSON
+
+from compose.serve.notify.fitting import Fitted, Markup, fitted, plainest
+from compose.serve.notify.notifications import Notification, State
+from compose.serve.notify.service import NotSent, keep_urls_out_of_the_log
+
+ANSWER_SECONDS = 20
+"""A service that answers later gets the message again."""
+
+
+class _Volume(NamedTuple):
+    """The URL parameter that makes a service loud or quiet."""
+
+    parameter: str
+    loud: str
+    quiet: str
+
+
+_VOLUMES = {
+    "ntfy": _Volume("priority", "max", "low"),
+    "Gotify": _Volume("priority", "high", "moderate"),
+    "Pushover": _Volume("priority", "high", "moderate"),
+    "Telegram": _Volume("silent", "no", "yes"),
+    "Discord": _Volume("flags", "0", "4096"),
+    "Bark": _Volume("level", "timeSensitive", "passive"),
+    "Opsgenie": _Volume("priority", "P1", "P3"),
+}
+_MARKUPS = {
+    "Discord": Markup.MARKDOWN,
+    "Mattermost": Markup.MARKDOWN,
+    "Zulip": Markup.FENCED,
+    "Matrix": Markup.MENTIONS,
+}
+_KEY_PARAMETERS = ("dedup", "alias", "entity_id")
+"""The names that pagers have for the key of an incident."""
+_STATUS = re.compile(r"error=([345]\d\d)")
+_OF_CONTENT = {HTTPStatus.BAD_REQUEST, HTTPStatus.REQUEST_ENTITY_TOO_LARGE, HTTPStatus.UNPROCESSABLE_ENTITY}
+_REASONS = {
+    "certificate": "its TLS certificate is not accepted",
+    "ssl": "TLS fails",
+    "timed out": "it does not answer in time",
+    "resolve": "its host name is not found",
+    "connection": "it cannot be reached",
+}
+"""Words in the log of Apprise, the most telling first."""
+
+
+class AppriseService:
+    """The service at *url*, which is URL *number*. Apprise keeps logins in *folder*. Raises ValueError."""
+
+    def __init__(self, url: str, number: int, folder: Path | None) -> None:
+        keep_urls_out_of_the_log()
+        logging.getLogger("apprise").setLevel(logging.DEBUG)
+        self._url = url
+        self._given = {name.lower() for name, _ in parse_qsl(url.partition("?")[2])}
+        self._asset = apprise.AppriseAsset(
+            app_id="Outrider",
+            app_desc="Outrider",
+            app_url="",
+            image_url_mask="",
+            image_url_logo="",
+            async_mode=False,
+            interpret_emojis=False,
+            service_timeout=0,
+            storage_path=str(folder) if folder else None,
+            storage_mode=apprise.PersistentStoreMode.FLUSH,
+        )
+        plugin = self._plugin({})
+        if len(plugin) > 1:
+            # A retry for one target would repeat the message at the others.
+            raise ValueError(f"has {len(plugin)} recipients; write one URL for each")
+        self._kind = str(plugin.service_name)
+        self.name = f"{self._kind} (URL {number})"
+        self.id = hashlib.sha256(url.encode()).hexdigest()[:12]
+        self.pause_seconds = float(plugin.request_rate_per_sec)
+        arguments: Mapping[str, Any] = plugin.template_args
+        has_actions = "map" in arguments.get("action", {}).get("values", ())
+        self._key_parameter = next((name for name in _KEY_PARAMETERS if has_actions and name in arguments), "")
+        self.is_pager = bool(self._key_parameter)
+        is_markdown = plugin.resolve_format(apprise.NotifyFormat.TEXT) == apprise.NotifyFormat.MARKDOWN
+        self._markup = _MARKUPS.get(self._kind, Markup.MENTIONS if is_markdown else Markup.PLAIN)
+        # The escapes that Apprise adds count towards the limit.
+        self._bytes_max = plugin.body_maxlen * 4 // 5 if is_markdown else plugin.body_maxlen
+
+    def send(self, notification: Notification, *, may_simplify: bool = False) -> None:
+        """Return once the service has accepted *notification*. Raises NotSent."""
+        closes_incidents = self.is_pager and not notification.state.is_firing
+        for key in notification.keys if closes_incidents else notification.keys[-1:]:
+            try:
+                self._post(notification, key, fitted(notification, self._markup, self._bytes_max))
+            except NotSent as error:
+                # One message that a service rejects must not block all later ones.
+                if error.status not in _OF_CONTENT and not may_simplify:
+                    raise
+                self._post(notification, key, plainest(notification))
+
+    def _post(self, notification: Notification, key: str, text: Fitted) -> None:
+        try:
+            plugin = self._plugin(self._parameters(notification, key))
+            if isinstance(plugin, NotifyJSON):
+                plugin.payload_extras.update(key=notification.keys[0], alerts=msgspec.to_builtins(notification.alerts))
+            result = apprise.Apprise(plugin, asset=self._asset).notify(
+                text.body, text.title, _type_of(notification), apprise.NotifyFormat.TEXT, log_level=logging.DEBUG
+            )
+        except Exception as error:  # noqa: BLE001
+            raise NotSent(f"Apprise failed with {type(error).__name__}") from None
+        with result:
+            if not result:
+                raise _failure(result)
+
+    def _parameters(self, notification: Notification, key: str) -> dict[str, str]:
+        """The URL can choose its own timeout, and how loud a page is."""
+        defaults = {"rto": str(ANSWER_SECONDS)}
+        fixed = {"overflow": "truncate"}
+        if volume := _VOLUMES.get(self._kind):
+            defaults[volume.parameter] = volume.loud
+            if not notification.is_loud:
+                fixed[volume.parameter] = volume.quiet
+        if self.is_pager:
+            fixed |= {self._key_parameter: key, "action": "map"}
+        if self._markup is Markup.MARKDOWN:
+            fixed["format"] = "text"
+        return {name: value for name, value in defaults.items() if name not in self._given} | fixed
+
+    def _plugin(self, parameters: Mapping[str, str]) -> apprise.NotifyBase:
+        url = self._url
+        if parameters:
+            url += ("&" if "?" in url else "?") + urlencode(parameters)
+        try:
+            plugin = apprise.Apprise.instantiate(url, self._asset)
+        except Exception:  # noqa: BLE001
+            plugin = None
+        if plugin is None:
+            raise ValueError(
+                "is not a URL that Apprise can use; write one such as ntfys://HOST/TOPIC, or jsons://HOST/PATH for a"
+                " webhook"
+            )
+        return plugin
+
+
+def _type_of(notification: Notification) -> apprise.NotifyType:
+    if not notification.state.is_firing:
+        return apprise.NotifyType.SUCCESS
+    is_page = notification.state is State.CRITICAL and not notification.is_outdated
+    return apprise.NotifyType.FAILURE if is_page else apprise.NotifyType.WARNING
+
+
+def _failure(result: apprise.AppriseResult) -> NotSent:
+    # The other lines of the log quote the message, which can have any word.
+    told = " ".join(
+        entry.message
+        for entry in result.logs()
+        if entry.level != "DEBUG" or entry.message.startswith("Socket Exception")
+    )
+    if found := _STATUS.search(told):
+        return NotSent(f"it answers with HTTP status {found[1]}", int(found[1]))
+    return NotSent(
+        next((reason for word, reason in _REASONS.items() if word in told.lower()), "it did not accept the message")
+    )

@@ -1,0 +1,66 @@
+"""The notifications that a service has yet to accept, in order. Pure, and not thread-safe."""
+
+import logging
+from collections.abc import Iterable, Sequence
+
+from msgspec.structs import replace
+
+from compose.serve.notify.notifications import Notification, State, Unsent
+
+log = logging.getLogger("outrider.serve")
+
+UNSENT_MAX = 1_000
+
+
+class Backlog:
+    """*services* are the IDs of the services that get every new notification."""
+
+    def __init__(self, unsent: list[Unsent], services: list[str]) -> None:
+        self.unsent = unsent
+        self.services = services
+
+    def follow(self, services: Sequence[str], still_open: Iterable[Notification]) -> None:
+        """Switch to *services*. A new one gets the open alerts, and what a removed one has not accepted."""
+        added = [service for service in services if service not in self.services]
+        self.services = list(services)
+        if not services:
+            return  # A start without the URLs must lose no message.
+        orphans = [unsent for unsent in self.unsent if not set(unsent.services) <= set(services)]
+        if orphans and not added:
+            log.warning("dropping the unsent messages of a service that was removed count=%d", len(orphans))
+        for unsent in orphans:
+            unsent.services = [service for service in services if service in unsent.services or service in added]
+        for last in still_open:
+            waiting = {service for unsent in self.unsent if unsent.notification == last for service in unsent.services}
+            notification = replace(last, is_loud=last.state is State.CRITICAL)
+            self.unsent.append(Unsent(notification=notification, services=sorted(set(added) - waiting)))
+        self.unsent = [unsent for unsent in self.unsent if unsent.services]
+
+    def add(self, notification: Notification) -> None:
+        """Queue *notification* for every service."""
+        if not self.services:
+            return
+        self.unsent.append(Unsent(notification=notification, services=list(self.services)))
+        if len(self.unsent) > UNSENT_MAX:
+            self._drop_one()
+
+    def first(self, service: str) -> Unsent | None:
+        """Return the next message for *service*."""
+        return next((unsent for unsent in self.unsent if service in unsent.services), None)
+
+    def count(self, service: str) -> int:
+        """Return how many messages wait for *service*."""
+        return sum(service in unsent.services for unsent in self.unsent)
+
+    def accepted(self, sent: Unsent, service: str) -> None:
+        """Note that *service* has a message."""
+        sent.services = [other for other in sent.services if other != service]
+        self.unsent = [unsent for unsent in self.unsent if unsent.services]
+
+    def _drop_one(self) -> None:
+        """Drop the oldest message about an alert that has ended. An open alert is never dropped."""
+        ended = {unsent.notification.keys[0] for unsent in self.unsent if not unsent.notification.state.is_firing}
+        oldest = next((unsent for unsent in self.unsent if unsent.notification.keys[0] in ended), None)
+        if oldest is not None:
+            log.error("too many unsent messages, dropping title=%r", oldest.notification.title)
+            self.unsent.remove(oldest)

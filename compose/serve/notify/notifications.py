@@ -1,0 +1,79 @@
+"""A notification, and the file that stores what was sent and what is waiting. Times are Unix seconds."""
+
+from enum import Enum
+
+import msgspec
+from msgspec.structs import replace
+
+from compose.serve.delivery.entries import Entry, packed_entries, unpacked_entries
+
+
+class State(Enum):
+    """The first word of a title."""
+
+    CRITICAL = "CRITICAL"
+    WARNING = "WARNING"
+    RESOLVED = "RESOLVED"
+    EXPIRED = "EXPIRED"
+
+    @property
+    def is_firing(self) -> bool:
+        """Whether the problem goes on."""
+        return self in {State.CRITICAL, State.WARNING}
+
+
+class ListedAlert(msgspec.Struct, frozen=True, kw_only=True):
+    """One alert of a notification, for a program that reads JSON."""
+
+    status: str
+    labels: dict[str, str]
+    cause: str
+
+
+class Notification(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """A message in plain text, before it is fitted to a service."""
+
+    keys: tuple[str, ...]
+    """A pager has one incident for each key. A message updates the last one, and an end closes all."""
+    at: float
+    state: State
+    subject: str
+    lines: tuple[str, ...]
+    link: str = ""
+    is_loud: bool = False
+    is_outdated: bool = False
+    """Whether the problem ended before the message could be sent."""
+    alerts: tuple[ListedAlert, ...] = ()
+
+    @property
+    def title(self) -> str:
+        """The state and the subject."""
+        return f"{self.state.value}: {self.subject}"
+
+
+class Unsent(msgspec.Struct, kw_only=True):
+    """A notification, and the IDs of the services that have yet to accept it."""
+
+    notification: Notification
+    services: list[str]
+
+
+class Stored(msgspec.Struct, kw_only=True, tag_field="version", tag=1):
+    """One file has all parts, so that a crash cannot leave an alert marked as notified without its message."""
+
+    entries: list[Entry] = []
+    open_groups: dict[str, Notification] = {}
+    """The last notification of each group that has not resolved."""
+    unsent: list[Unsent] = []
+    services: list[str] = []
+
+
+def encoded(stored: Stored) -> bytes:
+    """Return the content of the file."""
+    return msgspec.json.encode(replace(stored, entries=packed_entries(stored.entries)))
+
+
+def decoded(content: bytes) -> Stored:
+    """Return what *content* has. Raises msgspec.MsgspecError."""
+    stored = msgspec.json.decode(content, type=Stored)
+    return replace(stored, entries=unpacked_entries(stored.entries))

@@ -1,0 +1,101 @@
+"""The threads and the file of one region's notifications."""
+
+import socket
+import threading
+from dataclasses import dataclass, field
+from functools import partial
+
+from alert_rules.messages import Messages
+from compose.serve.damaged_state import read_state
+from compose.serve.delivery.outbox import Outbox
+from compose.serve.delivery.region import repeat_in_thread
+from compose.serve.delivery.sender import STEP_SECONDS, Source
+from compose.serve.notify.notifications import Stored, decoded
+from compose.serve.notify.notifier import Notifier
+from compose.serve.notify.service import NotifyService
+from compose.serve.state import RegionState
+from compose.settings.file import Settings
+from telemetry.exporting.exporter import RegionExporter
+from telemetry.shared.clock import Clock
+from telemetry.shared.whole_files import File, Way, write_files
+
+STOP_SECONDS = 5.0
+"""How long a stop waits for a request, whose message would otherwise be sent again."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Standalone:
+    """The settings of a `serve` that has no Prometheus and no Alertmanager."""
+
+    services: tuple[NotifyService, ...] = ()
+    dead_mans_switch: str = field(default="", repr=False)
+    has_listed_servers: bool = False
+    """False if `serve` has found the servers through NOMAD_ADDR."""
+
+
+class RegionNotifications:
+    """Notifies of the alerts of *exporter*. One thread calls `follow` and `stop`."""
+
+    is_cut_off = False
+    """No fall-back could take over."""
+
+    def __init__(self, exporter: RegionExporter, state: RegionState, settings: Settings, clock: Clock) -> None:
+        self._state = state
+        stored = read_state(state.notifications_file, decoded, "the notifications") or Stored()
+        outbox = Outbox(self._messages(settings), stored.entries, is_standalone=True)
+        outbox.instance = socket.gethostname()
+        self._source = Source(outbox=outbox, board=exporter.board, clock=exporter.clock, host_clock=clock)
+        self.notifier = Notifier(self._source, stored, self._store)
+        self._senders: dict[str, threading.Thread] = {}
+        self._writer: threading.Thread | None = None
+        self._is_stopped = False
+
+    def follow(self, settings: Settings, standalone: Standalone) -> None:
+        """Use these settings from now on."""
+        messages = self._messages(settings)
+        with self._source.lock:
+            self._source.outbox.messages = messages
+        self.notifier.names_cluster = standalone.has_listed_servers
+        self.notifier.follow(standalone.services)
+        for service in standalone.services:
+            if service.id not in self._senders:
+                self._senders[service.id] = repeat_in_thread(
+                    self._state, partial(self._send, service.id), self._is_running
+                )
+        if self._writer is None:
+            self._writer = repeat_in_thread(self._state, self.notifier.write, self._is_running)
+
+    def stop(self, *, ends_alerts: bool = False) -> None:
+        """Stop sending. The alerts stay open, unless *ends_alerts*."""
+        clock = self._source.clock
+        deadline = clock.monotonic() + STOP_SECONDS
+        if ends_alerts:
+            self.notifier.expire_all()
+            while self.notifier.has_unsent and clock.monotonic() < deadline:
+                threading.Event().wait(STEP_SECONDS)
+        self._is_stopped = True
+        for thread in self._senders.values():
+            thread.join(max(0.0, deadline - clock.monotonic()))
+        self.notifier.save()
+
+    def problems(self) -> list[str]:
+        """Say why notifications may not arrive."""
+        return [trouble.text for trouble in self.notifier.troubles()]
+
+    def metrics(self) -> bytes:
+        """Return no series, because no rule reads them."""
+        return b""
+
+    def _send(self, service_id: str) -> float:
+        """The thread of a removed service stays idle, so that two threads never send to one service."""
+        service = next((service for service in self.notifier.services if service.id == service_id), None)
+        return self.notifier.send(service) if service else STEP_SECONDS
+
+    def _is_running(self) -> bool:
+        return not self._is_stopped
+
+    def _messages(self, settings: Settings) -> Messages:
+        return Messages(settings.rules, self._state.cluster, self._state.region, {})
+
+    def _store(self, content: bytes) -> None:
+        write_files([File(self._state.notifications_file, content, Way.REPLACE, mode=0o600)])
