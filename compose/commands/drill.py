@@ -16,6 +16,7 @@ import msgspec
 
 from alert_rules.choices.settings import Delivery
 from alert_rules.rule_set import rule_set
+from compose.commands.drill_record import judged, read_record
 from compose.commands.shared import tools_folder
 from compose.lab.drill import html, markdown, text
 from compose.lab.drill.churn import Churn
@@ -31,13 +32,10 @@ from compose.lab.drill.matrix import FAULTS, LATER, find, rule_settings
 from compose.lab.drill.nomad import version_of
 from compose.lab.drill.pause import Pause, Stopped
 from compose.lab.drill.ports import NoPorts, PortBlocks
-from compose.lab.drill.randomized import judge as promises
 from compose.lab.drill.randomized.firewall import own_network
-from compose.lab.drill.randomized.record import Record, Story
-from compose.lab.drill.randomized.report import report
+from compose.lab.drill.randomized.record import Story
 from compose.lab.drill.randomized.run import RandomDrill
 from compose.lab.drill.randomized.stage import StageSettings as RandomStageSettings
-from compose.lab.drill.randomized.story_judge import judge_story
 from compose.lab.drill.runner import FaultRunner, Unquiet, times_of
 from compose.lab.drill.scoreboard import Run, Scoreboard, from_json, joined, to_json, waiting
 from compose.lab.drill.stacks.table import STACKS
@@ -62,6 +60,7 @@ CLIENTS = 6
 CLIENTS_MAX = 8
 RANDOM_MINUTES = 35.0
 _OF_RANDOM = frozenset({"random_seed", "plan", "minutes", "nomad", "out", "port_base", "tools", "stacks", "relay"})
+_OF_STANDALONE = _OF_RANDOM - {"stacks", "relay", "plan"} | {"standalone"}
 """The options that go with --random."""
 _FAST_RESEND_SECONDS = 1.0
 _SWITCH_SECONDS = 0.0005
@@ -187,6 +186,7 @@ _INTERRUPTED = 130
 @click.option(
     "--relay", is_flag=True, help="Test `delivery: relay`, where the alerts of `serve` go through Prometheus."
 )
+@click.option("--standalone", is_flag=True, help="With --random: test `outrider serve --notify`.")
 @click.option("--keep", is_flag=True, help="Keep each cluster's directory, which contains the logs and notifications.")
 @click.option("--port-base", default=PORT_BASE, show_default=True, help="First port to use.")
 @tools_folder
@@ -210,12 +210,15 @@ def drill_command(
     options["delivery"] = Delivery.RELAY if options["relay"] else Delivery.DIRECT
     if options["record"] is not None:
         _refuse_others("--judge", frozenset({"record"}))
-        sys.exit(_judged(_read_record(options["record"])))
+        sys.exit(judged(read_record(options["record"])))
     if options["random_seed"] is not None:
-        _refuse_others("--random", _OF_RANDOM)
+        _refuse_others(
+            "--standalone" if options["standalone"] else "--random",
+            _OF_STANDALONE if options["standalone"] else _OF_RANDOM,
+        )
         sys.exit(_random(options))
-    if options["plan"]:
-        raise click.UsageError("--plan needs --random SEED")
+    for name in filter(options.get, ("plan", "standalone")):
+        raise click.UsageError(f"--{name} needs --random SEED")
     if "minutes" in _given():
         raise click.UsageError("--minutes needs --random SEED; to run a drill without faults, use --churn MINUTES")
     faults = _for_monitoring(_faults(names, via=options["via"]), names, options, churn=churn)
@@ -452,6 +455,7 @@ def _random(options: dict[str, Any]) -> int:
             nomad=options["nomad"],
             firewall=firewall,
             delivery=options["delivery"],
+            is_standalone=options["standalone"],
             story=story,
             stand_ins=stand_ins,
         )
@@ -460,29 +464,10 @@ def _random(options: dict[str, Any]) -> int:
             record = drill.run(folder / "record.json", click.echo)
         except Stopped:
             return _INTERRUPTED
-    code = max(_judged(each) for each in drill.by_stack(record))
+    code = max(judged(each) for each in drill.by_stack(record))
     if record.failure:
         return code
     return code if record.seconds >= record.watched + seconds else _INTERRUPTED
-
-
-def _judged(record: Record) -> int:
-    """Print the judgement of a random drill and return the exit code."""
-    if record.story is not Story.MIXED:
-        result = judge_story(record)
-        click.echo("\n".join(result.lines))
-        return 0 if result.is_kept else 1
-    judgement = promises.judge(record)
-    for line in report(record, judgement):
-        click.echo(line)
-    return 0 if judgement.passes(record) else 1
-
-
-def _read_record(file: Path) -> Record:
-    try:
-        return msgspec.json.decode(file.read_bytes(), type=Record)
-    except (msgspec.MsgspecError, UnicodeDecodeError) as error:
-        raise click.UsageError(f"{file}: {error}; give the record.json from an earlier `drill --random`") from error
 
 
 @contextmanager

@@ -255,8 +255,12 @@ class LocalCluster:
             commands[agent.name] = (*program, "agent", "-config", f"{folder}/agents/{agent.name}.hcl")
         for name, port in settings.exporters.items():
             token = () if settings.exporter_token_file is None else ("-token-file", str(settings.exporter_token_file))
+            serve = (*outrider, "serve", "-f", str(settings.serve_file))
+            if settings.notify_options:
+                address = f"NOMAD_ADDR=http://{LOOPBACK}:{settings.server_agents[0].http}"
+                serve = ("env", f"--chdir={folder}/logs", address, *outrider, "serve", *settings.notify_options)
             commands[name] = (
-                *outrider, "serve", "-f", str(settings.serve_file), "-state-dir", str(settings.state_folder(name)),
+                *serve, "-state-dir", str(settings.state_folder(name)),
                 "-listen", f"{LOOPBACK}:{port}", *token, *credential_flags(settings)
             )  # fmt: skip
         resend = settings.resend_delay_seconds

@@ -29,6 +29,7 @@ _NOT_REMEMBERED = {
     "exporter_token_file",
     "second_exporter_port",
     "delivery",
+    "notify_options",
     "discovers_clients",
     "receivers",
     "more_settings",

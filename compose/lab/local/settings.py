@@ -147,6 +147,8 @@ class LocalSettings:
     """The port of `outrider serve`; None to run without it."""
     delivery: Delivery = Delivery.DIRECT
     """How the alerts of `outrider serve` reach Alertmanager, if it runs."""
+    notify_options: tuple[str, ...] = ()
+    """If set, `outrider serve` gets these options and NOMAD_ADDR, and no settings file."""
     second_exporter_port: int | None = None
     """Where a second `outrider serve` listens. It has its own state folder."""
     discovers_clients: bool = False

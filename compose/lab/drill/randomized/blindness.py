@@ -43,7 +43,7 @@ def _blind_spans(step: Step) -> list[Span]:
         until = end + RECOVERY
     elif step.kind in _STOPPING_SERVE:
         until = end + _START + RECOVERY
-    elif step.kind in {Kind.DELIVERY_CUT, Kind.ALERTMANAGER_RESTARTED}:
+    elif step.kind in {Kind.DELIVERY_CUT, Kind.RECEIVER_REFUSES, Kind.ALERTMANAGER_RESTARTED}:
         until = end + REPOSTED
     else:
         return []

@@ -73,7 +73,7 @@ def _duties(record: Record, sight: Sight, pages: Sequence[Incident]) -> list[Dut
             within=max(promised(alert, is_direct=record.is_direct) for alert in ABOUT_LEADER),
             urgent=surely_during(record, *NO_QUORUM),
             blind=serve_blind if record.is_direct else rules_blind,
-            fall_back_blind=rules_blind if record.is_direct else None,
+            fall_back_blind=rules_blind if record.is_direct and not record.is_standalone else None,
             cut_off=during(record, Kind.MONITORING_CUT) | (hidden & sight.no_serve.moved(0, RECOVERY)),
         ),
         Duty(

@@ -6,7 +6,7 @@ from enum import Enum
 from itertools import chain
 
 from alert_rules.promised import PROMISES
-from compose.lab.drill.randomized import flapping, job_incidents, report_judge, warning_judge
+from compose.lab.drill.randomized import flapping, job_incidents, report_judge, standalone_judge, warning_judge
 from compose.lab.drill.randomized.blindness import BLIND_SHARE
 from compose.lab.drill.randomized.cluster_judge import (
     ABOUT_LEADER,
@@ -141,12 +141,14 @@ def _judge(record: Record, excuses: frozenset[Excuse]) -> Judgement:
     ]
     if record.is_direct:
         violations += DirectJudge(record, sight, incidents, cluster, held).violations()
+    if record.is_standalone:
+        violations += standalone_judge.violations(record, sight)
     fates: list[Fate] = []
     delays: list[float] = []
     for truth in chain.from_iterable(truths.values()):
         violations += job_incidents.violations(record, truth, incidents)
         violations += relapses[truth].violations()
-        for receiver in (OPERATORS, OWNERS) if truth.job.team == TEAM else (OPERATORS,):
+        for receiver in (OPERATORS, OWNERS) if truth.job.team == TEAM and not record.is_standalone else (OPERATORS,):
             its = [page for page in got[receiver] if (page.job, page.group) == (truth.job.key, truth.group.name)]
             case = _Case(
                 record.seconds,
@@ -231,7 +233,7 @@ class _Case:
         for page in self.pages:
             yield from self._false(page)
             yield from self._falsely_resolved(page)
-            if not page.is_listed and (lacks := "; ".join(_lacks(page, self.truth, self.slower))):
+            if not page.is_listed and (lacks := "; ".join(_lacks(page, self.truth, self.sight, self.slower))):
                 yield self._violation(Promise.NAMES_WHAT_BROKE, page.opened - PAGED_WITHIN, page.opened, lacks)
 
     def fates(self) -> Iterator[Fate]:
@@ -370,7 +372,7 @@ class _Case:
         return page.is_listed and (others or not self._is_about(page, outage) or later.is_shared(outage, page.closed))
 
 
-def _lacks(page: Page, truth: GroupTruth, slower: float) -> Iterator[str]:
+def _lacks(page: Page, truth: GroupTruth, sight: Sight, slower: float) -> Iterator[str]:
     """Yield the details that are missing from a notification about one job."""
     job, text = truth.job, words(page.first.text)
     if not names(words(page.first.title), job.key):
@@ -378,7 +380,7 @@ def _lacks(page: Page, truth: GroupTruth, slower: float) -> Iterator[str]:
     if not names(text, job.namespace, page.group):
         yield "the text does not name the namespace and the group"
     labels = silenced_labels(page.first)
-    if (labels.get("namespace"), labels.get("exported_job")) != (job.namespace, job.name):
+    if not sight.is_standalone and (labels.get("namespace"), labels.get("exported_job")) != (job.namespace, job.name):
         yield "the silence link is not for this job alone"
     cause = _only_cause(truth, page.opened, slower)
     if cause and not names(text, cause):
@@ -419,6 +421,8 @@ def _wrong_grouping(record: Record, sight: Sight, readers: dict[str, Reader]) ->
 
 def _silent_blindness(record: Record, sight: Sight, got: Sequence[Page | Incident]) -> Iterator[Violation]:
     unseen = sight.leaderless | surely_during(record, *EXPORTER_BLIND, Kind.SERVERS_HIDDEN, Kind.MONITORING_CUT)
+    if record.is_standalone:
+        unseen -= sight.no_serve  # Only the dead man's switch can report that.
     dead = surely_during(record, *ONE_SERVE_AWAY)
     demands = (
         ("Outrider is blind", unseen, WARNED_WITHIN, _ABOUT_SIGHT),

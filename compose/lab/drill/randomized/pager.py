@@ -17,7 +17,9 @@ def read_notices(files: Mapping[str, Path], began: float) -> Iterator[Notice]:
             for alert in record.notification.alerts:
                 if alert.labels.get("severity") in {CRITICAL, WARNING}:
                     notice = notice_of(alert.labels, alert.annotations, record.received_at - began)
-                    yield replace(notice, key=record.notification.group_key, is_firing=alert.status == "firing", stack=stack)
+                    yield replace(
+                        notice, key=record.notification.group_key, is_firing=alert.status == "firing", stack=stack
+                    )
 
 
 def notice_of(labels: Mapping[str, str], annotations: Mapping[str, str], at: float) -> Notice:

@@ -19,6 +19,8 @@ _MATCHER = re.compile(r'(\w+)="((?:[^"\\]|\\.)*)"')
 _ADVICE = re.compile(r"\W*What to do")
 _INCIDENT = re.compile(r"[?&]incident=([0-9a-f]{8})\b")
 _NOT_THE_LAST = "A later outage has its own notification."
+_OF_INCIDENTS = ("Open the incident", "An update can take", "Every alert of this incident")
+_BARE_LINK = re.compile(r"^Incident: http.*", re.MULTILINE)
 _OVER = re.compile(r"\W*Over\b")
 
 
@@ -67,7 +69,7 @@ class Thread:
 def incident_of(message: Message) -> str:
     """Return the incident number if the message is about a whole shared incident; otherwise ""."""
     found = _INCIDENT.search(message.text)
-    is_whole = "Open the incident" in message.text or "Every alert of this incident" in message.text
+    is_whole = any(sentence in message.text for sentence in _OF_INCIDENTS)
     return found[1] if found and is_whole else ""
 
 
@@ -134,10 +136,10 @@ class Reader:
         """Update *thread* from a message that lists jobs. A job that is missing from the "Down" line has recovered."""
         text = words(message.text)
         down = self._named(
-            "".join(line for line in text.splitlines() if line.startswith(("*Down:", "*Confirmed down:")))
+            "".join(line for line in text.splitlines() if line.lstrip("*").startswith(("Down:", "Confirmed down:")))
         )
         # "Affected", "Down" and "New" announce a job. A job that only "Over" names was never announced.
-        announced = "\n".join(line for line in text.splitlines() if not line.startswith("*Over:"))
+        announced = "\n".join(line for line in text.splitlines() if not line.lstrip("*").startswith("Over:"))
         thread.named = {job.key: message.at for job in self._named(announced)} | thread.named
         thread.closed = math.inf if is_firing else min(thread.closed, message.at)
         for key in [key for key in thread.pages if all(key[1] != job.key for job in down)]:
@@ -169,7 +171,7 @@ def _groups(job: Job, lines: Iterable[str]) -> list[Key]:
 
 def words(text: str) -> str:
     """Return Slack's mark-up as it is shown, without links."""
-    return html.unescape(_LINK.sub("", text))
+    return html.unescape(_BARE_LINK.sub("", _LINK.sub("", text)))
 
 
 def names(text: str, *wanted: str) -> bool:

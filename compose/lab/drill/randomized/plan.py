@@ -106,23 +106,33 @@ class Plan:
     """The jobs of `lasting`, which have no tracks."""
 
 
-def draw(seed: int, seconds: float, abilities: Abilities, *, is_direct: bool = True) -> Plan:
+def draw(
+    seed: int, seconds: float, abilities: Abilities, *, is_direct: bool = True, is_standalone: bool = False
+) -> Plan:
     """Return the plan of a drill of *seconds*. The same arguments give the same plan."""
     rng = random.Random(seed)
     jobs = _jobs(rng, abilities)
     old = rng.choice([job for job in jobs if job.namespace != LATE_NAMESPACE])
     old_fault = _crash(old, Kind.OLD_BROKEN_JOB, 0.0, _seconds(rng, Kind.OLD_BROKEN_JOB))
     is_long = seconds >= lasting.LEAST_SECONDS
-    others = lasting.jobs(has_checks=abilities.checks, has_consul=abilities.consul) if is_long else ()
+    others = (
+        lasting.jobs(has_checks=abilities.checks, has_consul=abilities.consul and not is_standalone) if is_long else ()
+    )
     drawn = cluster_steps(
-        rng, WARM_UP_SECONDS, seconds, lambda scenes: lasting.steps(seed, others, scenes, seconds), is_direct=is_direct
+        rng,
+        WARM_UP_SECONDS,
+        seconds,
+        lambda scenes: lasting.steps(seed, others, scenes, seconds),
+        is_direct=is_direct,
+        is_standalone=is_standalone,
     )
     steps = [step for step in drawn if abilities.cuts or step.kind not in CUTS]
     free = [job for job in jobs if job is not old and job.namespace != LATE_NAMESPACE and not job.auto_revert]
     steps += [each for step in steps if step.kind is Kind.STATE_LOST for each in _changes_while_paged(rng, free, step)]
     avoided = Spans()
     if is_direct:
-        steps = blindness.within_share(steps, seconds)
+        if not is_standalone:
+            steps = blindness.within_share(steps, seconds)
         steps += _crashes_during_outages(rng, free, steps)
         avoided = blindness.predicted(steps).moved(-_JUDGED_SECONDS, 0)
     for job in jobs:
@@ -172,7 +182,7 @@ def _crashes_during_outages(rng: random.Random, jobs: Sequence[Job], steps: Sequ
     """Return three crashes for each outage of the monitoring: one ends in it, one begins in it, and one spans it."""
     added: list[Step] = []
     for outage in steps:
-        if outage.kind not in {Kind.PROMETHEUS_FROZEN, Kind.PROMETHEUS_FULL, Kind.DELIVERY_CUT}:
+        if outage.kind not in {Kind.PROMETHEUS_FROZEN, Kind.PROMETHEUS_FULL, Kind.DELIVERY_CUT, Kind.RECEIVER_REFUSES}:
             continue
         near = (step for step in (*steps, *added) if step.is_near(outage, 2 * _CALM_SECONDS))
         busy = {step.target for step in near}

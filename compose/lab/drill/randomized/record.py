@@ -139,6 +139,7 @@ class Kind(Enum):
     QUORUM_FROZEN = "majority of the servers frozen"
     PROMETHEUS_FROZEN = "Prometheus frozen"
     PROMETHEUS_FULL = "disk of Prometheus full"
+    RECEIVER_REFUSES = "receiver refuses"
     DELIVERY_CUT = "serve cut from Alertmanager"
 
     SERVER_KILLED = "server killed"
@@ -294,12 +295,14 @@ class Host(msgspec.Struct, frozen=True):
 
 
 class Message(msgspec.Struct, frozen=True):
-    """A Slack message as a person reads it."""
+    """A message of Slack or ntfy as a person reads it."""
 
     at: float
     receiver: str
     title: str
     text: str
+    is_loud: bool = False
+    """Known only for ntfy."""
 
 
 class Notice(msgspec.Struct, frozen=True, kw_only=True):
@@ -378,6 +381,11 @@ class Record(msgspec.Struct, frozen=True, kw_only=True):
     """Whether the drill repaired everything, and then waited as long as any "resolved" may take."""
     is_direct: bool = False
     """Whether the drill ran with `delivery: direct`, and not with the relay."""
+    is_standalone: bool = False
+    """Whether one `serve --notify` was the only monitoring."""
+    copies: tuple[Message, ...] = ()
+    """What its second service received."""
+    heartbeats: tuple[float, ...] = ()
     rules_slower: float = 0.0
     """With direct delivery, a slow stack delays only the alerts of its rules. This then replaces `slower`."""
 

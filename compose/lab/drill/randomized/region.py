@@ -10,6 +10,7 @@ from dataclasses import replace
 from compose.lab.drill.pause import Pause
 from compose.lab.drill.randomized.consul import Consul, ConsulPorts
 from compose.lab.drill.randomized.firewall import Caller
+from compose.lab.drill.randomized.phone import serve_options
 from compose.lab.drill.randomized.record import CLIENTS, SERVES, ZONES, Host, Story
 from compose.lab.drill.randomized.stage import EXPORTER, Stage, StageSettings
 from compose.lab.drill.stacks.layout import ALERTMANAGER
@@ -54,6 +55,9 @@ class Region(Stage):
             # An unused port in the second agent's port block.
             second_exporter_port=self._settings.ports + 17,
         )
+        if self._settings.is_standalone:
+            options = serve_options(local.receiver_port)
+            local = replace(local, second_exporter_port=None, has_watchers=False, notify_options=options)
         if stand_ins := self._settings.stand_ins:
             # Cascades break the same jobs every few minutes. A page about flapping would stay open through all of them.
             steady = {"rules": {"NomadJobDown": {"steady": "0s"}}}
@@ -97,7 +101,7 @@ class Region(Stage):
     def start_monitoring(self) -> None:
         """Start the monitoring, and return once it scrapes and can notify."""
         probes = self._cluster.probes
-        self._start(SERVES, lambda: all(map(self._serves, SERVES)))
+        self._start(self.serves, lambda: all(map(self._serves, self.serves)))
         if self.local.has_watchers:
             watchers = [role.value for role in (LocalRole.RECEIVER, LocalRole.ALERTMANAGER, LocalRole.PROMETHEUS)]
             self._start(watchers, lambda: not probes.missing_targets() and probes.has_alertmanager())
@@ -136,13 +140,13 @@ class Region(Stage):
 
     def send(self, name: str, number: signal.Signals) -> None:
         """Send a signal to a process, or to both serve processes."""
-        for each in SERVES if name == EXPORTER else (name,):
+        for each in self.serves if name == EXPORTER else (name,):
             super().send(each, number)
 
     def restart(self, name: str) -> None:
         """Restart a process, or both serve processes, with the existing data."""
         if name == EXPORTER:
-            self.restart_serves(SERVES)
+            self.restart_serves(self.serves)
         else:
             super().restart(name)
 

@@ -93,7 +93,8 @@ def _summary(record: Record, judgement: Judgement) -> Iterator[str]:
     if record.stack:
         yield f"stack {record.stack}: notifications may take {record.slower:.0f} s longer than on the default settings"
     yield f"seed {record.seed}, {record.seconds / 60:.1f} minutes on {agents}: {len(record.jobs)} jobs, {len(record.acts)} steps"
-    yield "delivery: direct" if record.is_direct else "delivery: relay"
+    delivery = "direct" if record.is_direct else "relay"
+    yield "delivery: serve --notify" if record.is_standalone else f"delivery: {delivery}"
     planned = MIXED if record.is_direct else MIXED - ONLY_DIRECT
     missing = [kind.value for kind in Kind if kind in planned - {act.kind for act in record.acts}]
     if missing:

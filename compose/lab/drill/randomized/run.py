@@ -18,6 +18,7 @@ from compose.lab.drill.randomized.consul import find_consul
 from compose.lab.drill.randomized.incidents import Incident
 from compose.lab.drill.randomized.pager import read_notices
 from compose.lab.drill.randomized.pages import JOB_DOWN
+from compose.lab.drill.randomized.phone import Phone
 from compose.lab.drill.randomized.plan import Abilities, draw
 from compose.lab.drill.randomized.prober import Prober
 from compose.lab.drill.randomized.record import OPERATORS, OWNERS, Job, Kind, Record, Reported, Step, Story
@@ -71,7 +72,13 @@ class RandomDrill:
         consul = find_consul() if version else None
         abilities = replace(abilities_of(version), cuts=settings.firewall is not None, consul=consul is not None)
         self._plan = (
-            draw(seed, seconds, abilities, is_direct=settings.delivery is Delivery.DIRECT)
+            draw(
+                seed,
+                seconds,
+                abilities,
+                is_direct=settings.delivery is Delivery.DIRECT,
+                is_standalone=settings.is_standalone,
+            )
             if settings.story is Story.MIXED
             else draw_story(settings.story, seed, seconds)
         )
@@ -85,10 +92,11 @@ class RandomDrill:
         self._notes = [f"left out: {name}" for name in abilities.left_out]
         if settings.story is Story.MIXED and not self._plan.others:
             self._notes.append(f"left out: {lasting.WHAT}, which need {lasting.LEAST_SECONDS / 60:.0f} minutes")
-        if not has_start_delay(find_tool(Tool.ALERTMANAGER, settings.tools)):
+        if not settings.is_standalone and not has_start_delay(find_tool(Tool.ALERTMANAGER, settings.tools)):
             self._notes.append('Alertmanager is older than 0.30: after its restart it can send a false "resolved"')
         self._threads: list[threading.Thread] = []
         self._performing: list[threading.Thread] = []
+        self._phone: Phone | None = None
         self._is_settled = False
         self._reports: tuple[Reported, ...] = ()
         self._failure = ""
@@ -100,12 +108,16 @@ class RandomDrill:
         """
         for note in self._notes:
             say(note)
-        disks = ExitStack()
+        resources = ExitStack()
         try:
             self._witness.start()
+            if self._settings.is_standalone:
+                self._phone = phone = Phone(self._stage.local.receiver_port, self._now)
+                resources.enter_context(phone.running())
+                self._steps.add({Kind.RECEIVER_REFUSES: lambda _: phone.refusing()})
             self._stage.open()
             if self._settings.story is Story.CASCADES:
-                disks.enter_context(small_disks(self._stage.local.directory))
+                resources.enter_context(small_disks(self._stage.local.directory))
             if stand_ins := self._settings.stand_ins:
                 self._steps.add(StorySteps(self._stage, self._steps, self._witness, stand_ins, self._pause).prepare())
             self._zero, self._began = self._clock.monotonic(), self._clock.wall()
@@ -133,7 +145,7 @@ class RandomDrill:
                 thread.join(max(deadline - self._clock.monotonic(), 0.0))
             self._stage.close()
             self._witness.stop()
-            disks.close()
+            resources.close()
 
     def _break_then_watch(self) -> None:
         """Kill a client and break a job, then start the monitoring. The plan's times are relative to that start."""
@@ -233,6 +245,15 @@ class RandomDrill:
             is_direct=self._stage.local.is_direct,
             is_settled=self._is_settled,
         )
+        if phone := self._phone:
+            record = msgspec.structs.replace(
+                record,
+                is_standalone=True,
+                messages=tuple(phone.messages),
+                copies=tuple(phone.copies),
+                notices=tuple(phone.notices),
+                heartbeats=tuple(phone.heartbeats),
+            )
         for each in self.by_stack(record):
             own = file.with_stem(f"{file.stem}-{each.stack}") if each.stack else file
             scratch = own.with_suffix(".tmp")

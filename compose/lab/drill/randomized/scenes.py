@@ -23,6 +23,7 @@ BACK_SECONDS = 25.0
 _SCALING_ROUNDS = 3
 """A round adds four clients, and a local cluster has ports for 20."""
 _SCALING = {Kind.SCALE_OUT, Kind.SCALE_IN, Kind.CLIENTS_REPLACED}
+_NEED_FULL_INSTALLATION = {Kind.ONE_SERVE_KILLED, Kind.STATE_LOST, Kind.ANSWERS_DROPPED}
 _APART_SECONDS = 15.0
 """Time for a restarted process to recover before another step changes it."""
 _RESTART_SECONDS = 27.0
@@ -63,11 +64,18 @@ def claims(kind: Kind) -> list[Claim]:
 
 
 def cluster_steps(
-    rng: random.Random, first: float, end: float, beside: Callable[[list[Step]], list[Step]], *, is_direct: bool
+    rng: random.Random,
+    first: float,
+    end: float,
+    beside: Callable[[list[Step]], list[Step]],
+    *,
+    is_direct: bool,
+    is_standalone: bool = False,
 ) -> list[Step]:
     """Return the steps between *first* and *end*. *beside* adds steps to the scenes, before small steps take the room."""
     round_seconds = ROUND_SECONDS if is_direct else _RELAY_ROUND_SECONDS
-    steps = list(_scenes(rng, first, end, is_direct=is_direct))
+    blinding = _blinding_direct if is_direct else _blinding_relay
+    steps = list(_scenes(rng, first, end, _blinding_standalone if is_standalone else blinding))
     steps += beside(steps)
     for start in range(0, round(end), round_seconds):
         last = min(start + round_seconds, end)
@@ -76,6 +84,8 @@ def cluster_steps(
                 tries = (replace(step, at=rng.uniform(start + first, last - step.seconds)) for _ in range(_TRIES))
                 if found := next((each for each in tries if fits(each, steps)), None):
                     steps.append(found)
+    if is_standalone:
+        steps = [step for step in steps if step.kind not in _NEED_FULL_INSTALLATION]
     # A collected client's alert stays open for an hour, so an operator first declares that the client is gone for good.
     retired = min([_RETIRED_SECONDS, *(step.at - _APART_SECONDS for step in steps if step.kind is Kind.GC)])
     return [*steps, _step(Kind.CLIENTS_RETIRED, at=retired)]
@@ -98,8 +108,9 @@ def _whole(step: Step) -> Step:
     return replace(step, seconds=before + step.seconds)
 
 
-def _scenes(rng: random.Random, at: float, end: float, *, is_direct: bool) -> Iterator[Step]:
-    blinding = _blinding_direct if is_direct else _blinding_relay
+def _scenes(
+    rng: random.Random, at: float, end: float, blinding: Callable[[random.Random], list[Scene]]
+) -> Iterator[Step]:
     for number in count():
         decks = [rng.sample(deck, len(deck)) for deck in (_seeing(rng), blinding(rng))]
         for length, steps in (scene for i in range(0, len(decks[0]), 2) for deck in decks for scene in deck[i : i + 2]):
@@ -163,6 +174,22 @@ def _blinding_direct(rng: random.Random) -> list[Scene]:
         (295, long_outage),
         (145, short_outage),
         (175, cut),
+    ]
+
+
+def _blinding_standalone(rng: random.Random) -> list[Scene]:
+    """Return four scenes, which fit into 15 minutes beside four others."""
+    between = rng.uniform
+    # `serve` dies while it has unsent messages.
+    refusal = [_step(Kind.RECEIVER_REFUSES, 55, at=5), _step(Kind.EXPORTER_KILLED, between(0, 3), at=between(30, 50))]
+    # It starts without a quorum, and perhaps without the server of NOMAD_ADDR.
+    loss = rng.choice((Kind.QUORUM_LOST, Kind.QUORUM_FROZEN))
+    outage = [_step(loss, 30, at=10), _step(Kind.EXPORTER_KILLED, at=33)]
+    return [
+        (85, refusal),
+        (75, outage),
+        (90, [_step(Kind.MONITORING_CUT, 47, at=15)]),
+        (50, [_step(Kind.EXPORTER_KILLED, between(0, 5), at=between(0, 20))]),
     ]
 
 

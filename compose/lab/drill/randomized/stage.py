@@ -67,6 +67,8 @@ class StageSettings:
     firewall: Firewall | None = None
     """None if the drill has no network namespace."""
     delivery: Delivery = Delivery.DIRECT
+    is_standalone: bool = False
+    """Whether one `serve --notify` is the only monitoring."""
     story: Story = Story.MIXED
     stand_ins: StandIns | None = None
     """The fake Docker and Vault servers. Every story except the mixed story needs them."""

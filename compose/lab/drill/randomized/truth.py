@@ -114,6 +114,7 @@ class Sight:
 
     def __init__(self, record: Record, excuses: frozenset[Excuse] = EXCUSES) -> None:
         self.is_direct = record.is_direct
+        self.is_standalone = record.is_standalone
         self.excuses = excuses & DIRECT_EXCUSES if record.is_direct else excuses
         gaps = pairwise((0.0, *record.writes, record.seconds))
         self.leaderless = Spans((last, first) for last, first in gaps if first - last > _WRITE_GAP)
@@ -126,7 +127,9 @@ class Sight:
         """When the alerts of `serve` could not arrive."""
         self._undelivered = Spans()
         if record.is_direct:
-            self._undelivered = during(record, Kind.ALERTMANAGER_RESTARTED, Kind.DELIVERY_CUT).moved(0, REPOSTED)
+            self._undelivered = during(
+                record, Kind.ALERTMANAGER_RESTARTED, Kind.DELIVERY_CUT, Kind.RECEIVER_REFUSES
+            ).moved(0, REPOSTED)
             self.mute = starting | self._undelivered
         one, other = (during(record, *ONE_SERVE_AWAY, target=name).moved(0, RECOVERY) for name in SERVES)
         self.no_serve = during(record, Kind.EXPORTER_KILLED, Kind.EXPORTER_RESTARTED) | (one & other)

@@ -1,0 +1,75 @@
+"""Judges what only `serve --notify` promises: every message once and in order, its volume, and the heartbeat.
+
+ntfy refuses at times, and the webhook never does. Both must end up with the same messages.
+"""
+
+from collections.abc import Iterator, Sequence
+from itertools import pairwise, zip_longest
+
+from compose.lab.drill.randomized.record import CRITICAL, Kind, Message, Record
+from compose.lab.drill.randomized.truth import MARGIN, Sight, during, surely_during
+from compose.lab.drill.randomized.violations import Promise, Violation
+
+_LATE = "This message is late."
+_HAS_ENDED = "the alert has ended"
+_REQUEST = 1.0
+"""A kill this soon after a message may have come before its answer."""
+_HEARTBEAT = 60.0
+_FAILING = 120.0
+"""The heartbeat stops when a service has failed for this long."""
+_CUT_OFF_PAGES = 45.0
+
+
+def violations(record: Record, sight: Sight) -> Iterator[Violation]:
+    """Yield the broken promises."""
+    yield from _repeats(record, record.messages)
+    yield from _repeats(record, record.copies)
+    yield from _differences(record, sight)
+    yield from _heartbeat(record, sight)
+    for start, end in surely_during(record, Kind.MONITORING_CUT) - sight.no_serve:
+        pages = (notice for notice in record.notices if notice.is_firing and "cut off" in notice.text)
+        deadline = start + _CUT_OFF_PAGES
+        if deadline <= end and not any(start <= page.at <= deadline for page in pages):
+            yield Violation(Promise.NO_MISSED_PAGE, start, deadline, "no agent answered, and no page said so")
+
+
+def _content(message: Message) -> tuple[str, ...]:
+    return message.title, *(line for line in message.text.splitlines() if not line.startswith(_LATE))
+
+
+def _repeats(record: Record, messages: Sequence[Message]) -> Iterator[Violation]:
+    kills = [act for act in record.acts if act.kind is Kind.EXPORTER_KILLED]
+    for first, second in pairwise(messages):
+        was_killed = any(kill.began - _REQUEST <= first.at <= kill.made + _REQUEST for kill in kills)
+        if _content(first) == _content(second) and not was_killed:
+            yield Violation(Promise.ONE_PAGE, first.at, second.at, f"{first.title!r} came twice")
+
+
+def _once(messages: Sequence[Message]) -> list[Message]:
+    return [*messages[:1], *(second for first, second in pairwise(messages) if _content(first) != _content(second))]
+
+
+def _differences(record: Record, sight: Sight) -> Iterator[Violation]:
+    paged: set[str] = set()
+    for copy, message in zip_longest(_once(record.copies), _once(record.messages)):
+        first = copy or message
+        if copy is None or message is None or _content(copy) != _content(message):
+            if (sight.mute | sight.no_serve).after(first.at, MARGIN) < record.seconds:
+                what = f"{first.title!r} reached only one of the two services, or came out of order"
+                yield Violation(Promise.NO_MISSED_PAGE, first.at, first.at, what)
+            return
+        alerts = (notice for notice in record.notices if notice.at == copy.at)
+        keys = {notice.key for notice in alerts if notice.is_firing and notice.severity == CRITICAL}
+        may_be_loud = bool(keys) and _HAS_ENDED not in message.text
+        if message.is_loud and not may_be_loud:
+            yield Violation(Promise.NO_FALSE_PAGE, message.at, message.at, f"{message.title!r} was loud")
+        if may_be_loud and keys - paged and not message.is_loud:
+            yield Violation(Promise.NO_MISSED_PAGE, message.at, message.at, f"{message.title!r} was quiet")
+        paged |= keys
+
+
+def _heartbeat(record: Record, sight: Sight) -> Iterator[Violation]:
+    excused = sight.no_serve | during(record, Kind.RECEIVER_REFUSES).moved(_FAILING, MARGIN)
+    for last, following in pairwise((record.watched, *record.heartbeats, record.seconds)):
+        if following - last > _HEARTBEAT and not excused.within(last, following):
+            yield Violation(Promise.NO_FALSE_PAGE, last, following, "the dead man's switch got no heartbeat")
