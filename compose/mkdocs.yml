@@ -15,6 +15,7 @@ nav:
   - Home: index.md
   - Newcomer:
       - Try it: start/try.md
+      - One command: start/standalone.md
       - Install on a real Nomad: start/install.md
       - Install without monitoring: start/deploy.md
   - On call:

@@ -88,6 +88,7 @@ STEPS = (
     Step("others", "relay", 8, _drill(_BOTH_PAGES, "--servers 3 --relay")),
     Step("others", "victoriametrics", 10, _drill(_BOTH_PAGES, "--servers 3 --stack victoriametrics")),
     Step("installs", "compose-up", 10, "compose-up"),
+    Step("installs", "standalone", 10, "install-standalone"),
     Step("installs", "existing", 10, "install-existing ARGS='--source wheel'"),
     Step("installs", "clusters", 10, "install-clusters"),
     Step("installs", "deploy", 15, "install-deploy DRIVERS=docker AGENTS=nomad ARGS='--parts pages'"),

@@ -104,6 +104,9 @@ dashboards-grafana: $(TESTS) tools needs-npm ## Every panel through Grafana's ow
 
 # --- Installations
 
+install-standalone: $(TESTS) needs-firewall ## The README's `serve --notify`, from a wheel and as an ordinary user: 50 jobs, a dead job and two reboots.
+	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/python -m tests.install.standalone "$$program"
+
 install-existing: $(TESTS) tools ## The README's steps for an existing Prometheus, with ACLs and TLS. ARGS="--source wheel --scrapes-nomad"
 	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/python -m tests.install.existing "$$program" $(ARGS)
 

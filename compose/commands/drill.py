@@ -212,10 +212,7 @@ def drill_command(
         _refuse_others("--judge", frozenset({"record"}))
         sys.exit(judged(read_record(options["record"])))
     if options["random_seed"] is not None:
-        _refuse_others(
-            "--standalone" if options["standalone"] else "--random",
-            _OF_STANDALONE if options["standalone"] else _OF_RANDOM,
-        )
+        _refuse_others("--random", _OF_RANDOM | {"standalone"})
         sys.exit(_random(options))
     for name in filter(options.get, ("plan", "standalone")):
         raise click.UsageError(f"--{name} needs --random SEED")
@@ -427,6 +424,8 @@ def _refuse_others(option: str, allowed: frozenset[str]) -> None:
 
 def _random(options: dict[str, Any]) -> int:
     """Run a random drill and return the exit code."""
+    if options["standalone"]:
+        _refuse_others("--standalone", _OF_STANDALONE)
     clock, seed = SystemClock(), options["random_seed"]
     pause = Pause(clock)
     version = _version(options["nomad"], via=PROCESSES)

@@ -14,7 +14,7 @@ from click.core import ParameterSource
 
 from compose.commands.notify_options import with_notify
 from compose.commands.shared import errors_as_sentences, settings_file
-from compose.install.standalone.moving import carry_state
+from compose.install.standalone.moving import carry_state, report_open_notifications
 from compose.install.standalone.planning import StandalonePlans, listen_address
 from compose.serve.changes import Changes, with_successors
 from compose.serve.notify import heartbeat
@@ -23,7 +23,7 @@ from compose.serve.notify.urls import GivenUrl, given_urls, services_of
 from compose.serve.plan import Options, Plan, read_plan
 from compose.serve.process import Process, given_api, listening, start_log, with_log_level
 from compose.serve.server import Server
-from compose.serve.service import NOBODY_IS_NOTIFIED, Service
+from compose.serve.service import Service
 from compose.serve.state import default_folder
 from compose.settings.serve import DEFAULT_ADDRESS
 from compose.settings.yaml_reader import SettingsError
@@ -152,6 +152,7 @@ def _serve_with_prometheus(given: _Given) -> None:
             given.file,
         )
     carry_state(given.folder(server), plan)
+    report_open_notifications(given.folder(server), plan)
     _run(process, server, plan, given.folder(server))
 
 
@@ -187,8 +188,6 @@ def _serve_standalone(given: _Given) -> None:
     plans.remember()
     if plan.standalone and plan.standalone.services:
         log.info("notifying %s", ", ".join(service.name for service in plan.standalone.services))
-    else:
-        log.warning(NOBODY_IS_NOTIFIED)
     _run(Process(reload, is_due), server, plan, folder)
 
 

@@ -155,8 +155,8 @@ class Server(HttpServer):
         ]
         if is_about_sight and self.service.certificate.problem:
             problems.append(f"{self.service.certificate.problem}\n")
-        if is_about_sight and self.service.heartbeat and self.service.heartbeat.problem:
-            problems.append(f"{self.service.heartbeat.problem}\n")
+        if is_about_sight:
+            problems += [f"{problem}\n" for problem in self.service.notification_problems()]
         status = HTTPStatus.SERVICE_UNAVAILABLE if problems else HTTPStatus.OK
         return Response(status, ("".join(problems) or "ok\n").encode())
 

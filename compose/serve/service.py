@@ -33,7 +33,8 @@ from telemetry.shared.whole_files import NotWritten
 
 log = logging.getLogger("outrider.serve")
 
-NOBODY_IS_NOTIFIED = "nobody is notified; start `outrider serve` with --notify URL"
+_CONSUL_IS_NOT_READ = "a failing check in Consul notifies nobody; set `consul_checks` in a file, and give it with -f"
+_NOBODY_IS_NOTIFIED = "nobody is notified; start `outrider serve` with --notify URL"
 
 
 class Following:
@@ -182,7 +183,8 @@ class Watched:
         stale = (
             f"{place.role.value}s are not listed: {each.problem}" for place, each in states.items() if each.problem
         )
-        return [*self.exporter.problems(), *stale, *self.delivery.problems()]
+        unsent = self.delivery.problems() if isinstance(self.delivery, RegionDelivery) else []
+        return [*self.exporter.problems(), *stale, *unsent]
 
 
 class Service:
@@ -196,6 +198,7 @@ class Service:
         self._clock = clock
         self._version = version
         self._token_errors: dict[Path, str] = {}
+        self._logged_gaps: set[str] = set()
         self.certificate = Certificate()
         self.follow(plan)
         self.heartbeat: Heartbeat | None = None
@@ -208,11 +211,19 @@ class Service:
         if self.plan.standalone is None:
             return []
         problems = [problem for watched in self.regions.values() for problem in watched.delivery.problems()]
-        if not self.plan.standalone.services:
-            problems.append(NOBODY_IS_NOTIFIED)
         if self.heartbeat and self.heartbeat.problem:
             problems.append(self.heartbeat.problem)
         return problems
+
+    def notification_gaps(self) -> list[str]:
+        """Say what a standalone `serve` is not set up to report. The full installation has `outrider check` for that."""
+        if self.plan.standalone is None:
+            return []
+        gaps = [] if self.plan.standalone.services else [_NOBODY_IS_NOTIFIED]
+        workloads = (watched.exporter.board.workload for watched in self.regions.values())
+        if any(workload and workload.lacks_consul() for workload in workloads):
+            gaps.append(_CONSUL_IS_NOT_READ)
+        return gaps
 
     def _can_notify(self) -> bool:
         return all(watched.can_notify for watched in self.regions.values())
@@ -235,6 +246,9 @@ class Service:
     def tend(self) -> None:
         """Run the housekeeping that is due every few seconds."""
         self.renew_token()
+        for gap in set(self.notification_gaps()) - self._logged_gaps:
+            self._logged_gaps.add(gap)
+            log.warning("%s", gap)
         self.certificate.follow(self.plan.settings.serve.tls if self.plan.settings.serve else None)
         for watched in self.regions.values():
             watched.keep_incidents()

@@ -71,7 +71,11 @@ def load_settings(path: Path) -> Settings:
 
 def parse_settings(text: str, file: str = "outrider.yaml") -> Settings:
     """Return the settings in *text*; *file* names it in errors."""
-    top = read_sections(text, file)
+    return settings_of(read_sections(text, file), text)
+
+
+def settings_of(top: Section, text: str) -> Settings:
+    """Return the settings in *top*, which is the parsed *text*."""
     backend, times, login = read_backend(top)
     serve = read_serve(top)
     lookups = read_lookups(top, None, serve.endpoints if serve else ())

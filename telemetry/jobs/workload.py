@@ -130,6 +130,13 @@ class Workload(JobTable):
         """Return the last results of Consul's checks, or None if no Consul is read."""
         return self._in_consul if "consul" in self._providers else None
 
+    def lacks_consul(self) -> bool:
+        """Return whether a watched job has checks in Consul, and no Consul is read."""
+        with self._lock:
+            groups = (group for key, group in self._checked.items() if self._jobs[key[:2]].owner.alerts)
+            providers = (service.provider for group in groups for service in group.observed.checks.services)
+            return "consul" not in self._providers and "consul" in providers
+
     def consul_clients(self) -> list[str]:
         """Return the clients whose services Consul has listed."""
         with self._lock:

@@ -6,6 +6,8 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from compose.install.standalone.roster import Roster, read_roster, save_roster
+from compose.serve.damaged_state import read_state
+from compose.serve.notify.notifications import Stored, decoded
 from compose.serve.plan import Plan, RegionPlan
 from compose.serve.state import RegionState
 
@@ -27,6 +29,17 @@ def carry_state(folder: Path, plan: Plan) -> None:
         return
     save_roster(folder, replace(roster, cluster=cluster))
     log.info("the history of cluster %s continues as %s", roster.cluster, cluster)
+
+
+def report_open_notifications(folder: Path, plan: Plan) -> None:
+    """Name the alerts whose end `--notify` would have sent. Alertmanager cannot close them."""
+    for key in plan.regions:
+        file = RegionState(folder, *key).notifications_file
+        stored = read_state(file, decoded, "the notifications") or Stored()
+        left = [*stored.open_groups.values(), *(unsent.notification for unsent in stored.unsent)]
+        if left and stored.services:
+            titles = "; ".join(dict.fromkeys(notification.title for notification in left))
+            log.warning("--notify has left alerts open; close them by hand, and delete file=%s titles=%r", file, titles)
 
 
 def _is_same(roster: Roster, plan: RegionPlan) -> bool:

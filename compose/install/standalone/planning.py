@@ -5,6 +5,7 @@ import os
 import socket
 from dataclasses import replace
 from pathlib import Path
+from typing import cast
 from urllib.parse import unquote, urlsplit
 
 import yaml
@@ -17,10 +18,10 @@ from compose.install.standalone.following import ServerFinder
 from compose.install.standalone.roster import Roster, save_roster
 from compose.serve.notify.region import Standalone
 from compose.serve.plan import Options, Plan, plan_of, token_from
-from compose.settings.file import parse_settings
+from compose.settings.file import Settings, settings_of
 from compose.settings.serve import DEFAULT_ADDRESS, read_serve
 from compose.settings.topology import handed_over, read_text
-from compose.settings.yaml_reader import Section, SettingsError, read_sections
+from compose.settings.yaml_reader import Section, SettingsError, read_nodes
 from telemetry.apis import nomad_api
 from telemetry.shared.address import join_host_port
 from telemetry.shared.clock import Clock
@@ -59,7 +60,7 @@ class StandalonePlans:
         """Return the plan. Raises SettingsError."""
         if self._finder is not None:
             self._roster = self._finder.roster  # A broken file must not cause one reload after another.
-        text, top = _read(self._file)
+        node, top = _read(self._file)
         added: dict[str, object] = {"serve": {"address": self._address}}
         has_listed_servers = any(map(top.has, _TOPOLOGY))
         if not has_listed_servers:
@@ -67,10 +68,7 @@ class StandalonePlans:
             roster = self._find(options, top)
             options = replace(options, api=replace(options.api, tls_server_name=roster.tls_server_name))
             added |= _settings_of(roster)
-        missing = {name: value for name, value in added.items() if not top.has(name)}
-        if missing:
-            text += "\n" + yaml.safe_dump(missing)
-        settings = parse_settings(text, str(self._file or "the settings found through NOMAD_ADDR"))
+        settings = _completed(node, added, str(self._file or "the settings found through NOMAD_ADDR"))
         if self._cluster not in {"", settings.cluster}:
             raise SettingsError(f"{self._file} renames the cluster to {settings.cluster}; restart `outrider serve`")
         self._cluster = settings.cluster
@@ -103,10 +101,27 @@ class StandalonePlans:
             self._finder.api = replace(self._finder.api, token=token)
 
 
-def _read(file: Path | None) -> tuple[str, Section]:
-    text = read_text(file) if file else ""
-    has_settings = any(line.strip() and not line.lstrip().startswith("#") for line in text.splitlines())
-    top = read_sections(text if has_settings else "{}", str(file))
+def _mapping(values: dict[str, object]) -> yaml.MappingNode:
+    return cast("yaml.MappingNode", read_nodes(yaml.safe_dump(values), ""))
+
+
+def _completed(node: yaml.MappingNode, added: dict[str, object], file: str) -> Settings:
+    """Return the settings in *node*, with those of *added* that it lacks. Errors keep the lines of the file."""
+    given = Section(file, "", node)
+    missing = {name: value for name, value in added.items() if not given.has(name)}
+    pairs = [(key, value) for key, value in node.value if str(key.value) not in missing]
+    pairs += _mapping(missing).value
+    whole = yaml.MappingNode(node.tag, pairs, node.start_mark)
+    return settings_of(Section(file, "", whole), yaml.serialize(whole))
+
+
+def _read(file: Path | None) -> tuple[yaml.MappingNode, Section]:
+    node = read_nodes(read_text(file), str(file)) if file else None
+    if node is None or not node.value:
+        node = _mapping({})
+    if not isinstance(node, yaml.MappingNode):
+        raise SettingsError(f"{file}:1: the file has no settings; write lines such as `cluster: NAME`")
+    top = Section(str(file), "", node)
     for name in filter(top.has, _OF_THE_FULL_INSTALLATION):
         raise top.error(
             name,
@@ -116,7 +131,7 @@ def _read(file: Path | None) -> tuple[str, Section]:
     serve = read_serve(top)
     if serve and len(serve.addresses) > 1:
         raise top.error("serve", "has several addresses, but with --notify each copy would notify; keep one")
-    return text, top
+    return node, top
 
 
 def _at_nomad_addr(api: nomad_api.ApiSettings) -> nomad_api.ApiSettings:

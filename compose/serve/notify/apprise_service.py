@@ -15,6 +15,7 @@ from urllib.parse import parse_qsl, urlencode
 import apprise
 import msgspec
 from apprise.plugins.custom_json import NotifyJSON
+from apprise.plugins.ntfy import NotifyNtfy
 
 from compose.serve.notify.fitting import Fitted, Markup, fitted, plainest
 from compose.serve.notify.notifications import Notification, State
@@ -49,6 +50,8 @@ _MARKUPS = {
 }
 _KEY_PARAMETERS = ("dedup", "alias", "entity_id")
 """The names that pagers have for the key of an incident."""
+_NTFY_TOPIC = re.compile(r"[\w-]{1,64}", re.ASCII)
+"""Apprise takes a host without a topic for a topic on the public server."""
 _STATUS = re.compile(r"error=([345]\d\d)")
 _OF_CONTENT = {HTTPStatus.BAD_REQUEST, HTTPStatus.REQUEST_ENTITY_TOO_LARGE, HTTPStatus.UNPROCESSABLE_ENTITY}
 _REASONS = {
@@ -85,6 +88,8 @@ class AppriseService:
         if len(plugin) > 1:
             # A retry for one target would repeat the message at the others.
             raise ValueError(f"has {len(plugin)} recipients; write one URL for each")
+        if isinstance(plugin, NotifyNtfy) and not any(map(_NTFY_TOPIC.fullmatch, plugin.topics)):
+            raise ValueError("has no valid topic; write ntfys://HOST/TOPIC, with letters, digits, - and _ in the topic")
         self._kind = str(plugin.service_name)
         self.name = f"{self._kind} (URL {number})"
         self.id = hashlib.sha256(url.encode()).hexdigest()[:12]

@@ -21,10 +21,10 @@ class Backlog:
 
     def follow(self, services: Sequence[str], still_open: Iterable[Notification]) -> None:
         """Switch to *services*. A new one gets the open alerts, and what a removed one has not accepted."""
+        if not services:
+            return  # After a start without the URLs, the messages wait for the next start.
         added = [service for service in services if service not in self.services]
         self.services = list(services)
-        if not services:
-            return  # A start without the URLs must lose no message.
         orphans = [unsent for unsent in self.unsent if not set(unsent.services) <= set(services)]
         if orphans and not added:
             log.warning("dropping the unsent messages of a service that was removed count=%d", len(orphans))

@@ -76,7 +76,7 @@ class Groups:
             if not any(entry.is_firing for entry in members):
                 _forget(change.ended)
             return None
-        is_loud = any(entry.is_page for entry in change.new) or self._pages_again(last, change, moment.now)
+        is_loud = any(map(_is_unannounced_page, change.new)) or self._pages_again(last, change, moment.now)
         if not self._is_due(last, change, members, moment.now, is_loud=is_loud):
             return None
         notification = texts.Writer(self._outbox, moment.place, moment.now).notification(change, is_first=last is None)
@@ -164,6 +164,13 @@ class Groups:
 def _group_of(entry: Entry) -> str:
     record = entry.record
     return entry.incident or repr((record.alert, *record.job, entry.labels.get("incident", "")))
+
+
+def _is_unannounced_page(entry: Entry) -> bool:
+    """The first page of an incident has already woken somebody for its cause, and for the jobs that it names."""
+    record = entry.record
+    is_announced = record.shared is not None and (not record.job or record.shared.names(record.job))
+    return entry.is_page and (entry.is_relapse or not is_announced)
 
 
 def _forget(ended: Sequence[Entry]) -> None:

@@ -10,6 +10,7 @@ import requests
 
 from compose.serve.notify.service import keep_urls_out_of_the_log
 from compose.settings.yaml_reader import SettingsError
+from telemetry.apis.answer_time import new_session
 
 log = logging.getLogger("outrider.serve")
 
@@ -72,7 +73,10 @@ class Heartbeat:
         """Some switches take only GET, and some only POST."""
         for method in ("GET", "POST"):
             try:
-                with requests.request(method, self._url, timeout=_ANSWER_SECONDS, stream=True) as answer:
+                with (
+                    new_session() as session,
+                    session.request(method, self._url, timeout=_ANSWER_SECONDS, stream=True) as answer,
+                ):
                     status = answer.status_code
             except (requests.RequestException, ValueError) as error:
                 return f"the dead man's switch cannot be reached ({type(error).__name__})"

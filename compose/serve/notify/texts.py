@@ -1,8 +1,10 @@
 """Writes a group of alerts as one notification, in the layout of Outrider's templates for Alertmanager. Pure."""
 
+import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
@@ -21,6 +23,7 @@ DESCRIBED_MAX = 3
 """How many groups of a job get their own text."""
 LATE_SECONDS = 60.0
 _NAME_LETTERS_MAX = 200
+_COMMANDS = re.compile(r"(?<=\. )`(?:outrider why|nomad) .*", re.DOTALL)
 _WITHOUT_INSTALLATION = {
     "the policy from generated/policy.hcl": "the read-only policy from Outrider's manual",
     " `outrider check` names the missing rules.": "",
@@ -37,6 +40,13 @@ class Change:
     new: Sequence[Entry]
     ended: Sequence[Entry]
     is_page: bool
+
+
+class _Text(NamedTuple):
+    """The commands about a job have their own line, so that a long cause does not push them out of the message."""
+
+    problem: str
+    advice: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,15 +99,16 @@ class Writer:
     def _alert(self, shown: Sequence[Entry], change: Change) -> Iterator[str]:
         lead = shown[0]
         if lead.record.job:
-            yield from map(self._text, shown[:DESCRIBED_MAX])
+            yield from (self._text(entry).problem for entry in shown[:DESCRIBED_MAX])
             yield from _list("More groups", (entry.record.subject[-1] for entry in shown[DESCRIBED_MAX:]))
             yield from _list("Over", (f"group {entry.record.subject[-1]}{_note(entry)}" for entry in change.ended))
         else:
-            yield self._text(lead)
+            yield self._text(lead).problem
             if len(shown) > 1:
                 yield from _list("Where", (_name(entry.record) for entry in shown))
             yield from _list("Over", (_name(entry.record) + _note(entry) for entry in change.ended))
         yield f"Since: {_minute(min(entry.starts_at for entry in shown))}"
+        yield from self._text(lead).advice
 
     def _incident(self, shown: Sequence[Entry], change: Change, *, is_first: bool) -> Iterator[str]:
         lead = shown[0].record
@@ -117,7 +128,9 @@ class Writer:
         yield from _list("With warnings", warned)
         if not lead.ended_at:
             is_cause = not lead.job or lead.job == lead.culprit
-            yield self._text(shown[0]) if is_cause else f"For example: {self._text(shown[0])}"
+            text = self._text(shown[0])
+            yield text.problem if is_cause else f"For example: {text.problem}"
+            yield from text.advice
         yield f"Since: {_minute(_start(shown))}. An update can take five minutes."
 
     def _end(self, shown: Sequence[Entry], state: State) -> Iterator[str]:
@@ -141,14 +154,16 @@ class Writer:
         end = max(entry.record.ended_at for entry in shown)
         yield f"Lasted: {_minute(start)} until {_minute(end)} ({go_duration(end - start)})"
 
-    def _text(self, entry: Entry) -> str:
+    def _text(self, entry: Entry) -> _Text:
         """A record's own title is more exact than the summary of its alert."""
         annotations = self._annotations(entry)
         description = annotations["description"]
-        if not entry.record.job:
-            for advice, replacement in _WITHOUT_INSTALLATION.items():
-                description = description.replace(advice, replacement)
-        return description if entry.record.title else f"{annotations['summary']} {description}"
+        summary = annotations["summary"]
+        if commands := entry.record.job and _COMMANDS.search(description):
+            return _Text(f"{summary} {description[: commands.start()]}", (f"What to do: {commands[0]}",))
+        for advice, replacement in _WITHOUT_INSTALLATION.items():
+            description = description.replace(advice, replacement)
+        return _Text(description if entry.record.title else f"{summary} {description}")
 
     def _annotations(self, entry: Entry) -> Mapping[str, str]:
         messages = self.outbox.messages

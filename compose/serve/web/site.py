@@ -147,7 +147,7 @@ def _page(service: Service, request: Visit, tokens: Mapping[str, str], error: st
         "request": request,
         "error": error,
         "is_standalone": service.plan.standalone is not None,
-        "notification_problems": service.notification_problems(),
+        "notification_problems": [*service.notification_problems(), *service.notification_gaps()],
         "signed_in": list(tokens),
         "keys": list(service.regions),
         "scope": chosen[0].name if len(chosen) == 1 else scope,

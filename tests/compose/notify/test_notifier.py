@@ -1,0 +1,200 @@
+"""What a person receives from `serve --notify`."""
+
+import random
+from itertools import groupby
+
+import pytest
+
+from alert_rules.alerts import inhibitions
+from compose.serve.notify import backlog
+from compose.serve.notify.notifications import decoded
+from telemetry.jobs.sight import Blindness
+from telemetry.judging import alerts
+from telemetry.judging.causes import Cause, CauseKind
+from telemetry.judging.records import Finding
+from tests.compose.notify.world import MESSAGES, Recorder, World
+
+DRIVER = Cause(CauseKind.DRIVER, "docker")
+
+
+def fire(world, alert):
+    world.findings[alert]["it"] = Finding(tuple("x" for _ in alert.subject), "It failed.", age_seconds=10_000)
+    return world
+
+
+def test_a_page_is_loud_useful_without_its_link_and_ends_quietly():
+    world = World().down("web").wait(60).up("web").wait(60)
+
+    page, end = world.phone.got
+    assert ["CRITICAL", "resolved"] == world.phone.states
+    assert "CRITICAL: NomadJobDown default/web in demo/global" == page.title
+    assert "It failed." in page.lines[0]
+    assert page.lines[-1].startswith("What to do: `outrider why -address http://127.0.0.1:4646")
+    assert page.keys == end.keys
+    assert page.keys != world.down("web").wait(10).phone.got[2].keys
+
+
+@pytest.mark.parametrize("name", sorted(MESSAGES.rules.keys() - {alerts.PROMETHEUS_UNAVAILABLE.name}))
+def test_every_alert_has_its_volume_and_needs_no_installation(name):
+    alert = alerts.BY_NAME[name]
+    world = fire(World(), alert).wait(40)
+    world.findings[alert].clear()
+
+    assert ["CRITICAL" if alert.is_critical else "warning", "resolved"] == world.wait(90).phone.states
+    text = " ".join(world.phone.got[0].lines)
+    assert "It failed." in text
+    assert [] == [word for word in ("outrider check", "generated/", "Prometheus", "{{", "-cluster") if word in text]
+
+
+@pytest.mark.parametrize(
+    ("source", "target"),
+    [
+        (source, target)
+        for source, targets in inhibitions().items()
+        for target in targets
+        if {source, target} <= alerts.BY_NAME.keys()
+    ],
+)
+def test_an_inhibited_alert_is_sent_only_if_it_outlasts_its_cause(source, target):
+    def notified():
+        return {alert.labels["alertname"] for message in world.phone.got for alert in message.alerts}
+
+    world = fire(fire(World(), alerts.BY_NAME[source]), alerts.BY_NAME[target]).wait(100)
+    assert {source} == notified()
+
+    world.findings[alerts.BY_NAME[source]].clear()
+    world.wait(400)
+    assert {source, target} == notified()
+
+
+def test_only_a_page_repeats_after_four_hours():
+    world = fire(World(), alerts.AT_RISK).down("web").wait(20).wait(4 * 3600 - 60, step=5)
+    assert ["CRITICAL", "warning"] == world.phone.states
+    assert ["CRITICAL", "warning", "CRITICAL"] == world.wait(120).phone.states
+
+
+def test_a_page_does_not_repeat_for_an_outage_that_ends_after_a_long_stop():
+    world = World().down("web").wait(30)
+    world.now += 8 * 3600
+
+    assert ["CRITICAL", "resolved"] == world.restart().wait(60).up("web").wait(60).phone.states
+
+
+def test_an_outage_that_ends_while_the_service_refuses_wakes_nobody():
+    world = World()
+    world.phone.refuses = True
+    world.down("web").wait(60).up("web").down("db").wait(60).restart().wait(1)
+    assert "Unsent: 3 messages" in next(world.notifier.troubles()).text
+
+    world.phone.refuses = False
+    assert ["critical", "CRITICAL", "resolved"] == world.wait(5).phone.states
+    assert [] == list(world.notifier.troubles())
+
+
+def test_a_corrected_url_gets_the_unsent_messages_and_an_added_one_the_open_pages():
+    world = World()
+    world.phone.refuses = True
+    world.down("web").wait(60).up("web").wait(60).down("db").wait(10)
+    world.services = []
+    world.restart().wait(20)
+    corrected = Recorder("corrected", world)
+    added = Recorder("added", world)
+
+    world.services = [corrected, world.chat]
+    world.restart().wait(10)
+    world.services.append(added)
+    world.restart().wait(10)
+
+    assert ["critical", "resolved", "CRITICAL"] == corrected.states
+    assert ["CRITICAL"] == added.states
+    assert ["CRITICAL", "resolved", "CRITICAL"] == world.chat.states
+
+
+def test_a_full_disk_delays_no_page():
+    world = World()
+    world.is_disk_full = True
+
+    assert ["CRITICAL"] == world.down("web").wait(30).phone.states
+    assert "cannot be saved" in next(world.notifier.troubles()).text
+
+
+def test_past_the_limit_only_messages_about_ended_alerts_are_dropped(monkeypatch, caplog):
+    monkeypatch.setattr(backlog, "UNSENT_MAX", 4)
+    world = World()
+    world.phone.refuses = True
+    world.down("db").wait(200)
+    for _ in range(5):
+        world.down("web").wait(30).up("web").wait(30)
+    world.phone.refuses = False
+
+    assert ["CRITICAL", "resolved", "critical", "resolved"] == world.wait(10).phone.states
+    assert 7 == caplog.text.count("too many unsent messages")
+
+
+def test_long_blindness_pages_as_a_new_incident_and_the_end_closes_both():
+    world = fire(World(), alerts.JOBS_UNWATCHED)
+    world.board.sight.lose(Blindness.DENIED)
+    assert ["warning"] == world.wait(800).phone.states
+    world.wait(100).findings[alerts.JOBS_UNWATCHED].clear()
+
+    assert ["warning", "CRITICAL", "resolved"] == world.wait(30).phone.states
+    assert tuple(message.keys[-1] for message in world.phone.got[:2]) == world.phone.got[2].keys
+
+
+def test_200_jobs_that_recover_over_ten_minutes_wake_once():
+    jobs = [f"job-{number}" for number in range(200)]
+    world = World().down(*jobs, origin=DRIVER).wait(30)
+    for job in jobs:
+        world.up(job).wait(3, step=3)
+
+    assert ["CRITICAL", "critical", "critical", "resolved"] == world.wait(30).phone.states
+
+
+def test_a_removed_region_expires_its_pages():
+    world = World().down("web").wait(30)
+    world.notifier.expire_all()
+
+    assert ["CRITICAL", "expired"] == world.wait(30).phone.states
+
+
+def still_firing(messages):
+    last = {message.keys[0]: message for message in messages}
+    return {alert.labels["exported_job"] for each in last.values() for alert in each.alerts if alert.status == "firing"}
+
+
+@pytest.mark.parametrize("seed", range(40))
+def test_nothing_is_lost_or_falsely_resolved_under_kills_and_refusals(seed):
+    rng = random.Random(seed)
+    world = World()
+    down_since = {}
+    kills = 0
+    for _ in range(40):
+        jobs = rng.sample("abcdef", rng.randint(1, 4))
+        match rng.choice(("down", "down", "up", "up", "refuse", "kill", "kill in request")):
+            case "down":
+                world.down(*(job for job in jobs if job not in down_since), origin=rng.choice((None, DRIVER)))
+                down_since = dict.fromkeys(jobs, world.now) | down_since
+            case "up":
+                world.up(*jobs)
+                down_since = {job: since for job, since in down_since.items() if job not in jobs}
+            case "refuse":
+                world.phone.refuses = not world.phone.refuses
+            case "kill":
+                world.restart()
+            case _:
+                world.phone.kills = True
+                kills += 1
+        start = world.now
+        world.wait(rng.choice((1, 3, 12, 40, 150)))
+        for message in (each for each in world.chat.got if each.at > start and not each.state.is_firing):
+            assert down_since.keys().isdisjoint(alert.labels["exported_job"] for alert in message.alerts)
+        assert {job for job, since in down_since.items() if world.now - since > 320} <= still_firing(world.chat.got)
+    world.phone.refuses = False
+    world.up(*"abcdef").wait(150)
+
+    chat, phone = ([(each.keys, each.at) for each in service.got] for service in (world.chat, world.phone))
+    assert chat == [message for message, _ in groupby(phone)]
+    assert len(phone) - len(chat) <= kills
+    assert set() == still_firing(world.chat.got)
+    stored = decoded(world.file)
+    assert ([], {}, []) == (stored.entries, stored.open_groups, stored.unsent)

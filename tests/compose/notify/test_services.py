@@ -1,0 +1,227 @@
+"""What Apprise sends for a notification. It has the real services' hosts built in, so no request may leave the process."""
+
+import io
+import json
+import logging
+import re
+import socket
+from urllib.parse import parse_qsl
+
+import pytest
+import requests
+from click.testing import CliRunner
+from hypothesis import given
+from hypothesis import strategies as st
+from msgspec.structs import replace
+
+from compose.commands.alert import alert_group
+from compose.lab.drill.randomized.firewall import own_network
+from compose.serve.notify.fitting import Markup, fitted
+from compose.serve.notify.heartbeat import Heartbeat
+from compose.serve.notify.notifications import Notification, State
+from compose.serve.notify.service import NotSent
+from compose.serve.notify.urls import given_urls, services_of
+from compose.settings.yaml_reader import SettingsError
+
+NTFY = "ntfys://ntfy.invalid/s3cret"
+TELEGRAM = "tgram://123456789:s3cret_hijklmnop/123"
+DISCORD = f"discord://{'1' * 24}/s3cret{'t' * 58}"
+SLACK = "slack://T1/B1/s3cret"
+PAGERDUTY = "pagerduty://s3cret@key"
+PUSHOVER = "pover://user@s3cret"
+GOTIFY = "gotifys://gotify.invalid/s3cret"
+PAGE = Notification(keys=("k1",), at=0, state=State.CRITICAL, subject="web", lines=("It failed.",), is_loud=True)
+WARNING = replace(PAGE, state=State.WARNING, is_loud=False)
+HOSTILE = "<b>x</b> *y* [l](http://e) <!channel> <@123> @everyone"
+
+
+class Wire:
+    """Takes the place of the network. Each of *answers* is a status or an error."""
+
+    def __init__(self):
+        self.requests = []
+        self.answers = []
+
+    def send(self, request, **_):
+        self.requests.append(request)
+        answer = self.answers.pop(0) if self.answers else 200
+        if not isinstance(answer, int):
+            raise answer(f"{request.url} timed out")
+        response = requests.Response()
+        response.status_code = answer
+        response.request = request
+        body = {"ok": answer == 200, "error": request.url, "description": request.url}
+        response.raw = io.BytesIO(b"ok" if "slack" in request.url else json.dumps(body).encode())
+        return response
+
+    def fields(self, name):
+        """Return a header or a field of each request."""
+        bodies = (
+            json.loads(each.body) if each.body[0] == "{" else dict(parse_qsl(each.body)) for each in self.requests
+        )
+        return [request.headers.get(name, body.get(name)) for request, body in zip(self.requests, bodies, strict=True)]
+
+
+@pytest.fixture
+def wire(monkeypatch):
+    wire = Wire()
+    with own_network(), monkeypatch.context() as patch:
+        patch.setattr(requests.adapters.HTTPAdapter, "send", wire.send)
+        patch.setattr(socket, "getaddrinfo", lambda *_: pytest.fail("a request has left the mock"))
+        yield wire
+
+
+def send(url, *notifications):
+    [service] = services_of(given_urls([url], None, {}))
+    for notification in notifications:
+        service.send(notification)
+
+
+@pytest.mark.parametrize(
+    ("url", "field", "loud", "quiet"),
+    [
+        (NTFY, "X-Priority", "max", "low"),
+        (f"{NTFY}?priority=high", "X-Priority", "high", "low"),
+        (TELEGRAM, "disable_notification", False, True),
+        (DISCORD, "flags", None, 4096),
+        (DISCORD.replace("discord://", "https://discord.com/api/webhooks/"), "flags", None, 4096),
+        (PUSHOVER, "priority", "1", "-1"),
+        (GOTIFY, "priority", 8, 3),
+        ("barks://bark.invalid/key", "level", "timeSensitive", "passive"),
+        ("jsons://hook.invalid/", "type", "failure", "warning"),
+    ],
+)
+def test_pages_are_loud_and_warnings_are_quiet(wire, url, field, loud, quiet):
+    send(url, PAGE, WARNING)
+
+    assert [loud, quiet] == wire.fields(field)
+
+
+@pytest.mark.parametrize("url", [PAGERDUTY, f"{PAGERDUTY}?action=trigger&dedup=one"])
+def test_pagerduty_closes_each_incident_that_it_has_opened(wire, url):
+    raised = replace(PAGE, keys=("k1", "k2"))
+    send(url, WARNING, raised, replace(raised, is_outdated=True), replace(raised, state=State.RESOLVED))
+
+    assert ["trigger"] * 3 + ["resolve"] * 2 == wire.fields("event_action")
+    assert ["k1", "k2", "k2", "k1", "k2"] == wire.fields("dedup_key")
+    assert ["warning", "critical", "warning"] == [each["severity"] for each in wire.fields("payload")[:3]]
+
+
+@pytest.mark.parametrize(
+    ("url", "active"),
+    [
+        (TELEGRAM, ["<b>x", "<!"]),
+        (SLACK, ["<!", "<@"]),
+        (DISCORD, ["*y*", "](", "@everyone", "<@1"]),
+        (f"{DISCORD}?format=markdown", ["*y*", "](", "@everyone", "<@1"]),
+        ("mmosts://chat.invalid/token", ["*y*", "](", "@everyone", "<!channel>"]),
+        ("rockets://a/b@chat.invalid", ["*y*", "](", "@everyone"]),
+        ("gchat://space/key/token", ["*y*", "](", "<!"]),
+        ("workflows://teams.invalid:443/flow/signature", ["]("]),
+    ],
+)
+def test_names_stay_text(wire, url, active):
+    send(url, replace(PAGE, subject=HOSTILE, lines=(HOSTILE,)))
+
+    [request] = wire.requests
+    assert request.body.count("everyone") >= 2
+    assert [] == [markup for markup in active if markup in request.body]
+
+
+@pytest.mark.parametrize(
+    ("url", "field", "limit"),
+    [(NTFY, "message", 4095), (TELEGRAM, "text", 4096), (DISCORD, "content", 2000), (PUSHOVER, "message", 1024)],
+)
+def test_a_large_incident_is_one_request_that_keeps_its_last_line(wire, url, field, limit):
+    send(url, replace(PAGE, lines=("Down: " + "üüüüüü_, " * 900, "New: " + "😀😀😀😀 " * 900, "Since: today")))
+
+    [text] = wire.fields(field)
+    assert len(text.encode()) <= limit
+    assert text.endswith("Since: today")
+
+
+@given(st.lists(st.text("ab ü_@", max_size=300), max_size=6), st.sampled_from(Markup), st.integers(140, 3000))
+def test_a_message_fits_and_has_no_part_of_a_command(texts, markup, limit):
+    lines = tuple(f"{text} `nomad job revert web 12` {text}" for text in texts)
+
+    title, body = fitted(replace(PAGE, lines=lines), markup, limit)
+
+    assert len((title + body).encode()) <= limit
+    assert body.count("nomad") == body.count("nomad job revert web 12")
+
+
+def test_a_rejected_text_blocks_no_later_message(wire):
+    wire.answers = [400]
+    send(NTFY, replace(PAGE, subject="wéb"))
+
+    assert ["CRITICAL: wéb", "CRITICAL: w b"] == wire.fields("title")
+
+
+@pytest.mark.parametrize("url", [NTFY, TELEGRAM, DISCORD, SLACK, PAGERDUTY, PUSHOVER, GOTIFY])
+@pytest.mark.parametrize(
+    ("answer", "reason"), [(403, "status 403"), (requests.ReadTimeout, "in time"), (RuntimeError, "")]
+)
+def test_a_failure_has_a_reason_and_no_secret(wire, caplog, capsys, url, answer, reason):
+    caplog.set_level(logging.DEBUG)
+    wire.answers = [answer]
+
+    with pytest.raises(NotSent) as raised:
+        send(url, PAGE)
+
+    assert reason in str(raised.value)
+    assert "s3cret" not in str(raised.value) + "".join(capsys.readouterr())
+
+
+@pytest.mark.parametrize(
+    "url",
+    [
+        "",
+        "s3cret",
+        "https://hook.invalid/s3cret",
+        "tgram://s3cret",
+        f"{NTFY}/other",
+        "ntfy://[s3cret",
+        "ntfys://ntfy.invalid",
+    ],
+)
+def test_a_wrong_url_is_named_by_its_place(url):
+    with pytest.raises(SettingsError, match=r"^--notify number 2 ") as raised:
+        services_of(given_urls([GOTIFY, url], None, {}))
+
+    assert "s3cret" not in str(raised.value)
+
+
+@given(
+    st.sampled_from(["\n", "\r\n", " ", ",", ", ", ";", "\n\n# a note\n", " # a note\r\n"]),
+    st.sampled_from(["", '"', "'"]),
+    st.sampled_from(["utf-8", "utf-8-sig", "utf-16"]),
+)
+def test_a_file_as_people_save_it(tmp_path_factory, separator, quote, encoding):
+    urls = [f"{NTFY}?actions=view,Open,https://x.invalid", f"{SLACK}/#alerts"]
+    file = tmp_path_factory.getbasetemp() / "urls"
+    file.write_bytes("".join(quote + url + quote + separator for url in urls * 2).encode(encoding))
+
+    assert urls == [each.url for each in given_urls([], file, {"OUTRIDER_NOTIFY": GOTIFY})]
+
+
+def test_alert_test_fails_if_a_service_refuses(wire):
+    def run():
+        return CliRunner().invoke(alert_group, ["test", "--severity", "critical"], env={"OUTRIDER_NOTIFY": NTFY})
+
+    assert 0 == run().exit_code
+    assert ["max", "low"] == wire.fields("X-Priority")
+    wire.answers = [401]
+    result = run()
+    assert 1 == result.exit_code
+    assert re.search(r"ntfy \(URL 1\) failed: .* 401", result.output)
+
+
+def test_the_heartbeat_needs_working_notifications_and_reports_its_own_failure(wire):
+    heartbeat = Heartbeat("https://switch.invalid/s3cret", iter([False, True, True]).__next__)
+    wire.answers = [405, 200, requests.ConnectionError]
+
+    heartbeat.beat()
+    heartbeat.beat()
+    assert (["GET", "POST"], "") == ([request.method for request in wire.requests], heartbeat.problem)
+    heartbeat.beat()
+    assert "the dead man's switch cannot be reached (ConnectionError)" == heartbeat.problem

@@ -1,0 +1,97 @@
+"""A real ledger, outbox and notifier on a simulated clock, with services that record what they accept."""
+
+from alert_rules.messages import Messages
+from compose.serve.delivery.outbox import Outbox
+from compose.serve.delivery.sender import Source
+from compose.serve.notify.notifications import Stored, decoded
+from compose.serve.notify.notifier import Notifier
+from compose.serve.notify.service import NotSent
+from compose.settings.file import parse_settings
+from telemetry.exporting.state.board import Board
+from telemetry.exporting.state.memory import Memory
+from telemetry.exporting.state.settings import ExporterSettings
+from telemetry.judging.alerts import JOB_DOWN, Thresholds
+from telemetry.judging.records import Clear
+from telemetry.shared.whole_files import NotWritten
+from tests.compose.delivery import world
+
+SETTINGS = parse_settings(world.SETTINGS.partition("receivers:")[0])
+MESSAGES = Messages(SETTINGS.rules, "demo", "global", {})
+
+
+class Killed(BaseException):
+    """The process dies before it reads the answer."""
+
+
+class Recorder:
+    pause_seconds = 0.0
+
+    def __init__(self, name, clock):
+        self.name = self.id = name
+        self.clock = clock
+        self.refuses = False
+        self.kills = False
+        self.got = []
+        self.times = []
+
+    def send(self, notification, **_):
+        if self.refuses:
+            raise NotSent("it answers with HTTP status 429")
+        self.got.append(notification)
+        self.times.append(self.clock.now)
+        if self.kills:
+            self.kills = False
+            raise Killed
+
+    @property
+    def states(self):
+        """The state of each message; in upper case if it was loud."""
+        return [each.state.value if each.is_loud else each.state.value.lower() for each in self.got]
+
+
+class World(world.World):
+    def __init__(self):
+        super().__init__()
+        self.phone = Recorder("phone", self)
+        self.chat = Recorder("chat", self)
+        self.services = [self.phone, self.chat]
+        self.file = b""
+        self.saved_records = []
+        self.is_disk_full = False
+        self.restart()
+
+    def restart(self):
+        """Kill the process: only what it has stored is left."""
+        exporter = ExporterSettings(
+            servers=SETTINGS.description.regions[0].servers,
+            memory=Memory(self.saved_records),
+            thresholds=Thresholds({(JOB_DOWN.name, "steady"): 0}, end_wait_seconds=0),
+        )
+        self.board = Board(exporter, self.now, self.now)
+        stored = decoded(self.file) if self.file else Stored()
+        outbox = Outbox(MESSAGES, stored.entries, is_standalone=True)
+        self.notifier = Notifier(
+            Source(outbox=outbox, board=self.board, clock=self, host_clock=self), stored, self._store
+        )
+        self.notifier.follow(self.services)
+        return self
+
+    def _store(self, content):
+        if self.is_disk_full:
+            raise NotWritten("the disk is full")
+        self.file = content
+
+    def wait(self, seconds, step=1):
+        for _ in range(0, seconds, step):
+            self.now += step
+            ledger = self.board.ledger
+            self.saved_records = ledger.records()  # The state file is one evaluation behind.
+            for alert, found in self.findings.items():
+                ledger.judge({alert: [*map(Clear, ledger.open(alert)), *found.values()]}, self.now)
+            self.notifier.write()
+            try:
+                for service in self.services:
+                    self.notifier.send(service)
+            except Killed:
+                self.restart()
+        return self
