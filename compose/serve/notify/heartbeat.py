@@ -73,11 +73,10 @@ class Heartbeat:
         """Some switches take only GET, and some only POST."""
         for method in ("GET", "POST"):
             try:
-                with (
-                    new_session() as session,
-                    session.request(method, self._url, timeout=_ANSWER_SECONDS, stream=True) as answer,
-                ):
-                    status = answer.status_code
+                with new_session() as session:
+                    session.trust_env = True  # It needs the same proxy as the notifications.
+                    with session.request(method, self._url, timeout=_ANSWER_SECONDS, stream=True) as answer:
+                        status = answer.status_code
             except (requests.RequestException, ValueError) as error:
                 return f"the dead man's switch cannot be reached ({type(error).__name__})"
             if status < HTTPStatus.MULTIPLE_CHOICES:

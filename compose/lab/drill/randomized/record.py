@@ -153,7 +153,7 @@ class Kind(Enum):
 
 PARTS = frozenset({Kind.SERVER_KILLED, Kind.CLIENT_TERMINATED, Kind.RUN_FORCED})
 """Kinds that are never planned directly. Other steps record them to name the affected hosts and runs."""
-MIXED = frozenset(Kind) - {Kind.CASCADE, Kind.REBOOT, Kind.ROLLING_RESTART, Kind.SERVER_REPLACED}
+MIXED = frozenset(Kind) - {Kind.CASCADE, Kind.REBOOT, Kind.ROLLING_RESTART, Kind.SERVER_REPLACED, Kind.RECEIVER_REFUSES}
 """The kinds of the default plan."""
 CUTS = frozenset({
     Kind.SERVERS_HIDDEN, Kind.CLIENTS_HIDDEN, Kind.ANSWERS_DROPPED, Kind.PACKET_LOSS, Kind.MONITORING_CUT,

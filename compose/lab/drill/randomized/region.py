@@ -188,6 +188,8 @@ class Region(Stage):
         """Start serve processes again, and return once they answer."""
         with self._lock:
             self._cluster.end(list(names))
+        # The threads of a killed process hold its port a moment longer. A request waits for that.
+        self._pause.until(lambda: not any(map(self._serves, names)), _WAIT_SECONDS)
         self._start(names, lambda: all(map(self._serves, names)))
 
     def _serves(self, name: str) -> bool:
