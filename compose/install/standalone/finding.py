@@ -41,7 +41,7 @@ def find_servers(api: ApiSettings, before: Roster | None) -> Roster:
         region=agent.region,
         servers=(FoundServer(name=entry, address=entry),),
         expected=max(votes(members), *(member.expect for member in members)),
-        server_ids=tuple(member.raft_id for member in members),
+        server_ids=tuple(sorted(member.raft_id for member in members)),
         is_indirect=True,
         tls_server_name=reader.api.tls_server_name,
         other_regions=tuple(sorted(set(reader.get("/v1/regions", list[str])) - {agent.region})),

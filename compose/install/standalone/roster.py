@@ -60,7 +60,18 @@ def merged(before: Roster, found: Roster, now: float, configured: int | None) ->
         departed = [server for server in before.servers if taken.isdisjoint((server.name, server.address))]
         servers += departed[: max(0, expected - len(servers))]
     servers.sort(key=lambda server: server.name)
-    return replace(found, servers=tuple(servers), expected=expected, grown_at=grown_at, cluster=before.cluster)
+    # A dead server changes nothing, because a reload would pause the alerts during its outage.
+    server_ids = tuple(sorted({*found.server_ids, *(server.raft_id for server in servers)} - {""}))
+    if found.is_indirect and set(server_ids) <= set(before.server_ids):
+        server_ids = before.server_ids
+    return replace(
+        found,
+        server_ids=server_ids,
+        servers=tuple(servers),
+        expected=expected,
+        grown_at=grown_at,
+        cluster=before.cluster,
+    )
 
 
 def read_roster(folder: Path) -> Roster | None:

@@ -114,7 +114,7 @@ class Writer:
         lead = shown[0].record
         current = [entry.record for entry in shown if self.outbox.is_down(entry)]
         down = [_name(record) for record in current if record.alert == JOB_DOWN.name]
-        warned = [_name(record) for record in current if record.subject and record.alert != JOB_DOWN.name]
+        warned = [_name(record) for record in current if record.job and record.alert != JOB_DOWN.name]
         if is_first and lead.shared and lead.shared.jobs and not set(lead.shared.jobs.split(", ")) <= {*down, *warned}:
             yield f"Affected: {lead.shared.jobs}"
         if not is_first:

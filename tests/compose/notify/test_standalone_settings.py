@@ -27,13 +27,13 @@ OPTIONS = Options(file=Path("outrider.yaml"), api=ApiSettings())
 
 
 def roster(names):
-    servers = tuple(FoundServer(name=name, address=f"{name}.invalid:4646") for name in names)
+    servers = tuple(FoundServer(name=name, address=f"{name}.invalid:4646", raft_id=name) for name in names)
     return Roster(
         nomad_addr="http://a.invalid:4646",
         region="global",
         servers=servers,
         expected=len(names),
-        server_ids=(ID,),
+        server_ids=(ID, *names),
         cluster="nomad",
     )
 
@@ -54,7 +54,7 @@ def test_a_server_that_nomad_forgets_is_watched_until_it_is_replaced(lists, seco
     for number, names in enumerate(lists, start=1):
         known = merged(known, roster(names), number * seconds, configured)
 
-    assert (roster(watched).servers, len(watched)) == (known.servers, known.expected)
+    assert roster(watched) == known
 
 
 @pytest.fixture
