@@ -2,6 +2,7 @@
 
 import importlib
 import sys
+from collections.abc import Iterable, Mapping
 from importlib.metadata import version as distribution_version
 
 import click
@@ -30,7 +31,7 @@ _SUITE_COMMANDS: dict[str, tuple[str, str]] = {
     "recovery-plan": ("compose.commands.servers:recovery_plan_command", "Print the steps that recover a lost quorum."),
     "report": ("compose.commands.report:report_command", "Report incidents, availability and failed runs."),
     "runbook": ("compose.commands.runbook:runbook_command", "Show what to do about an alert."),
-    "serve": ("compose.commands.serve:serve_command", "Detect faults, and serve incidents and runbooks."),
+    "serve": ("compose.commands.serve:serve_command", "Watch the cluster, notify, and serve the incidents."),
     "silence": ("compose.commands.silence:silence_group", "Silence alerts during maintenance."),
     "top": ("compose.commands.top:top_command", "Show the state of a region: leader, servers, nodes, alerts."),
     "why": ("compose.commands.why:why_command", "Explain why a job, or the cluster, is in trouble."),
@@ -56,6 +57,32 @@ SECTIONS: tuple[tuple[str, dict[str, tuple[str, str]]], ...] = (
     ("Agent, with Nomad's commands", _AGENT_COMMANDS),
 )
 
+_COMMANDS = {name: entry for _, commands in SECTIONS for name, entry in commands.items()}
+
+_MAIN_COMMANDS = {
+    "Start here": ("why", "serve", "top"),
+    "Demo": ("up", "ps", "down"),
+    "Full installation, with Prometheus": ("deploy", "configure", "build", "check", "alert", "dashboards"),
+    "On call": ("runbook", "silence", "ok-to-stop", "recovery-plan", "report"),
+    "Nomad-compatible agent": ("agent", "job", "node"),
+}
+"""The commands that `--help` lists, in the order of use."""
+
+_FIRST_STEPS = """\
+Outrider monitors Nomad clusters. Set NOMAD_ADDR, and NOMAD_TOKEN if you use ACLs.
+
+  outrider why
+      Explain what is wrong now. It changes nothing.
+
+  outrider serve --notify URL
+      Keep watching, and notify you, for example at ntfys://ntfy.example.com/nomad.
+
+  outrider deploy
+      Plan the full installation, with Prometheus, Alertmanager and Grafana.
+
+Without a cluster, run `make up` in a clone for a demo.
+`outrider --help` lists more commands."""
+
 _NOT_ALL_OF_NOMAD = (
     "Outrider lacks some of Nomad's commands and flags; docs/agent/flags.md lists them. The program `nomad` also"
     " works with this agent."
@@ -70,22 +97,21 @@ class LazyGroup(click.Group):
     def list_commands(self, ctx: click.Context) -> list[str]:
         """Return the names of all commands, by section."""
         del ctx
-        return [name for _, commands in SECTIONS for name in commands]
+        return list(_COMMANDS)
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
         """Return one command, importing what it needs."""
         del ctx
-        for _, commands in SECTIONS:
-            if cmd_name in commands:
-                return _load(commands[cmd_name][0])
+        if cmd_name in _COMMANDS:
+            return _load(_COMMANDS[cmd_name][0])
         return _load(SHORTHANDS[cmd_name]) if cmd_name in SHORTHANDS else None
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        """Write the commands by section."""
+        """Write the main commands, and how to list the others."""
         del ctx
-        for title, commands in SECTIONS:
-            with formatter.section(title):
-                formatter.write_dl([(name, text) for name, (_, text) in commands.items()])
+        _write_sections(formatter, _MAIN_COMMANDS)
+        formatter.write_paragraph()
+        formatter.write_text(f"`outrider --help-all` lists all {len(_COMMANDS)} commands.")
 
     def invoke(self, ctx: click.Context) -> object:
         """Run a command. Exit with a short message if a file cannot be written or the agent's packages are missing."""
@@ -115,10 +141,37 @@ def _load(place: str) -> click.Command:
     return command
 
 
-@click.group(cls=LazyGroup, context_settings={"help_option_names": ["-h", "--help", "-help"]})
+def _write_sections(formatter: click.HelpFormatter, sections: Mapping[str, Iterable[str]]) -> None:
+    for title, names in sections.items():
+        with formatter.section(title):
+            formatter.write_dl([(name, _COMMANDS[name][1]) for name in names])
+
+
+def _list_all(context: click.Context, _option: click.Parameter, value: object) -> None:
+    if not value or context.resilient_parsing:
+        return
+    formatter = context.make_formatter()
+    _write_sections(formatter, dict(SECTIONS))
+    click.echo(formatter.getvalue(), nl=False)
+    context.exit()
+
+
+@click.group(
+    cls=LazyGroup, invoke_without_command=True, context_settings={"help_option_names": ["-h", "--help", "-help"]}
+)
+@click.option(
+    "--help-all",
+    is_flag=True,
+    is_eager=True,
+    expose_value=False,
+    callback=_list_all,
+    help="List all commands and exit.",
+)
 @click.version_option(distribution_version("outrider"), "-v", "--version", "-version", message="Outrider v%(version)s")
 def outrider() -> None:
     """Monitoring and alerting for Nomad clusters, and a Nomad-compatible agent."""
+    if click.get_current_context().invoked_subcommand is None:
+        click.echo(_FIRST_STEPS)
 
 
 def main() -> None:

@@ -1,5 +1,7 @@
 """The `outrider` command as a whole."""
 
+import re
+
 import pytest
 from click.testing import CliRunner
 
@@ -20,10 +22,26 @@ def test_every_command_that_is_listed_loads_and_explains_itself(name):
 
 def test_the_list_names_every_command_once_with_a_line():
     """A newcomer sees what there is."""
-    output = CliRunner().invoke(outrider, ["--help"]).output
+    output = CliRunner().invoke(outrider, ["--help-all"]).output
 
     assert all(f"\n  {name} " in output for name in NAMES)
     assert len(NAMES) == len(set(NAMES))
+
+
+def test_help_lists_the_main_commands_and_how_to_see_the_others():
+    output = CliRunner().invoke(outrider, ["--help"]).output
+    listed = re.findall(r"^  ([a-z][a-z-]+)  ", output, re.MULTILINE)
+
+    assert ["why", "serve"] == listed[:2]
+    assert len(listed) <= 20
+    assert output.endswith(f"`outrider --help-all` lists all {len(NAMES)} commands.\n")
+
+
+def test_the_bare_command_prints_three_things_to_try():
+    result = CliRunner().invoke(outrider, [])
+
+    assert 0 == result.exit_code
+    assert ["why", "serve --notify URL", "deploy"] == re.findall(r"^  outrider (.+)", result.stdout, re.MULTILINE)
 
 
 def test_an_unknown_command_is_an_error():
