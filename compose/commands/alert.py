@@ -20,6 +20,7 @@ from compose.alertmanager.notified import read_routing
 from compose.alertmanager.trial import TEST_LASTS_SECONDS, labels_of_test, send_test
 from compose.api_access import alertmanagers_for
 from compose.commands.alert_trial import Confirmation, NotDelivered, send_through_serve
+from compose.commands.default_rules import rules_or_defaults
 from compose.commands.notify_options import send_test_notifications, with_notify
 from compose.commands.runbook import runbook_command
 from compose.commands.shared import DEFAULT_FILE, errors_as_sentences, given_labels, note, settings_file
@@ -51,15 +52,15 @@ def list_command(file: Path) -> None:
     The receivers are those of the settings. `outrider check` prints who is notified for each region.
     """
     with errors_as_sentences(SettingsError):
-        settings = load_settings(file)
-    alerts = rule_set(settings.rules).alerts
+        rules = rules_or_defaults(file)
+    alerts = rule_set(rules).alerts
     width = max(len(rule.alert) for rule in alerts) + 2
     click.echo(f"{'Alert':<{width}}{'Severity':<10}{'Hold':<8}{'Promise':<10}Receivers")
     for rule in alerts:
         # Alerts about Prometheus may have no cluster label. Receivers that filter by cluster do not get them.
         labels = {**rule.labels, **({} if "cluster" in rule.surely_labelled else {"cluster": ""})}
-        names = ", ".join(receivers_of(settings.rules, rule.alert, rule.severity.value, labels))
-        promise = format_duration(reliable_seconds(rule, settings.rules))
+        names = ", ".join(receivers_of(rules, rule.alert, rule.severity.value, labels))
+        promise = format_duration(reliable_seconds(rule, rules))
         click.echo(
             f"{rule.alert:<{width}}{rule.severity.value:<10}{format_duration(rule.hold_seconds):<8}{promise:<10}{names}"
         )
@@ -70,7 +71,7 @@ def list_command(file: Path) -> None:
 def defaults_command(file: Path) -> None:
     """Print the current settings of all alerts as YAML, with the reason for each value."""
     with errors_as_sentences(SettingsError):
-        click.echo(defaults_yaml(load_settings(file).rules), nl=False)
+        click.echo(defaults_yaml(rules_or_defaults(file)), nl=False)
 
 
 alert_group.add_command(runbook_command)

@@ -9,11 +9,11 @@ from typing import Any, TypeVar
 import click
 
 from alert_rules.choices.settings import RuleSettings
+from compose.commands.default_rules import rules_or_defaults
 from compose.commands.preview import preview_command
 from compose.commands.shared import errors_as_sentences, out_option, settings_file
 from compose.grafana_api import Grafana, GrafanaError
 from compose.install.builder.generate import write
-from compose.settings.file import load_settings
 from compose.settings.yaml_reader import SettingsError
 from dashboards.lint import lint
 from dashboards.render import DASHBOARDS, PROVISIONED, TAG, DataSource, dashboard_files, document_of
@@ -58,7 +58,7 @@ def build_command(file: Path, out: Path) -> None:
     Grafana's "Import" page, use the files in OUT/dashboards-by-hand.
     """
     with errors_as_sentences(SettingsError, GrafanaError):
-        files = dashboard_files(load_settings(file).rules)
+        files = dashboard_files(rules_or_defaults(file))
     for path in write(files, out):
         click.echo(f"wrote {path}")
     findings = [finding for text in files.values() for finding in lint(json.loads(text))]
@@ -84,7 +84,7 @@ def import_command(file: Path, url: str, token_file: Path, folder: str, *, dry_r
     Nothing is imported if Grafana has a dashboard with the same uid but without the tag `outrider`.
     """
     with errors_as_sentences(SettingsError, GrafanaError, TokenError):
-        rules = load_settings(file).rules
+        rules = rules_or_defaults(file)
         grafana = Grafana(url, _token(token_file))
         there = {each.uid: grafana.dashboard(each.uid) for each in DASHBOARDS}
         for uid, found in there.items():
@@ -116,7 +116,7 @@ def diff_command(file: Path, url: str, token_file: Path) -> None:
     """Show how the dashboards in Grafana differ from the settings. The exit code is 1 if they differ."""
     differing = 0
     with errors_as_sentences(SettingsError, GrafanaError, TokenError):
-        rules = load_settings(file).rules
+        rules = rules_or_defaults(file)
         grafana = Grafana(url, _token(token_file))
         for dashboard in DASHBOARDS:
             found = grafana.dashboard(uid := dashboard.uid)

@@ -15,13 +15,17 @@ from typing import TYPE_CHECKING
 import click
 
 from compose.api_access import credentials_for, optional_settings
-from compose.commands.shared import DEFAULT_FILE, DEFAULT_OUT, Duration, note
+from compose.commands.default_rules import rules_or_defaults
+from compose.commands.shared import DEFAULT_FILE, DEFAULT_OUT, Duration, errors_as_sentences, note
 from compose.lab.local.settings import LOCAL_FOLDER
+from compose.settings.yaml_reader import SettingsError
+from dashboards.render import DASHBOARDS, render
 from telemetry.apis.prometheus_api import Prometheus, PrometheusFailure
 from telemetry.shared.clock import SystemClock
 from telemetry.shared.terminal import fail
 
 if TYPE_CHECKING:
+    from dashboards.preview.model import Board
     from dashboards.preview.server import PreviewServer
 
 DEFAULT_PORT = 3_300
@@ -47,7 +51,7 @@ def _prometheus(_context: click.Context, option: click.Parameter, url: str) -> P
     "folder",
     type=click.Path(path_type=Path, file_okay=False),
     help="Directory of dashboards (*.json). By default, the command looks in these directories, in order:"
-    f" {', '.join(str(each) for each in _FOLDERS)}.",
+    f" {', '.join(str(each) for each in _FOLDERS)}. If none has dashboards, it renders them itself.",
 )
 @click.option(
     "--port",
@@ -88,7 +92,7 @@ def preview_command(
     if scrape_seconds <= 0:
         raise click.BadParameter("the interval must be longer than 0s: write 5s or 15s", param_hint="--scrape-interval")
     begin = _before(last) if last is not None else start or ""
-    server = _server(prometheus, folder or _folder(), port, begin, end or "", scrape_seconds)
+    server = _server(prometheus, folder or _built_folder(), port, begin, end or "", scrape_seconds)
     url = f"http://127.0.0.1:{server.server_port}/"
     click.echo(f"{len(server.preview.boards)} dashboards on {url} (stop with Ctrl-C)")
     try:
@@ -118,21 +122,29 @@ def _before(seconds: float) -> str:
     return f"now-{whole // size}{unit}"
 
 
-def _folder() -> Path:
+def _built_folder() -> Path | None:
     """Return the first folder that has dashboards."""
-    found = next((folder for folder in _FOLDERS if any(folder.glob("*.json"))), None)
-    if found is None:
-        listed = ", ".join(str(folder) for folder in _FOLDERS)
-        fail(f"Error: there are no dashboards in {listed}: run `outrider build`, or choose a directory with --dir")
-    return found
+    return next((folder for folder in _FOLDERS if any(folder.glob("*.json"))), None)
+
+
+def _boards(folder: Path | None) -> "list[Board]":
+    """Return the dashboards in *folder*. Without a folder, render them from the settings."""
+    from dashboards.preview.model import read_board, read_folder  # noqa: PLC0415 - the extra may not be installed
+
+    if folder is not None:
+        return read_folder(folder)
+    with errors_as_sentences(SettingsError):
+        rules = rules_or_defaults(DEFAULT_FILE)
+    boards = [read_board(dashboard.uid, render(dashboard, rules)) for dashboard in DASHBOARDS]
+    return sorted(boards, key=lambda board: board.title)
 
 
 def _server(
-    prometheus: Prometheus, folder: Path, port: int, start: str, end: str, scrape_seconds: float
+    prometheus: Prometheus, folder: Path | None, port: int, start: str, end: str, scrape_seconds: float
 ) -> "PreviewServer":
     """Return the server. Exit if packages or dashboards are missing, or the port is in use."""
     try:
-        from dashboards.preview.model import ModelError, read_folder  # noqa: PLC0415 - the extra may not be installed
+        from dashboards.preview.model import ModelError  # noqa: PLC0415 - the extra may not be installed
         from dashboards.preview.server import Preview, PreviewServer  # noqa: PLC0415
         from dashboards.preview.times import read_range  # noqa: PLC0415
     except ModuleNotFoundError as error:
@@ -141,7 +153,7 @@ def _server(
         fail(f"Error: this command needs the package {error.name}; install it with: {_installing()}")
     clock = SystemClock()
     try:
-        boards = read_folder(folder)
+        boards = _boards(folder)
         for board in boards:
             read_range(start or board.time_from, end or board.time_to, clock.wall())
         preview = Preview(

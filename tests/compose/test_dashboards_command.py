@@ -270,3 +270,14 @@ def test_the_dashboards_open_on_the_data_source_with_our_series(run, grafana):
     assert ("other", True) == imported()
     grafana.sources = None
     assert ("other", True) == imported()
+
+
+def test_import_needs_no_settings_file(grafana, tmp_path, monkeypatch):
+    """The default dashboards name no cluster."""
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "token").write_text(TOKEN, encoding="utf-8")
+
+    result = CliRunner().invoke(outrider, ["dashboards", "import", "--grafana", grafana.url, "--token-file", "token"])
+
+    assert (0, UIDS) == (result.exit_code, sorted(grafana.dashboards))
+    assert "demo" not in json.dumps(grafana.dashboards)

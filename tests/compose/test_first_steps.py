@@ -160,3 +160,19 @@ def test_answering_no_to_a_plan_is_not_an_error_message():
     assert (1, "Cancelled. Nothing was changed.", []) == (refused.exit_code, refused.output.splitlines()[-1], ran)
     assert isinstance(unanswered.exception, DeployError)
     assert "add --yes" in str(unanswered.exception)
+
+
+@pytest.mark.parametrize("command", ["alert list", "alert defaults"])
+def test_the_alerts_are_listed_without_a_settings_file(command):
+    done = run(command)
+
+    assert (0, True) == (done.exit_code, "NomadJobDown" in done.stdout)
+    assert "the default settings apply" in done.stderr
+
+
+def test_the_defaults_do_not_replace_a_named_or_a_broken_file():
+    assert 1 == run("alert list -f outrider.yaml").exit_code
+
+    Path("outrider.yaml").write_text("cluster: [")
+
+    assert 1 == run("alert list").exit_code

@@ -11,6 +11,7 @@ import requests
 from click.testing import CliRunner
 
 from compose.commands.dashboards import dashboards_group
+from dashboards.render import DASHBOARDS
 from tests.conftest import ROOT
 from tests.dashboards.every_kind import write_folder
 
@@ -117,3 +118,13 @@ def test_it_serves_although_prometheus_is_away(tmp_path):
     assert "note: no Prometheus at http://127.0.0.1:1: " in said
     assert "Traceback" not in said
     assert 0 == process.returncode
+
+
+def test_it_needs_neither_settings_nor_built_dashboards(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr("dashboards.preview.server.PreviewServer.serve_forever", lambda *_, **__: None)
+
+    done = preview("--port", "0", "--prometheus", NOWHERE)
+
+    assert done.stdout.startswith(f"{len(DASHBOARDS)} dashboards on ")
+    assert (0, []) == (done.exit_code, list(tmp_path.iterdir()))
