@@ -1,4 +1,4 @@
-# A watched cluster in containers: three servers, two clients with two small jobs, `outrider serve`, Prometheus,
+# A watched cluster in containers: three servers, two clients with five small jobs, `outrider serve`, Prometheus,
 # Alertmanager, a receiver, Grafana.
 # Everything is published on 127.0.0.1 alone. No service restarts by itself: what is killed stays dead until
 # `docker compose up -d`, so that its alert can be read.
@@ -45,7 +45,7 @@ services:
       - |
         mkdir -p provisioning/alerting provisioning/dashboards provisioning/datasources provisioning/plugins
         cp -R /from/agents /from/generated .
-        cp /from/outrider.yaml agents
+        cp /from/outrider.yaml /from/after-up.txt agents
         cp generated/grafana/dashboards.yml provisioning/dashboards
         cp generated/grafana/datasource.yml provisioning/datasources
         chmod -R a+rX agents generated provisioning
@@ -54,6 +54,7 @@ services:
       - ./compose/agents:/from/agents:ro,z
       - ./compose/generated:/from/generated:ro,z
       - ./compose/outrider.yaml:/from/outrider.yaml:ro,z
+      - ./compose/after-up.txt:/from/after-up.txt:ro,z
       - agents:/to/agents
       - generated:/to/generated
       - provisioning:/to/provisioning
@@ -91,7 +92,7 @@ services:
   # Registers the jobs and ends. The exporter waits for it, so that `docker compose up --wait` takes its end for success.
   jobs:
     <<: *agent
-    entrypoint: [sh, -c, "for job in clock worker; do outrider job run -detach /etc/outrider/$$job.nomad.hcl || exit 1; done"]
+    entrypoint: [sh, -c, "for job in db shop billing clock worker; do outrider job run -detach /etc/outrider/$$job.nomad.hcl || exit 1; done"]
     environment: {NOMAD_ADDR: "http://server-1:4646"}
     healthcheck: {disable: true}
     volumes: ["agents:/etc/outrider:ro"]
@@ -172,6 +173,8 @@ services:
       GF_ANALYTICS_CHECK_FOR_PLUGIN_UPDATES: "false"
       GF_PLUGINS_PREINSTALL_DISABLED: "true"
       GF_LOG_MODE: console
+      # More lines would push the guide off the screen.
+      GF_LOG_LEVEL: warn
       GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /etc/outrider/dashboards/outrider-cluster.json
     ports: ["127.0.0.1:3000:3000"]
     tmpfs: [/tmp]
@@ -185,6 +188,21 @@ services:
       interval: 5s
       timeout: 3s
       start_period: 60s
+
+  # Prints the guide once the monitoring is ready, and stays for commands: `docker compose exec demo outrider why`.
+  demo:
+    <<: *agent
+    entrypoint: [sh, -ec, "cat after-up.txt; exec sleep infinity"]
+    working_dir: /etc/outrider
+    environment: {NOMAD_ADDR: "http://server-1:4646"}
+    # Some versions of `docker compose up --wait` fail on a running service whose check is disabled.
+    healthcheck: {test: [CMD, test, -r, /etc/outrider/outrider.yaml], interval: 5s}
+    volumes: ["agents:/etc/outrider:ro"]
+    # Not the agents or the exporter: without a quorum they can be unhealthy, and `docker compose up` would fail.
+    depends_on:
+      alertmanager: {condition: service_healthy}
+      prometheus: {condition: service_healthy}
+      grafana: {condition: service_healthy}
 
 volumes:
   agents:

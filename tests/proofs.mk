@@ -123,7 +123,7 @@ year: $(TESTS) tools needs-root ## Changes, rotations, drains and an upgrade, wh
 		unshare --net --pid --mount-proc --kill-child bash -c '"$$@"; exit' year \
 		$(BIN)/python -m tests.install.year "$$program" $$kind --seed $(SEED) $(ARGS) || exit 1; done
 
-compose-up: $(TESTS) needs-docker ## `docker compose up`: a lost quorum pages and resolves.
+compose-up: $(TESTS) needs-docker ## `docker compose up`: a lost quorum pages and resolves, and the commands of docs/start/try.md work.
 	@$(BIN)/pytest -rs -m proof tests/compose/test_compose_up.py $(ARGS)
 
 containers: $(TESTS) needs-docker ## The drill's faults in those containers.

@@ -83,7 +83,7 @@ def up_command(
     """Start a cluster with its monitoring on 127.0.0.1.
 
     If the cluster is already running, the command restarts only the killed processes, which keep their data. Otherwise,
-    the command starts a new cluster with two small jobs.
+    the command starts a new cluster with five small jobs.
     """
     try:
         settings = LocalSettings(
@@ -108,7 +108,7 @@ def up_command(
         try:
             run_demo_jobs(settings)
         except ApiFailure as error:
-            click.echo(f"the cluster is running, but the two example jobs could not be started: {error}")
+            click.echo(f"the cluster is running, but the example jobs could not be started: {error}")
     click.echo(screen(cluster))
 
 
@@ -149,7 +149,8 @@ def screen(cluster: LocalCluster) -> str:
         []
         if pid is None
         else [
-            "What to try",
+            "What to try (docs/start/try.md has more)",
+            *_breaking_the_database(settings, outrider),
             *_attempt(
                 f"kill -9 {pid}",
                 f"kills {leader}, the leader. Another server takes over within a second.",
@@ -191,6 +192,22 @@ def screen(cluster: LocalCluster) -> str:
             f"  {outrider} down{elsewhere}",
         ]
     )
+
+
+def _breaking_the_database(settings: LocalSettings, outrider: str) -> list[str]:
+    """Return the steps of the demo's incident. They name the agent, because the shell may point at a real cluster."""
+    if not settings.clients or not settings.exporter_port:
+        return []
+    address = f"-address={settings.url(settings.server_agents[0])}"
+    put = f"{outrider} var put {address} -force demo/db"
+    file = shlex.quote(_relative(settings.serve_file))
+    return [
+        *_attempt(
+            f"{put} cache=huge", "breaks the database. Within a minute, one page arrives for it and its two dependants."
+        ),
+        *_attempt(f"{outrider} why {address} -f {file} billing", "names the culprit."),
+        *_attempt(f"{put} cache=64", "repairs the database."),
+    ]
 
 
 def _asking(settings: LocalSettings, outrider: str) -> list[str]:

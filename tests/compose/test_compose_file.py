@@ -16,8 +16,8 @@ DOCUMENT = yaml.safe_load((ROOT / "compose.yaml").read_text(encoding="utf-8"))
 SERVICES = DOCUMENT["services"]
 SETTINGS = load_settings(COMPOSE / "outrider.yaml")
 
-LASTING = {name: service for name, service in SERVICES.items() if name not in {"files", "jobs"}}
-"""What runs until it is stopped."""
+LASTING = {name: service for name, service in SERVICES.items() if name not in {"files", "jobs", "demo"}}
+"""What listens until it is stopped."""
 
 each_service = pytest.mark.parametrize("service", SERVICES.values(), ids=SERVICES.keys())
 each_lasting_service = pytest.mark.parametrize("service", LASTING.values(), ids=LASTING.keys())
@@ -40,7 +40,9 @@ def test_the_whole_cluster_is_there():
     """Three servers, two clients with jobs, what watches them, and who gets the notifications."""
     agents = {"server-1", "server-2", "server-3", "client-1", "client-2"}
 
-    assert agents | {"files", "jobs", "exporter", "prometheus", "alertmanager", "receiver", "grafana"} == set(SERVICES)
+    assert agents | {"files", "jobs", "demo", "exporter", "prometheus", "alertmanager", "receiver", "grafana"} == set(
+        SERVICES
+    )
 
 
 def test_the_jobs_are_registered_before_the_exporter_starts():

@@ -18,6 +18,7 @@ from compose.lab.local.receiver import Record
 from compose.settings.file import load_settings
 from dashboards.render import DASHBOARDS, TAG
 from telemetry.shared.clock import SystemClock
+from tests.compose.try_page import CONTAINERS, Shell
 from tests.figures import record
 from tests.harness.ports import free_ports
 
@@ -39,8 +40,10 @@ class Containers:
         self._pause = threading.Event()
         document = yaml.safe_load((ROOT / "compose.yaml").read_text(encoding="utf-8"))
         self.ports = dict(zip(document["services"], free_ports(len(document["services"])), strict=True))
-        self._command = ["docker", "compose", "-p", f"outrider-{uuid.uuid4().hex[:8]}"]
-        self._command += ["-f", str(ROOT / "compose.yaml"), "-f", str(self._override(folder))]
+        self.environment = os.environ | {
+            "COMPOSE_PROJECT_NAME": f"outrider-{uuid.uuid4().hex[:8]}",
+            "COMPOSE_FILE": f"{ROOT / 'compose.yaml'}:{self._override(folder)}",
+        }
 
     def _override(self, folder: Path) -> Path:
         """Write what differs from the shipped files: ports, the intervals, and a record of what is received."""
@@ -69,7 +72,12 @@ class Containers:
     def run(self, *arguments: str, timeout: float = 300.0) -> str:
         """Run `docker compose` with *arguments* and return its output; a failure shows what it said."""
         finished = subprocess.run(
-            [*self._command, *arguments], capture_output=True, text=True, timeout=timeout, check=False
+            ["docker", "compose", *arguments],
+            env=self.environment,
+            capture_output=True,
+            text=True,
+            timeout=timeout,
+            check=False,
         )
         assert 0 == finished.returncode, finished.stdout + finished.stderr
         return finished.stdout
@@ -160,6 +168,12 @@ def test_grafana_has_every_dashboard(containers):
     assert {dashboard.uid for dashboard in DASHBOARDS} == containers.dashboards()
 
 
+def test_the_guide_is_printed(containers):
+    guide = (ROOT / "compose/after-up.txt").read_text("utf-8")
+
+    assert guide.split() == containers.run("logs", "--no-log-prefix", "demo").split()
+
+
 def test_killed_servers_page_and_their_return_resolves(containers):
     """
     In containers as on the host: health and a fail-over are silent, one dead server warns, two page, their return
@@ -192,3 +206,11 @@ def test_killed_servers_page_and_their_return_resolves(containers):
     record("compose.quorum_at_risk", warned)
     record("compose.quorum_lost", paged)
     record("compose.resolved", resolved)
+
+
+def test_every_command_of_the_first_page_does_what_it_says(containers):
+    """This test comes last, because the page ends by removing the containers."""
+    ports = containers.ports
+    shell = Shell(ROOT, containers.environment, server_port=ports["server-1"], receiver_port=ports["receiver"])
+
+    shell.follow(CONTAINERS)

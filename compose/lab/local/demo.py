@@ -1,4 +1,4 @@
-"""The two jobs of the demonstration, so that the pages about jobs are not empty. Containers run the same files."""
+"""The jobs of the demonstration: a database, two dependants and two other services. Containers run the same files."""
 
 from pathlib import Path
 
@@ -7,7 +7,8 @@ from compose.lab.local.settings import LocalSettings
 from compose.lab.local.tls import api_of
 from telemetry.apis.nomad_api import NomadApi
 
-FILES = tuple(Path(compose.__file__).parent / "agents" / f"{name}.nomad.hcl" for name in ("clock", "worker"))
+_JOBS = ("db", "shop", "billing", "clock", "worker")
+FILES = tuple(Path(compose.__file__).parent / "agents" / f"{name}.nomad.hcl" for name in _JOBS)
 _ASK_SECONDS = 10.0
 
 
