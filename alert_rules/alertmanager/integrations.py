@@ -8,6 +8,7 @@ from alert_rules.choices.receivers import (
     Existing,
     MsTeams,
     MsTeamsV2,
+    Ntfy,
     Opsgenie,
     OwnChannel,
     PagerDuty,
@@ -17,6 +18,15 @@ from alert_rules.choices.receivers import (
     Webhook,
 )
 from alert_rules.choices.settings import Receiver
+
+_NTFY_HEADERS = {
+    "X-Template": "yes",
+    "X-Title": "{{ .title | trim }}",
+    # ntfy refuses a message of more than 4,096 bytes.
+    "X-Message": "{{ .message | trim | trunc 4000 }}",
+    "X-Priority": "{{ .priority }}",
+}
+"""Templates that ntfy fills in from the payload. Its own JSON format would put the secret topic into alertmanager.yml."""
 
 
 def receiver_entry(receiver: Receiver, prefix: str = "") -> dict[str, Any]:
@@ -28,7 +38,8 @@ def receiver_entry(receiver: Receiver, prefix: str = "") -> dict[str, Any]:
     if isinstance(channel, Raw):
         # The operator's settings come last, so they take precedence.
         return entry | {kind: [resolved | config for config in configs] for kind, configs in channel.configs.items()}
-    return entry | {f"{channel.kind}_configs": [_config(channel) | resolved]}
+    kind = Webhook.kind if isinstance(channel, Ntfy) else channel.kind
+    return entry | {f"{kind}_configs": [_config(channel) | resolved]}
 
 
 def _config(channel: OwnChannel) -> dict[str, Any]:
@@ -64,6 +75,8 @@ def _config(channel: OwnChannel) -> dict[str, Any]:
             }
         case Telegram():
             return _telegram(channel)
+        case Ntfy():
+            return _ntfy(channel)
         case _:
             assert_never(channel)
 
@@ -174,3 +187,16 @@ def _telegram(channel: Telegram) -> dict[str, Any]:
         "parse_mode": "HTML",
         "message": _text("telegram"),
     }
+
+
+def _ntfy(channel: Ntfy) -> dict[str, Any]:
+    config = _webhook(Webhook(url_file=channel.url_file, token_file=channel.token_file))
+    http_config = config.setdefault("http_config", {})
+    http_config["http_headers"] = {name: {"values": [value]} for name, value in _NTFY_HEADERS.items()}
+    # Alertmanager reads each text as YAML if it can, and runs the values as templates. A leading tab is never YAML.
+    config["payload"] = {
+        "title": "\t" + _text("ntfy.title"),
+        "message": "\t" + _text("ntfy"),
+        "priority": _text("ntfy.priority"),
+    }
+    return config

@@ -24,10 +24,10 @@ _SOURCE_COMMENT = re.compile(
 )
 """Comments that the generated file leaves out. It keeps its header and the headings."""
 
-_LIMITS = {"plain": 12_000, "html": 12_000, "slack": 7_000, "markdown": 3_500, "telegram": 3_500}
+_LIMITS = {"plain": 12_000, "html": 12_000, "slack": 7_000, "markdown": 3_500, "telegram": 3_500, "ntfy": 3_500}
 """Maximum bytes in a message about jobs, excluding its fixed text.
 
-Opsgenie accepts 15,000 characters, Slack shows 8,000, and Discord and Telegram accept 4,096.
+Opsgenie accepts 15,000 characters, Slack shows 8,000, and Discord, Telegram and ntfy accept 4,096.
 """
 _RESERVED = 500
 """Bytes of the limit that are reserved for the "Over" line."""
@@ -36,14 +36,16 @@ _SIGNS = {
     "slack": r"outrider\.slack|slack_configs",
     "markdown": r"outrider\.markdown|(discord|msteams|msteamsv2)_configs",
     "telegram": r"outrider\.telegram|telegram_configs",
+    "ntfy": r"outrider\.ntfy",
     "html": r"outrider\.(html|telegram)|(email|telegram)_configs",
 }
 """A format is written if a file calls it or has a receiver for it. Telegram's templates call those for HTML."""
 _PLAIN_INSTEAD = {
     **{f"{name}.title": '{{ template "outrider.title" . }}' for name in _SIGNS},
-    **dict.fromkeys(("slack.text", "markdown", "telegram", "html"), '{{ template "outrider.text" . }}'),
+    **dict.fromkeys(("slack.text", "markdown", "telegram", "ntfy", "html"), '{{ template "outrider.text" . }}'),
     "html.silence_url": '{{ template "outrider.silence_url" . }}',
     "slack.color": "warning",
+    "ntfy.priority": "3",
 }
 """For the files that `build` does not see. A call to a missing template would lose the notification."""
 

@@ -10,11 +10,11 @@ from dataclasses import dataclass
 from typing import Any
 from urllib.parse import parse_qsl, urlsplit
 
-from alert_rules.choices.receivers import OWN_CHANNELS, options_of
+from alert_rules.choices.receivers import OWN_CHANNELS, Ntfy, options_of
 from alert_rules.choices.versions import AlertmanagerVersion as Version
 
 FIRST_WITH: dict[str, Version] = {
-    **{f"{channel.kind}_configs": channel.since for channel in OWN_CHANNELS},
+    **{f"{channel.kind}_configs": channel.since for channel in OWN_CHANNELS if channel is not Ntfy},
     "pushover_configs": Version(0, 1),
     "victorops_configs": Version(0, 11),
     "wechat_configs": Version(0, 12),

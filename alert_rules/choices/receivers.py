@@ -249,6 +249,25 @@ class Telegram:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class Ntfy:
+    """A topic on an ntfy server of version 2.17 or newer.
+
+    A page has the highest priority, 5. A warning and a "resolved" have priority 2, which makes no sound.
+    Alertmanager's log and metrics call this receiver a webhook.
+    """
+
+    kind: ClassVar[str] = "ntfy"
+    takes_heartbeat: ClassVar[bool] = False
+    since: ClassVar[Version] = Version(0, 32)
+
+    url_file: Annotated[
+        str,
+        Option("File with the topic's URL, such as `https://ntfy.example.com/nomad`.", "/etc/alertmanager/ntfy-url"),
+    ]
+    token_file: Annotated[str | None, Option("File with an access token.", "/etc/alertmanager/ntfy-token")] = None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Existing:
     """A receiver that is already defined in your own Alertmanager, with its secrets."""
 
@@ -297,11 +316,11 @@ class MuteTime:
     intervals: tuple[MuteInterval, ...]
 
 
-OwnChannel = Webhook | Email | Slack | PagerDuty | Opsgenie | MsTeams | MsTeamsV2 | Discord | Telegram
+OwnChannel = Webhook | Email | Slack | PagerDuty | Opsgenie | MsTeams | MsTeamsV2 | Discord | Telegram | Ntfy
 TypedChannel = OwnChannel | Existing
 Channel = TypedChannel | Raw
 OWN_CHANNELS: tuple[type[OwnChannel], ...] = (
-    Webhook, Email, Slack, PagerDuty, Opsgenie, MsTeams, MsTeamsV2, Discord, Telegram,
+    Webhook, Email, Slack, PagerDuty, Opsgenie, MsTeams, MsTeamsV2, Discord, Telegram, Ntfy,
 )  # fmt: skip
 TYPED_CHANNELS: tuple[type[TypedChannel], ...] = (*OWN_CHANNELS, Existing)
 """In the order of the reference page."""

@@ -74,8 +74,8 @@ Title, colour and priority follow the highest severity among the firing alerts.
 
 Limits:
 
-- A list names up to 300 jobs and counts the others. Teams, Discord and Telegram have room for about 2,500 characters
-  of names, and Slack for about 6,000. In an incident, each list has room for 1,400 characters in Slack, and 700 in the other three.
+- A list names up to 300 jobs and counts the others. Teams, Discord, Telegram and ntfy have room for about 2,500 characters
+  of names, and Slack for about 6,000. In an incident, each list has room for 1,400 characters in Slack, and 700 in the other four.
 - Prometheus resends a resolved alert for 15 minutes. During that time, a notification can repeat at each interval if it
   has a firing alert and at least two resolved alerts. This happens when only some jobs of a list have recovered.
 - If a job's team or severity changes while a warning fires, the receiver for the old value gets "resolved".

@@ -67,7 +67,10 @@ def _shared_options(command: Callable[..., None]) -> Callable[..., None]:
         click.option(f"--{each.name}", metavar=each.metavar, help=each.help, envvar=f"OUTRIDER_{each.item.upper()}", show_envvar=True)
         for each in RECEIVER_OPTIONS
     ]  # fmt: skip
-    return with_credentials(command, *receivers)
+    chat = click.option(
+        "--telegram-chat", type=int, metavar="ID", help="The chat for --telegram. A group's ID is negative."
+    )
+    return with_credentials(command, *receivers, chat)
 
 
 @click.group("deploy", invoke_without_command=True, subcommand_metavar="")
@@ -156,7 +159,16 @@ def deploy_group(
                 return
             if old and before.deploy.client and before.deploy.namespace != cluster.namespace:
                 _refuse_second_job(Cluster(session, before.deploy.namespace))
-            _deploy(cluster, settings, file, old, secrets, asks=not yes, dry_run=dry_run)
+            _deploy(
+                cluster,
+                settings,
+                file,
+                old,
+                secrets,
+                asks=not yes,
+                dry_run=dry_run,
+                telegram_chat=options["telegram_chat"],
+            )
 
 
 @deploy_group.command("prepare", hidden=True)
@@ -239,10 +251,18 @@ def _refuse_second_job(earlier: Cluster) -> None:
 
 
 def _deploy(
-    cluster: Cluster, settings: Settings, file: Path, old: str, secrets: Mapping[str, str], *, asks: bool, dry_run: bool
+    cluster: Cluster,
+    settings: Settings,
+    file: Path,
+    old: str,
+    secrets: Mapping[str, str],
+    *,
+    asks: bool,
+    dry_run: bool,
+    telegram_chat: int | None = None,
 ) -> None:
     waiting = rollout.Waiting()
-    plan = deployment.plan(cluster, settings, str(file), secrets, waiting)
+    plan = deployment.plan(cluster, settings, str(file), secrets, waiting, telegram_chat)
     text = plan.settings.source
     steps = plan.steps
     if text.strip() != old.strip():

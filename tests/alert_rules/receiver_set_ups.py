@@ -9,6 +9,7 @@ from alert_rules.choices.receivers import (
     MsTeamsV2,
     MuteInterval,
     MuteTime,
+    Ntfy,
     Opsgenie,
     PagerDuty,
     Raw,
@@ -42,6 +43,7 @@ NEWER_CHANNELS = {
     "msteams": (MsTeams(webhook_url_file="/run/teams"), AlertmanagerVersion(0, 28)),
     "msteamsv2": (MsTeamsV2(webhook_url_file="/run/teams"), AlertmanagerVersion(0, 28)),
     "discord": (Discord(webhook_url_file="/run/discord"), AlertmanagerVersion(0, 28)),
+    "ntfy": (Ntfy(url_file="/run/ntfy", token_file="/run/token"), AlertmanagerVersion(0, 32)),
     "telegram": (Telegram(bot_token_file="/run/telegram", chat_id=-42), AlertmanagerVersion(0, 26)),
     "telegram-topic": (
         Telegram(bot_token_file="/run/telegram", chat_id=-42, message_thread_id=3),

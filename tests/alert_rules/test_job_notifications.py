@@ -22,7 +22,7 @@ from tests.alert_rules.test_alertmanager_texts import (  # noqa: F401
 )
 
 # ruff: noqa: F811
-BODIES = ("text", "slack.text", "markdown", "telegram", "html", "firing")
+BODIES = ("text", "slack.text", "markdown", "telegram", "ntfy", "html", "firing")
 ODD = 'a "b" <c> & `d` e/f\\ *ü*'
 
 

@@ -1,9 +1,13 @@
 """Applies the options of `outrider deploy` to outrider.yaml in memory, and chooses the settings that are unset."""
 
+import re
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from urllib.parse import urlsplit
 
+from alert_rules.choices.receivers import Ntfy, Telegram
+from alert_rules.choices.settings import Receiver
+from alert_rules.choices.versions import AlertmanagerVersion
 from compose.install.builder.carried import SECRETS
 from compose.install.builder.document import Document
 from compose.install.deploy.cluster import Body
@@ -17,7 +21,7 @@ OLDEST = "1.6"
 """The job uses node pools and the Task API."""
 _VOLUMES_SINCE = "1.10.1"
 """In older Nomad versions, the mkdir plugin cannot make the user `nobody` the owner of a volume."""
-_ALERTMANAGERS = {Driver.DOCKER.value: "0.33", Driver.EXEC.value: "0.28"}
+_ALERTMANAGERS = {Driver.DOCKER.value: AlertmanagerVersion(0, 33), Driver.EXEC.value: AlertmanagerVersion(0, 28)}
 """Alertmanager versions: the image's for Docker, and for exec the first that reads a webhook URL from a file."""
 
 
@@ -31,23 +35,50 @@ class ReceiverOption:
     metavar: str
     help: str
     more: Mapping[str, object] = field(default_factory=dict)
+    pattern: str = ".+"
+    wanted: str = "a URL that begins with https:// or http://"
+    """Describes a valid value, for errors."""
 
     @property
     def item(self) -> str:
         """The item of the variable, which is also click's name for the option."""
         return self.name.replace("-", "_")
 
-    @property
-    def entry(self) -> dict[str, object]:
-        """The receiver in outrider.yaml."""
-        return {"name": self.name, self.kind: {self.key: f"{SECRETS}/{self.item}"}, **self.more}
+    def entry(self, **settings: object) -> dict[str, object]:
+        """Return the receiver in outrider.yaml, with further *settings* of its channel."""
+        return {"name": self.name, self.kind: {self.key: f"{SECRETS}/{self.item}", **settings}, **self.more}
 
 
 RECEIVER_OPTIONS = (
     ReceiverOption("webhook", "webhook", "url_file", "URL", "Post pages and warnings to this webhook."),
     ReceiverOption("slack", "slack", "api_url_file", "URL", "Send pages and warnings to this Slack webhook."),
     ReceiverOption(
-        "pagerduty", "pagerduty", "routing_key_file", "KEY", "Send pages to PagerDuty.", {"severities": ["critical"]}
+        "pagerduty",
+        "pagerduty",
+        "routing_key_file",
+        "KEY",
+        "Send pages to PagerDuty.",
+        {"severities": ["critical"]},
+        wanted="the integration key",
+    ),
+    ReceiverOption(
+        "ntfy",
+        "ntfy",
+        "url_file",
+        "URL",
+        "Send pages and warnings to this ntfy topic.",
+        pattern=r"https?://[^/]+/[\w-]{1,64}(\?.*)?",
+        wanted="the URL of a topic, such as https://ntfy.example.com/nomad",
+    ),
+    ReceiverOption("discord", "discord", "webhook_url_file", "URL", "Send pages and warnings to this Discord webhook."),
+    ReceiverOption(
+        "telegram",
+        "telegram",
+        "bot_token_file",
+        "TOKEN",
+        "Send pages and warnings through this Telegram bot. Needs --telegram-chat.",
+        pattern=r"\d+:[\w-]+",
+        wanted="the bot's token, such as 123456:ABC-DEF",
     ),
     ReceiverOption(
         "dead-mans-switch",
@@ -68,20 +99,36 @@ def checked_secret(option: ReceiverOption, text: str) -> str:
         is_url = urlsplit(secret).scheme in {"http", "https"} and bool(urlsplit(secret).hostname)
     except ValueError:
         is_url = False
-    if not secret or " " in secret or not secret.isprintable() or is_url != (option.metavar == "URL"):
-        wanted = "a URL that begins with https:// or http://" if option.metavar == "URL" else "the integration key"
-        raise DeployError(f"--{option.name} cannot be used; give {wanted}")
+    is_one_word = " " not in secret and secret.isprintable()
+    if not is_one_word or not re.fullmatch(option.pattern, secret) or is_url != (option.metavar == "URL"):
+        raise DeployError(f"--{option.name} cannot be used; give {option.wanted}")
     return secret
 
 
-def add_receivers(document: Document, secrets: Collection[str], names: Collection[str]) -> None:
+def check_telegram_chat(chat: int | None, secrets: Collection[str], receivers: Sequence[Receiver]) -> None:
+    """Raise DeployError if --telegram-chat is missing for a new receiver, or would have no effect."""
+    saved = next((receiver.channel for receiver in receivers if receiver.name == Telegram.kind), None)
+    if saved is None:
+        if (chat is None) == (Telegram.kind in secrets):
+            raise DeployError("a new Telegram receiver needs both --telegram and --telegram-chat")
+    elif chat is not None and not (isinstance(saved, Telegram) and saved.chat_id == chat):
+        raise DeployError("the receiver `telegram` already has another chat; change its `chat_id` in the settings")
+
+
+def add_receivers(
+    document: Document, secrets: Collection[str], names: Collection[str], telegram_chat: int | None = None
+) -> None:
     """Add a receiver for each option whose secret is in *secrets*. Skip the existing receivers in *names*."""
     for option in RECEIVER_OPTIONS:
         if option.item in secrets and option.name not in names:
-            document.append("receivers", option.entry)
+            entry = option.entry(chat_id=telegram_chat) if option.kind == Telegram.kind else option.entry()
+            document.append("receivers", entry)
     driver = document.text_at("deploy", "driver")
+    version = _ALERTMANAGERS[driver]
+    if Ntfy.kind in secrets:
+        version = max(version, Ntfy.since)
     if not document.has("alertmanager_version") and (secrets or driver == Driver.DOCKER.value):
-        document.put("alertmanager_version", value=_ALERTMANAGERS[driver])
+        document.put("alertmanager_version", value=str(version))
 
 
 def candidates(nodes: Sequence[Node], servers: Collection[str], driver: str, client: str) -> list[tuple[Node, Driver]]:

@@ -45,13 +45,21 @@ class Plan:
     """Whether all of the job's clients are down or drained."""
 
 
-def plan(cluster: Cluster, settings: Settings, file: str, secrets: Mapping[str, str], waiting: rollout.Waiting) -> Plan:
+def plan(
+    cluster: Cluster,
+    settings: Settings,
+    file: str,
+    secrets: Mapping[str, str],
+    waiting: rollout.Waiting,
+    telegram_chat: int | None = None,
+) -> Plan:
     """Return the plan for the first clients on which the job fits. Changes nothing. Raises DeployError, SettingsError."""
     if settings.rules.has_existing_receivers:
         raise DeployError(
             f"{file} refers to receivers in your existing Alertmanager. The deployed job runs its own Alertmanager,"
             " which does not have those receivers. Pass another settings file with -f"
         )
+    choices.check_telegram_chat(telegram_chat, secrets, settings.rules.receivers)
     deployed, servers = cluster.deployed(), cluster.servers()
     planner = Planner(cluster, deployed, waiting)
     settings = parse_settings(_completed(settings, file, cluster, deployed, planner.running_settings), file)
@@ -59,7 +67,7 @@ def plan(cluster: Cluster, settings: Settings, file: str, secrets: Mapping[str, 
     for stubs, driver in _places(settings, cluster, deployed, servers):
         nodes, names = [cluster.get(f"/v1/node/{each.ID}") for each in stubs], " and ".join(each.Name for each in stubs)
         try:
-            chosen = parse_settings(_settled(settings, nodes, driver, deployed, secrets), file)
+            chosen = parse_settings(_settled(settings, nodes, driver, deployed, secrets, telegram_chat), file)
             wish = _wish(chosen, nodes, deployed)
         except DeployError as error:
             refusals.setdefault(len(stubs), []).append(f"on {names}, {error}")
@@ -164,7 +172,12 @@ def _completed(settings: Settings, file: str, cluster: Cluster, deployed: Deploy
 
 
 def _settled(
-    settings: Settings, nodes: Sequence[Body], driver: Driver, deployed: Deployed, secrets: Mapping[str, str]
+    settings: Settings,
+    nodes: Sequence[Body],
+    driver: Driver,
+    deployed: Deployed,
+    secrets: Mapping[str, str],
+    telegram_chat: int | None,
 ) -> str:
     document = Document(settings.source)
     for node in reversed(nodes):
@@ -172,7 +185,7 @@ def _settled(
     choices.settle_copies(document, nodes, settings.deploy.host_network)
     if nodes[1:] and settings.deploy.wants_gossip_tls is None and not gossips_in_clear(deployed.job):
         document.put("deploy", "gossip_tls", value=True)
-    choices.add_receivers(document, secrets, [each.name for each in settings.rules.receivers])
+    choices.add_receivers(document, secrets, [each.name for each in settings.rules.receivers], telegram_chat)
     return document.edited()
 
 

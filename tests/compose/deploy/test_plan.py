@@ -184,7 +184,16 @@ def test_a_job_of_somebody_else_is_left_alone():
 
 
 @pytest.mark.parametrize(
-    "words", [["--slack", "s3cret"], ["--pagerduty", "https://s3cret"], ["--webhook", "http://[s3cret"]]
+    "words",
+    [
+        ["--slack", "s3cret"],
+        ["--pagerduty", "https://s3cret"],
+        ["--webhook", "http://[s3cret"],
+        ["--ntfy", "https://s3cret.example.com/"],
+        ["--ntfy", "ntfys://example.com/s3cret"],
+        ["--telegram", "s3cret"],
+        ["--discord", "s3cret"],
+    ],
 )
 def test_a_wrong_secret_is_refused_and_not_repeated(words):
     """It is refused before any agent is asked."""
@@ -310,3 +319,34 @@ def test_the_running_task_keeps_its_rights_while_the_job_gets_a_token():
 
     assert not applied(nomad).deploy.has_identity
     assert nomad.stored["/v1/acl/policy/outrider-deploy"]["JobACL"]
+
+
+@pytest.mark.parametrize("driver", ["docker", "exec"])
+def test_options_add_ntfy_discord_and_telegram_without_showing_a_secret(driver, monkeypatch):
+    Path("outrider.yaml").write_text(PLAIN)
+    monkeypatch.setattr(command, "_connected", lambda *_, **__: nullcontext(FakeNomad(node("c1", drivers=(driver,)))))
+    urls = "--ntfy https://:s3cret@example.com/s3cret --discord https://example.com/s3cret"
+
+    done = CliRunner().invoke(deploy_group, f"--dry-run {urls} --telegram 1:s3cret --telegram-chat -42")
+
+    assert (0, False) == (done.exit_code, "s3cret" in done.output), done.output
+    assert "ntfy: {url_file: /alloc/secrets/ntfy}" in done.output
+    assert "discord: {webhook_url_file: /alloc/secrets/discord}" in done.output
+    assert "telegram: {bot_token_file: /alloc/secrets/telegram, chat_id: -42}" in done.output
+
+
+def test_a_telegram_chat_is_needed_once_and_never_ignored():
+    token = {"telegram": "1:s3cret"}
+
+    def settings_after(text, secrets, chat):
+        cluster = Cluster(FakeNomad(node("c1")), "default")
+        return deployment.plan(cluster, parse_settings(text), "outrider.yaml", secrets, waiting(), chat).settings.source
+
+    saved = settings_after(PLAIN, token, -42)
+
+    assert saved == settings_after(saved, token, None) == settings_after(saved, token, -42)
+    for secrets, chat in ((token, None), ({}, -42)):
+        with pytest.raises(DeployError, match="needs both"):
+            settings_after(PLAIN, secrets, chat)
+    with pytest.raises(DeployError, match="change its `chat_id`"):
+        settings_after(saved, token, 7)
