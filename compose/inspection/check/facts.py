@@ -16,6 +16,7 @@ from alert_rules.queries.promql import canonical
 from compose.alertmanager.api import Silence
 from compose.alertmanager.notified import Routing
 from compose.alertmanager.sending import Sending
+from compose.inspection.check.counters import FailingSender
 from compose.settings.deploy import DeploySettings
 from telemetry.apis.certificate import Validity
 from telemetry.apis.prometheus_api import Result
@@ -292,6 +293,9 @@ class PrometheusFacts:
     exporter_views_error: str = ""
     undelivered: Mapping[str, float] = field(default_factory=dict)
     """Maps each receiver type whose last notification failed to the seconds since that failure."""
+    given_up: Mapping[str, float] = field(default_factory=dict)
+    """The same for each type with a failed notification in the last hour, even if a later one succeeded."""
+    failing_senders: tuple[FailingSender, ...] = ()
     undelivered_error: str = ""
 
     @cached_property

@@ -1,12 +1,10 @@
 """Collects facts from agents and Prometheus over HTTP, without evaluating them."""
 
-from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import cache
-from itertools import pairwise
 from typing import Any
 
 from msgspec import to_builtins
@@ -18,6 +16,7 @@ from compose.alertmanager.notified import read_routing
 from compose.alertmanager.sending import ask_sending
 from compose.api_access import named
 from compose.inspection.check.arriving import alertmanagers_of, kind_of, listed_targets, targets_of
+from compose.inspection.check.counters import GIVEN_UP, SENDS, failing_senders, last_requests, seconds_since_given_up
 from compose.inspection.check.exporters import VIEW_QUERY
 from compose.inspection.check.facts import (
     AgentFacts,
@@ -43,7 +42,10 @@ from telemetry.shared.scraped import NotAnExposition, read_exposition
 
 _AT_ONCE_MAX = 16
 _REQUESTS = "alertmanager_notification_requests"
-_LOOKS_BACK = ((900.0, 5.0), (86_400.0, 60.0))
+_STEP_SECONDS = 5.0
+_RECENT_SECONDS = 900.0
+_GIVEN_UP_SECONDS = 3_600.0
+_LOOKS_BACK = ((_RECENT_SECONDS, _STEP_SECONDS), (86_400.0, 60.0))
 """The range and step, in seconds, of each query for failed notifications."""
 
 
@@ -237,24 +239,20 @@ def _ended_before_start(client: Prometheus, now: float) -> Callable[[Result], bo
 
 
 def _undelivered(client: Prometheus, now: float) -> dict[str, Any]:
-    """Return the types of receivers whose last requests all failed, or why they are unknown."""
+    """Return the failed deliveries to Alertmanager and to its receivers, or why they are unknown."""
     query = f'{{__name__=~"{_REQUESTS}(_failed)?_total"}}'
     try:
         ranges = [client.query_range(query, now - seconds, now, step) for seconds, step in _LOOKS_BACK]
+        given_up = client.query_range(GIVEN_UP, now - _GIVEN_UP_SECONDS, now, _STEP_SECONDS)
+        sends = client.query_range(SENDS, now - _RECENT_SECONDS, now, _STEP_SECONDS)
     except PrometheusFailure as error:
         return {"undelivered_error": str(error)}
     last = last_requests(ranges[1]) | last_requests(ranges[0])
-    return {"undelivered": {kind: now - at for kind, (at, has_failed) in last.items() if has_failed}}
-
-
-def last_requests(counters: Sequence[Result]) -> dict[str, tuple[float, bool]]:
-    """Return for each type of receiver when Alertmanager last sent requests, and whether all of those failed."""
-    sent, failed = Counter[tuple[float, str]](), Counter[tuple[float, str]]()
-    for series in counters:
-        counted = failed if "_failed_" in series.labels["__name__"] else sent
-        for (_, before), (at, value) in pairwise(series.points):
-            counted[at, series.labels.get("integration", "")] += int(value - before if value >= before else value)
-    return {kind: (at, failed[at, kind] >= count) for (at, kind), count in sorted(sent.items()) if count}
+    return {
+        "undelivered": {kind: now - at for kind, (at, has_failed) in last.items() if has_failed},
+        "given_up": seconds_since_given_up(given_up, now),
+        "failing_senders": tuple(failing_senders(sends, now)),
+    }
 
 
 def _exporter_views(client: Prometheus, now: float, ended: Callable[[Result], bool]) -> dict[str, Any]:

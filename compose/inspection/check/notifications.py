@@ -1,18 +1,20 @@
 """Checks of Alertmanager: whether anybody would be notified."""
 
 import re
+from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
 from alert_rules.alertmanager.defaults import DEFAULTS
 from alert_rules.alertmanager.fragment import OWN_LABEL, OWN_VALUE, prefix_of
 from alert_rules.choices.backend import Kind
 from alert_rules.choices.settings import NOBODY, WATCHDOG, Severity
-from alert_rules.queries.dialect import ROLE
+from alert_rules.queries.dialect import PROMETHEUS_ROLE, ROLE
 from alert_rules.rule_set import rule_set
 from compose.inspection.check.check import Check, Seen, some
-from compose.inspection.check.facts import AlertmanagerFacts, Facts
+from compose.inspection.check.facts import AlertmanagerFacts, Facts, PrometheusFacts
 from compose.inspection.check.targets import of_clusters, takes
 from telemetry.judging.alerts import BY_NAME
+from telemetry.scrape.duration import format_duration
 from telemetry.shared.finding import Weight
 
 _VALIDITY_SECONDS_MIN = 120.0
@@ -139,6 +141,33 @@ def _sends(url: str, facts: Facts) -> Iterator[Seen]:
             yield Seen(Weight.ERROR, url, "no Alertmanager is configured in this Prometheus")
 
 
+def _send_errors(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
+    """Report failed sends. One failure is only a warning, because Alertmanager may have been restarting."""
+    targets = [target for target in prometheus.targets if takes(facts.dialect, PROMETHEUS_ROLE, target)]
+    instances = {target.labels.get("instance") for target in targets}
+    for sender in prometheus.failing_senders:
+        if sender.instance in instances:
+            weight = Weight.ERROR if sender.attempts > 1 else Weight.WARNING
+            yield Seen(weight, sender.instance, f"Prometheus failed to send its last alerts to {sender.alertmanager}")
+
+
+def _hidden_failures(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
+    """Report a failure that another receiver's success hides from the check `delivery`."""
+    routings = [alertmanager.routing for alertmanager in facts.alertmanagers if alertmanager.routing is not None]
+    if not routings:
+        return
+    receivers = defaultdict(list)
+    for name, integrations in routings[0].integrations.items():
+        for integration in integrations:
+            receivers[integration.kind].append(name)
+    for kind, seconds in prometheus.given_up.items():
+        if len(receivers[kind]) > 1 and kind not in prometheus.undelivered:
+            ago = format_duration(round(seconds))
+            names = some(sorted(set(receivers[kind])))
+            seen = f"a notification by {kind} failed about {ago} ago, so one of these receivers may be broken: {names}"
+            yield Seen(Weight.WARNING, "Alertmanager", seen)
+
+
 def _expiry(_: Facts, facts: Facts) -> Iterator[Seen]:
     if facts.backend.kind is not Kind.VICTORIAMETRICS:
         return
@@ -206,6 +235,24 @@ NOTIFICATION_CHECKS = (
         remedy="Add Alertmanager under `alerting` in the Prometheus configuration. See generated/prometheus.yml for an example.",
         subjects=_senders,
         look=_sends,
+    ),
+    Check(
+        name="prometheus-sends",
+        what="Alertmanager must accept the alerts of Prometheus. This check needs a Prometheus that scrapes itself.",
+        why="The alerts on metrics, the fall-backs and Watchdog do not reach that Alertmanager.",
+        remedy="Read the reason in Prometheus's log. Correct `alertmanager` and `alertmanager_login` in outrider.yaml,"
+        " or your own entry under `alerting` in prometheus.yml.",
+        subjects=lambda facts: facts.prometheus[:1],
+        look=_send_errors,
+    ),
+    Check(
+        name="each-receiver",
+        what="If several receivers have the same type, none of their notifications should have failed in the last hour.",
+        why="Alertmanager counts notifications by type, so a working receiver hides a broken one.",
+        remedy="Alertmanager's log names the receiver. Correct it, and run `outrider alert test`. This warning ends an"
+        " hour after the last failure.",
+        subjects=lambda facts: facts.prometheus[:1],
+        look=_hidden_failures,
     ),
     Check(
         name="alert-expiry",

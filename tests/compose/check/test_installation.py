@@ -12,8 +12,9 @@ from compose.alertmanager.notified import Routing
 from compose.inspection.check import report
 from compose.inspection.check.check import Seen, looked_at
 from compose.inspection.check.checks import CHECKS
+from compose.inspection.check.counters import last_requests
 from compose.inspection.check.facts import AgentFacts, AlertmanagerFacts, Facts, JobFacts, PrometheusFacts, ScrapeTarget
-from compose.inspection.check.gather import ask_prometheus, last_requests
+from compose.inspection.check.gather import ask_prometheus
 from compose.inspection.check.installation import open_serve
 from compose.inspection.check.remedies import in_a_job
 from telemetry.apis.certificate import Validity
