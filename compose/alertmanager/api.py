@@ -15,6 +15,7 @@ import requests
 import urllib3
 
 from compose.alertmanager.conditions import Condition
+from compose.settings.login_advice import login_remedy, tls_remedy
 from telemetry.apis.answer_time import AnswerTooLarge, body_of, cause_of
 from telemetry.apis.prometheus_api import Credentials, PrometheusFailure
 
@@ -24,6 +25,7 @@ ANSWER_SECONDS = 10.0
 ANSWER_BYTES_MAX = 64 * 1024 * 1024
 """Enough for 100,000 silences."""
 _NO_CONTENT_TO_SHOW = 300
+_LOGIN = "alertmanager_login"
 
 
 class AlertmanagerError(Exception):
@@ -210,6 +212,7 @@ class Alertmanagers:
     def _ask(self, method: str, path: str, body: Any = None) -> bytes:
         """Return the first response; raise AlertmanagerError if none arrives or the request is rejected."""
         failures = []
+        remedy = "is it running there?"
         for url in self._urls:
             try:
                 with self._credentials.session() as session:
@@ -231,17 +234,20 @@ class Alertmanagers:
                 raise AlertmanagerRefused(f"Alertmanager at {url}: {error}; is this its address?") from None
             except (requests.RequestException, urllib3.exceptions.HTTPError, OSError) as error:
                 failures.append(f"{url}: {cause_of(error)}")
+                remedy = tls_remedy(error, _LOGIN) or remedy
                 continue
             self.last = url
             if answer.status_code >= _NO_CONTENT_TO_SHOW:
                 excerpt = " ".join(data.decode("utf-8", "replace").split())[:300]
+                if answer.status_code == requests.codes.unauthorized:
+                    excerpt += f"; {login_remedy(_LOGIN)}"
                 raise AlertmanagerRefused(f"Alertmanager at {url} refused with {answer.status_code}: {excerpt}")
             if answer.request.method != method:
                 raise AlertmanagerRefused(
                     f"{url} redirects the request, and so drops its content; use the final address"
                 )
             return data
-        raise AlertmanagerError(f"no Alertmanager answered ({'; '.join(failures)}): is it running there?")
+        raise AlertmanagerError(f"no Alertmanager answered ({'; '.join(failures)}): {remedy}")
 
 
 def _silence(found: dict[str, Any]) -> Silence:

@@ -19,6 +19,7 @@ from alert_rules.alertmanager.routes import START_DELAY
 from compose.inspection.check.arriving import alertmanagers_of
 from compose.install.builder.merged import ALERTMANAGER, BACKUP, PROMETHEUS, Merged
 from compose.install.builder.their_jobs import TheirJob
+from compose.settings.login_advice import login_remedy, tls_remedy
 from compose.settings.yaml_lists import items_at
 from compose.settings.yaml_loader import load_nodes
 from telemetry.apis.answer_time import cause_of
@@ -38,6 +39,8 @@ _DISCOVERY_SECONDS = 6.0
 """Prometheus applies the results of its service discovery every five seconds."""
 _POLL_SECONDS = 0.25
 _SAID_MAX = 400
+_LOGINS = {PROMETHEUS: "backend", ALERTMANAGER: "alertmanager_login"}
+"""The section of outrider.yaml that has the login for each program."""
 _RELOADED = re.compile(r"^prometheus_config_last_reload_(successful|success_timestamp_seconds) (\S+)", re.MULTILINE)
 _CONFIG_FLAG = re.compile(r"\0--config\.file[=\0]([^\0]+)")
 _PROCESSES = {"prometheus": PROMETHEUS, "alertmanager": ALERTMANAGER, "prometheus-aler": ALERTMANAGER}
@@ -115,7 +118,9 @@ def apply(
 def loaded_text(merged: Merged, url: str, login: Credentials) -> str:
     """Return the loaded configuration as reported by the program at *url*. Raises NotApplied."""
     status = "/api/v1/status/config" if merged.program == PROMETHEUS else "/api/v2/status"
-    return _ask(merged, "GET", url, status, login).text
+    answer = _ask(merged, "GET", url, status, login)
+    _refuse_wrong_login(merged, url, answer)
+    return answer.text
 
 
 def wait_for_scrapes(
@@ -192,6 +197,7 @@ def _reload(merged: Merged, url: str, login: Credentials) -> None:
     # Without --web.enable-lifecycle, which is off by default, only a signal reloads Prometheus.
     readers = list(_readers(merged)) if merged.program == PROMETHEUS else []
     if not readers:
+        _refuse_wrong_login(merged, url, answer)
         raise NotApplied(
             f"{merged.program} at {url} answered the reload request with status {answer.status_code} ({excerpt}); "
             f"{_by_hand(merged)}"
@@ -245,10 +251,15 @@ def _ask(
                 f"{merged.program} at {url} did not answer {path} within {seconds:g} s; see {merged.program}'s log"
             ) from None
         except requests.RequestException as error:
-            raise NotApplied(
-                f"cannot connect to {merged.program} at {url} ({cause_of(error)}); start {merged.program},"
-                " or correct its address in the settings"
-            ) from None
+            remedy = tls_remedy(error, _LOGINS[merged.program])
+            remedy = remedy or f"start {merged.program}, or correct its address in the settings"
+            raise NotApplied(f"cannot connect to {merged.program} at {url} ({cause_of(error)}); {remedy}") from None
+
+
+def _refuse_wrong_login(merged: Merged, url: str, answer: requests.Response) -> None:
+    if answer.status_code == requests.codes.unauthorized:
+        remedy = login_remedy(_LOGINS[merged.program])
+        raise NotApplied(f"{merged.program} at {url} asks for a login (status 401); {remedy}")
 
 
 def _by_hand(merged: Merged) -> str:

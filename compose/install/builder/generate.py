@@ -38,6 +38,7 @@ from compose.alertmanager.place_routes import overruled, scopes
 from compose.alertmanager.recipients import Recipients, recipients_of
 from compose.alertmanager.team_routes import team_routes
 from compose.alertmanager.their_routes import named_alerts, with_quiet_hours
+from compose.install.builder.alertmanager_login import alerting_of, with_login
 from compose.install.builder.fingerprint import fingerprint, marked
 from compose.install.builder.job import job_files
 from compose.install.builder.merged import ALERTMANAGER, Merged
@@ -107,6 +108,7 @@ def artefacts(settings: Settings) -> dict[str, str]:
     # These files are for the Prometheus Operator, and for a Prometheus whose configuration is managed elsewhere.
     files["kubernetes/prometheusrule.yml"] = rules_yaml(prometheus_rule(settings.rules, settings.manifest), comments)
     scrapes = relabelled(fragment_scrape_configs(settings.description), settings.description, settings.rules.dialect)
+    scrapes = [with_login(job, settings) for job in scrapes]
     # Most configurations already have jobs with these two names, and Prometheus rejects duplicate job names.
     common = (JOB_PROMETHEUS, JOB_ALERTMANAGER)
     scrapes = [renamed(job, f"outrider-{job['job_name']}") if job["job_name"] in common else job for job in scrapes]
@@ -125,7 +127,10 @@ def artefacts(settings: Settings) -> dict[str, str]:
 def _prometheus(settings: Settings) -> dict[str, Any]:
     config = prometheus_config(settings.description, ["rules/*.yml"])
     scrapes = relabelled(config["scrape_configs"], settings.description, settings.rules.dialect)
-    return config | {"scrape_configs": scrapes}
+    return config | {
+        "alerting": alerting_of(settings),
+        "scrape_configs": [with_login(job, settings) for job in scrapes],
+    }
 
 
 def alertmanager_fragment(settings: Settings) -> dict[str, Any]:

@@ -20,6 +20,7 @@ from alert_rules.choices.settings import PREFIX
 from alert_rules.model.groups import Group
 from alert_rules.queries.dialect import CLIENT_ROLE, CLUSTER, SERVER_ROLE
 from alert_rules.rule_set import GROUP, NOMAD_FILE
+from compose.install.builder.alertmanager_login import alerting_of, with_login
 from compose.install.builder.merged import PROMETHEUS, Merged
 from compose.install.builder.records import records_of
 from compose.install.builder.scrape_labels import relabelled, renamed, roles_of_jobs, unmet
@@ -29,7 +30,7 @@ from compose.settings.topology import read_text
 from compose.settings.yaml_lists import as_written, items_at, node_at, node_of, text_at, with_head, with_list
 from compose.settings.yaml_reader import SettingsError, read_nodes
 from telemetry.apis.job_login import USER, password_in
-from telemetry.scrape.configuration import fragment_scrape_configs, prometheus_config, target_files
+from telemetry.scrape.configuration import fragment_scrape_configs, target_files
 from telemetry.scrape.description import Discovery
 from telemetry.scrape.duration import format_duration, parse_duration
 
@@ -67,7 +68,8 @@ def merged_prometheus(settings: Settings, theirs: Path, built: Mapping[str, str]
     ours = relabelled(fragment_scrape_configs(description), description, settings.rules.dialect)
     covered = {role for role, found in taken.items() if found}
     covered |= {SERVER_ROLE, CLIENT_ROLE} if backend.remote_write else set()
-    added = [_with_password(_job(job, prefixes[0])) for job in ours if roles[job["job_name"]] not in covered]
+    missing = [_with_password(job) for job in ours if roles[job["job_name"]] not in covered]
+    added = [_job(with_login(job, settings), prefixes[0]) for job in missing]
     rules = folders[0] + NOMAD_FILE
 
     text = _put(text, ("rule_files",), [rules], lambda node: text_at(node).startswith(folders))
@@ -81,7 +83,11 @@ def merged_prometheus(settings: Settings, theirs: Path, built: Mapping[str, str]
         text=with_head(text, HEAD),
         beside=beside,
         sign=rules,
-        notes=(*_notes(jobs, agents, prefixes, settings, theirs), *_password_notes(added, theirs)),
+        notes=(
+            *_notes(jobs, agents, prefixes, settings, theirs),
+            *_password_notes(missing, theirs),
+            *_login_notes(text, settings),
+        ),
         warnings=(*_warnings(unseen, settings, theirs), *_unmerged_labels(top, settings, theirs)),
         dangers=(*_too_slow(agents, top, settings, theirs), *_unscraped(taken[SERVER_ROLE], settings, theirs)),
         records=tuple(records_of(settings)),
@@ -127,6 +133,11 @@ def _password_notes(added: Sequence[Mapping[str, Any]], theirs: Path) -> Iterato
             f"the merge writes the password of `serve` into {theirs} and its copy in merged/. Keep both out of version"
             " control" + ". Every user of this machine can read them; restrict the file to Prometheus's group" * is_open
         )
+
+
+def _login_notes(text: str, settings: Settings) -> Iterator[str]:
+    if paths := [path for path in settings.alertmanager_login.files.values() if path in text]:
+        yield f"Prometheus needs {', '.join(paths)} to reach Alertmanager. Give its user or container read access"
 
 
 def _is_our_alertmanager(node: yaml.Node) -> bool:
@@ -223,7 +234,7 @@ def _with_alertmanagers(text: str, top: yaml.Node, settings: Settings) -> str:
         return bool(TheirJob(node).targets) or any(name.endswith("_sd_configs") for name in as_written(node))
 
     path = ("alerting", "alertmanagers")
-    ours = prometheus_config(settings.description, [])["alerting"]["alertmanagers"]
+    ours = alerting_of(settings)["alertmanagers"]
     for each in ours:
         each["static_configs"][0]["labels"] = {MARK_LABEL: PREFIX}
     has_own = any(finds_any(node) for node in items_at(top, *path) if not _is_our_alertmanager(node))

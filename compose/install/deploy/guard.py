@@ -72,6 +72,7 @@ def signed_in(text: str, settings: Settings) -> str:
         *(each for job in jobs for each in job.get("http_sd_configs", ()) if each["url"].startswith(lists)),
     ):
         if deploy.password_file:
+            client.pop("authorization", None)  # Prometheus refuses a client with two logins.
             client["basic_auth"] = {"username": USER, "password_file": deploy.password_file}
         if deploy.ca_file:
             client["tls_config"] = {"ca_file": deploy.ca_file}
