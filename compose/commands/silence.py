@@ -25,10 +25,11 @@ from compose.api_access import alertmanagers_for
 from compose.commands.shared import errors_as_sentences, settings_file
 from compose.settings.file import Settings, load_settings
 from compose.settings.yaml_reader import SettingsError
-from telemetry.apis.prometheus_api import Prometheus, PrometheusFailure
+from telemetry.apis.prometheus_api import Prometheus, PrometheusFailure, Result
 from telemetry.scrape.duration import format_duration, parse_duration
 from telemetry.shared.address import watcher
 from telemetry.shared.clock import Clock, SystemClock
+from telemetry.shared.commands import shell_word
 from telemetry.shared.terminal import say
 
 LONGEST_SECONDS = 24 * 3_600.0
@@ -186,7 +187,9 @@ def _plan(settings: Settings, name: str | None, where: Where, clock: Clock, *, w
             plan = plan_unlisted(settings, name, where)
             targets = _targets(settings, plan, clock)
             if targets == 0 or (targets is None and error.is_near):
-                raise
+                raise MaintenanceError(f"{error}. {_job_hint(settings, name, clock)}") from None
+            if targets is None:
+                plan = replace(plan, notes=(*plan.notes, _if_job(name)))
             if with_risk:
                 raise MaintenanceError(
                     f"{name} is not in the settings, so --with-risk cannot determine its region; run the command"
@@ -200,6 +203,21 @@ def _plan(settings: Settings, name: str | None, where: Where, clock: Clock, *, w
             "--with-risk applies only to a single server; --region already silences all warnings of the region"
         )
     return plan_region(settings, where.region, where.cluster)
+
+
+def _job_hint(settings: Settings, name: str, clock: Clock) -> str:
+    """Return how to silence *name* as a job. The option has the namespace if Prometheus knows such a job."""
+    selector = selector_of((Matcher("exported_job", name),), metric="")
+    found = _query(settings, f"group by (namespace) ({selector})", clock) or []
+    jobs = sorted(f"{series.labels['namespace']}/{name}" for series in found if "namespace" in series.labels)
+    if not jobs:
+        return _if_job(name)
+    options = " or ".join(f"`--job {shell_word(job)}`" for job in jobs[:_ALTERNATIVES_SHOWN])
+    return f"{name!r} is a job: replace the name with {options}."
+
+
+def _if_job(name: str) -> str:
+    return f"If {name!r} is a job, replace the name with `--job {shell_word(name)}`."
 
 
 def _job_in(text: str) -> tuple[str, str]:
@@ -246,10 +264,15 @@ def _target_matches(settings: Settings, plan: Plan, clock: Clock) -> Iterator[st
 def _targets(settings: Settings, plan: Plan, clock: Clock, metric: str = "up") -> int | None:
     """Return how many series of *metric* the first silence of *plan* matches; None if Prometheus does not answer."""
     [(_, matchers), *_] = plan.silences
+    found = _query(settings, selector_of(matchers, metric), clock)
+    return None if found is None else len(found)
+
+
+def _query(settings: Settings, query: str, clock: Clock) -> list[Result] | None:
     url = watcher(settings.description.prometheus).url
     prometheus = Prometheus(url, timeout_seconds=ASKED_SECONDS, credentials=settings.login.credentials())
     try:
-        return len(prometheus.query(selector_of(matchers, metric), clock.wall()))
+        return prometheus.query(query, clock.wall())
     except PrometheusFailure:
         return None
 

@@ -176,3 +176,31 @@ def test_the_defaults_do_not_replace_a_named_or_a_broken_file():
     Path("outrider.yaml").write_text("cluster: [")
 
     assert 1 == run("alert list").exit_code
+
+
+@pytest.mark.parametrize(("namespaces", "option"), [(["shop"], "`--job shop/web`"), ([], "`--job web`")])
+def test_a_silence_for_the_name_of_a_job_suggests_the_option(namespaces, option):
+    def query(form):
+        known = namespaces if 'exported_job="web"' in form["query"][0] else []
+        series = [{"metric": {"namespace": namespace}, "value": [0, "1"]} for namespace in known]
+        return Answer(json.dumps({"status": "success", "data": {"resultType": "vector", "result": series}}))
+
+    with serving({"/api/v1/query": query}) as url:
+        write_settings(url)
+        done = run("silence web --for 1h")
+
+    assert (1, True) == (done.exit_code, option in done.stderr)
+
+
+@pytest.mark.parametrize(
+    ("option", "section"), [("alertmanager a.yml", "alertmanager_login"), ("prometheus p.yml", "backend")]
+)
+def test_an_apply_without_a_login_names_the_setting(option, section, monkeypatch):
+    monkeypatch.setattr(generate, "check", lambda *_, **__: [])
+    Path("p.yml").write_text("global: {}\n")
+    Path("a.yml").write_text("route: {receiver: ops}\nreceivers:\n- name: ops\n")
+    with serving({}, login={"Authorization": "Basic right"}) as url:
+        write_settings(url)
+        done = run(f"build --apply --merge-{option}")
+
+    assert (1, True, False) == (done.exit_code, f"under `{section}`" in done.stderr, "yourself" in done.stderr)
