@@ -8,7 +8,7 @@ from typing import Any, TypeVar
 
 import click
 
-from alert_rules.choices.settings import RuleSettings
+from alert_rules.choices.settings import SHIPPED_DIRECT, RuleSettings
 from compose.commands.default_rules import rules_or_defaults
 from compose.commands.preview import preview_command
 from compose.commands.shared import errors_as_sentences, out_option, settings_file
@@ -184,6 +184,9 @@ def _named_source(grafana: Grafana, name: str) -> DataSource:
 
 def _found_source(grafana: Grafana, rules: RuleSettings, earlier: DataSource) -> DataSource:
     """Return a data source with the series of *rules*. Keep the *earlier* one unless it is known not to have them."""
+    selector = "outrider:servers_expected"
+    if rules is not SHIPPED_DIRECT:  # Without a settings file, any cluster counts.
+        selector = rules.dialect.expression(selector)
     reasons, sources = [], []
     try:
         sources = grafana.data_sources()
@@ -191,7 +194,7 @@ def _found_source(grafana: Grafana, rules: RuleSettings, earlier: DataSource) ->
         reasons.append(f" {error}.")
     for each in sorted(sources, key=lambda each: each.uid != earlier.uid):
         try:
-            if grafana.has_series(each, rules.dialect.expression("outrider:servers_expected")):
+            if grafana.has_series(each, selector):
                 click.echo(f"data source: {each.name}")
                 return each
         except GrafanaError as error:

@@ -79,7 +79,7 @@ class FakeGrafana:
             return [{"name": name, "uid": name.lower(), "type": "prometheus"} for name in self.sources]
         if (clusters := self.sources[path.split("/")[5].capitalize()]) is None:
             raise Refusal(502, "")
-        return {"data": {"result": [{} for each in clusters if f'cluster="{each}"' in path]}}
+        return {"data": {"result": [{} for each in clusters if f'cluster="{each}"' in path or "cluster=" not in path]}}
 
     @staticmethod
     def _found(things, uid, message):

@@ -273,11 +273,13 @@ def test_the_dashboards_open_on_the_data_source_with_our_series(run, grafana):
 
 
 def test_import_needs_no_settings_file(grafana, tmp_path, monkeypatch):
-    """The default dashboards name no cluster."""
+    """The default dashboards name no cluster, and open on a data source that has any."""
+    grafana.sources["Nomad"] = ["production"]
     monkeypatch.chdir(tmp_path)
     (tmp_path / "token").write_text(TOKEN, encoding="utf-8")
 
     result = CliRunner().invoke(outrider, ["dashboards", "import", "--grafana", grafana.url, "--token-file", "token"])
 
     assert (0, UIDS) == (result.exit_code, sorted(grafana.dashboards))
+    assert "data source: Nomad" in result.output
     assert "demo" not in json.dumps(grafana.dashboards)
