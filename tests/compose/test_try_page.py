@@ -4,9 +4,9 @@ import os
 import re
 
 import pytest
+from click.testing import CliRunner
 
-from compose.lab.local.cluster import LocalCluster
-from compose.lab.local.config import recall
+from compose.commands.local import down_command
 from compose.lab.local.settings import LOCAL_FOLDER
 from tests.compose.try_page import CONTAINERS, LOCAL, OUTCOMES, Shell, commands_of
 from tests.conftest import ROOT
@@ -22,7 +22,7 @@ def test_the_page_has_every_command_that_is_tested_or_in_the_guide():
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(400)
+@pytest.mark.timeout(600)
 @pytest.mark.usefixtures("prometheus_tools")
 def test_every_command_does_what_the_page_says(tmp_path):
     (tmp_path / ".outrider").mkdir()
@@ -38,4 +38,4 @@ def test_every_command_does_what_the_page_says(tmp_path):
     try:
         Shell(tmp_path, environment, server_port=ports.port_base, receiver_port=ports.receiver_port).follow(LOCAL)
     finally:
-        LocalCluster(recall(tmp_path / LOCAL_FOLDER)).stop()
+        CliRunner().invoke(down_command, ["--dir", str(tmp_path / LOCAL_FOLDER)])

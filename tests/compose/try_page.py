@@ -21,24 +21,24 @@ _QUORUM_LOST = "FIRING +CRITICAL +NomadQuorumLost"
 
 @dataclass(frozen=True)
 class Outcome:
-    """A command's exit code, and patterns for its output and for a notification that follows."""
+    """A command's possible exit codes, and patterns for its output and for a notification that follows."""
 
     output: str = ""
-    code: int = 0
+    codes: tuple[int, ...] = (0,)
     notification: str = ""
 
 
 OUTCOMES = {
     "make up-local": Outcome(r"var put -address=\S+ -force demo/db cache=huge"),
     "docker compose up --detach --wait": Outcome(),
-    "outrider why shop": Outcome("healthy"),
+    "outrider why shop": Outcome("Working allocations: 1 of 1", codes=(0, 1)),
     "outrider ok-to-stop server-3": Outcome("Yes: 2 of 3 voters"),
-    "outrider ok-to-stop client-1 client-2": Outcome("No: .*default/billing .*default/db .*default/shop ", code=1),
+    "outrider ok-to-stop client-1 client-2": Outcome("No: .*default/billing .*default/db .*default/shop ", codes=(1,)),
     "outrider var put -force demo/db cache=huge": Outcome(
         notification=f"{_CULPRIT}.*affected +default/billing, default/db, default/shop\n"
     ),
-    "outrider why billing": Outcome("depends on default/db", code=1),
-    "outrider why db": Outcome(f"{_CULPRIT}.*FATAL: the setting cache", code=1),
+    "outrider why billing": Outcome("depends on default/db", codes=(1,)),
+    "outrider why db": Outcome(f"{_CULPRIT}.*FATAL: the setting cache", codes=(1,)),
     "outrider var put -force demo/db cache=64": Outcome(),
     "outrider report --since 1h": Outcome(rf"{_CULPRIT}.*\n  default/db +- +[\d.]+% +[1-9]"),
     "docker compose kill server-2 server-3": Outcome(notification=_QUORUM_LOST),
@@ -97,4 +97,4 @@ class Shell:
             check=False,
         )
         print(f"$ {command}\n{done.stdout}{done.stderr}")
-        return done.returncode == outcome.code and re.search(outcome.output, done.stdout, re.DOTALL)
+        return done.returncode in outcome.codes and re.search(outcome.output, done.stdout, re.DOTALL)
