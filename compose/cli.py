@@ -107,11 +107,9 @@ class LazyGroup(click.Group):
         return _load(SHORTHANDS[cmd_name]) if cmd_name in SHORTHANDS else None
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        """Write the main commands, and how to list the others."""
+        """Write the main commands."""
         del ctx
         _write_sections(formatter, _MAIN_COMMANDS)
-        formatter.write_paragraph()
-        formatter.write_text(f"`outrider --help-all` lists all {len(_COMMANDS)} commands.")
 
     def invoke(self, ctx: click.Context) -> object:
         """Run a command. Exit with a short message if a file cannot be written or the agent's packages are missing."""
@@ -157,7 +155,10 @@ def _list_all(context: click.Context, _option: click.Parameter, value: object) -
 
 
 @click.group(
-    cls=LazyGroup, invoke_without_command=True, context_settings={"help_option_names": ["-h", "--help", "-help"]}
+    cls=LazyGroup,
+    invoke_without_command=True,
+    epilog=f"`outrider --help-all` lists all {len(_COMMANDS)} commands.",
+    context_settings={"help_option_names": ["-h", "--help", "-help"]},
 )
 @click.option(
     "--help-all",

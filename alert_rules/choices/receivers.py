@@ -253,7 +253,7 @@ class Ntfy:
     """A topic on an ntfy server of version 2.17 or newer.
 
     A page has the highest priority, 5. A warning and a "resolved" have priority 2, which makes no sound.
-    Alertmanager's log and metrics call this receiver a webhook.
+    A message has one link, to the incident or else the runbook. Alertmanager's log and metrics call this receiver a webhook.
     """
 
     kind: ClassVar[str] = "ntfy"

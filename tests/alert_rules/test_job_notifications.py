@@ -195,7 +195,7 @@ def test_an_incident_begins_with_its_cause_names_every_job_and_calls_none_back(t
     assert "Over" not in firing + ended
     assert ["http://serve"] * 2 == [re.search(r"https?://\w+", each)[0] for each in (firing, ended)]
     assert all(re.search(r"incident=1f&(amp;)?fired=\d{10}\b", each) for each in (firing, ended))
-    assert "%7Bincident%3D%221f%22%7D" in firing
+    assert (name != "ntfy") == ("%7Bincident%3D%221f%22%7D" in firing), "ntfy has no link to a silence"
     assert re.search(r"Lasted.* UTC \(\d\w*s\)", ended)
 
 
