@@ -8,7 +8,8 @@ import re
 from pathlib import Path
 
 _SECRET = re.compile(
-    rb"\0--?(?:(?:(?:[a-z-]+-)?token|encrypt|webhook|slack|pagerduty|dead-mans-switch|notify)[=\0]|config[=\0](?=\s*\{))([^\0]+)"
+    rb"\0--?(?:(?:(?:[a-z-]+-)?token|encrypt|notify|webhook|slack|pagerduty|ntfy|discord|telegram|dead-mans-switch)[=\0]"
+    rb"|config[=\0](?=\s*\{))([^\0]+)"
 )
 _SECRET_ARGUMENTS = re.compile(rb"\0(?:var\0put|keyring\0(?:install|use|remove))\0(.+)\0", re.DOTALL)
 _ARGUMENTS_FIELD = 45
