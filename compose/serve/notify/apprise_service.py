@@ -16,6 +16,7 @@ import apprise
 import msgspec
 from apprise.plugins.custom_json import NotifyJSON
 from apprise.plugins.ntfy import NotifyNtfy
+from msgspec.structs import replace
 
 from compose.serve.notify.fitting import Fitted, Markup, fitted, plainest
 from compose.serve.notify.notifications import Notification, State
@@ -113,7 +114,7 @@ class AppriseService:
                 # One message that a service rejects must not block all later ones.
                 if error.status not in _OF_CONTENT and not may_simplify:
                     raise
-                self._post(notification, key, plainest(notification))
+                self._post(replace(notification, alerts=()), key, plainest(notification))
 
     def _post(self, notification: Notification, key: str, text: Fitted) -> None:
         try:

@@ -18,7 +18,7 @@ from compose.commands.alert import alert_group
 from compose.lab.drill.randomized.firewall import own_network
 from compose.serve.notify.fitting import Markup, fitted
 from compose.serve.notify.heartbeat import Heartbeat
-from compose.serve.notify.notifications import Notification, State
+from compose.serve.notify.notifications import ListedAlert, Notification, State
 from compose.serve.notify.service import NotSent
 from compose.serve.notify.urls import given_urls, services_of
 from compose.settings.yaml_reader import SettingsError
@@ -155,6 +155,13 @@ def test_a_rejected_text_blocks_no_later_message(wire):
     send(NTFY, replace(PAGE, subject="wéb"))
 
     assert ["CRITICAL: wéb", "CRITICAL: w b"] == wire.fields("title")
+
+
+def test_a_webhook_with_a_small_limit_gets_the_title_without_the_alerts(wire):
+    wire.answers = [413]
+    send("jsons://hook.invalid/", replace(PAGE, alerts=(ListedAlert(status="firing", labels={}, cause=""),)))
+
+    assert [1, 0] == list(map(len, wire.fields("alerts")))
 
 
 @pytest.mark.parametrize("url", [NTFY, TELEGRAM, DISCORD, SLACK, PAGERDUTY, PUSHOVER, GOTIFY])

@@ -32,6 +32,7 @@ class Phone(HttpServer):
     """Records what it accepts. Raises OSError if *port* is taken."""
 
     methods = ("GET", "POST")
+    body_bytes_max = 1_000_000
 
     def __init__(self, port: int, now: Callable[[], float]) -> None:
         self.messages: list[Message] = []
