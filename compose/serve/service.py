@@ -9,6 +9,7 @@ from pathlib import Path
 from compose.serve.certificate import Certificate
 from compose.serve.chronicle import BEFORE_SECONDS, Chronicle
 from compose.serve.delivery.region import RegionDelivery
+from compose.serve.last_verified import LastVerified
 from compose.serve.month import MonthReader
 from compose.serve.notify.heartbeat import FAILING_SECONDS, Heartbeat
 from compose.serve.notify.region import RegionNotifications
@@ -96,6 +97,7 @@ class Watched:
             self.delivery = RegionDelivery(self.exporter, state, settings, clock)
         self.history = Keeper(Store(state.history_file), clock)
         self.month = MonthReader(self.history, clock)
+        self.last_verified = LastVerified(state.acls_file)
         self.chronicle = Chronicle(state.incidents_file)
         self._reachability = Reachability(state.region, self._last_jobs, self.chronicle.unreachable)
         self._witness = Witness(self.exporter, self.history, self.chronicle.snapshots, clock)
@@ -250,8 +252,11 @@ class Service:
             self._logged_gaps.add(gap)
             log.warning("%s", gap)
         self.certificate.follow(self.plan.settings.serve.tls if self.plan.settings.serve else None)
-        for watched in self.regions.values():
+        for key, watched in self.regions.items():
             watched.keep_incidents()
+            if watched.exporter.board.candidates():
+                answering = watched.exporter.leader_first(self.plan.regions[key].exporter)
+                watched.last_verified.renew(answering.reader(), self._clock.monotonic())
             if self.plan.history.enabled:
                 watched.month.renew()
 

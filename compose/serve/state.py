@@ -75,6 +75,11 @@ class RegionState:
         for path in sorted(self.folder.glob(f"*{self.suffix}.*"), key=lambda path: path == self.checks_file):
             path.rename(path.with_name(path.name.replace(self.suffix, other.suffix)))
 
+    @property
+    def acls_file(self) -> Path:
+        """The file that says whether the region has ACLs."""
+        return self._file("acls")
+
     def memory(self) -> Memory:
         """Return the stored alerts and verdicts."""
         return read_state(self.checks_file, decoded, "the saved alerts", BYTES_MAX) or Memory()
