@@ -20,11 +20,11 @@ from compose.inspection.report import (
 )
 from compose.inspection.report_formats import date_of
 from compose.serve import chronicle
-from compose.serve.callers import Refused, asked_regions, cluster_of_caller, in_parallel, is_dark
+from compose.serve.callers import Refused, asked_regions, cluster_of_caller, in_parallel
 from compose.serve.chronicle import Incident
 from compose.serve.plan import Key
 from compose.serve.service import Service, Watched
-from compose.serve.web.visitors import Rights
+from compose.serve.web.visitors import UNVERIFIED, Rights
 from telemetry.apis.tokens import can_be_sent
 from telemetry.history.availability import SERVING_TYPES, FailedRuns, JobAvailability
 from telemetry.history.store import StoreError
@@ -103,7 +103,7 @@ def _report(service: Service, query: Mapping[str, str], token: str, *, needs_tok
 
     def read(key: Key) -> Report | Refused:
         is_withheld = bool(token) and key[0] != own_cluster
-        rights = _rights(service, key, "" if is_withheld else token)
+        rights = Rights(service, key, "" if is_withheld else token, service.regions[key].history.now())
         try:
             if needs_token:
                 _expect_token(rights)
@@ -139,15 +139,11 @@ def _combined(results: Mapping[Key, Report | Refused]) -> Report | Reports:
     return Reports(regions=reports, unread=unread).as_sent()
 
 
-def _rights(service: Service, key: Key, token: str) -> Rights:
-    watched = service.regions[key]
-    own = watched.exporter.leader_first(service.plan.regions[key].exporter)
-    return Rights(own, token, allows_anonymous=service.plan.history.anonymous, is_dark=is_dark(watched))
-
-
 def _expect_token(rights: Rights) -> None:
     if not rights.has_token():
-        text = "this `outrider serve` has a login; use an ACL token, or add `-f outrider.yaml` to send the login"
+        text = "this `outrider serve` has a login; with `-f`, the command sends the one in deploy.password_file"
+        if not rights.lacks_acls:
+            text += "; an ACL token works too"
         raise Refused(HTTPStatus.UNAUTHORIZED, rights.problem or text)
 
 
@@ -202,6 +198,8 @@ def _expect_rights(choice: _Choice, everything: list[JobAvailability], *, has_an
     )
     if rights.problem:
         raise Refused(HTTPStatus.BAD_GATEWAY, rights.problem)
+    if is_denied and rights.is_unverified:
+        raise Refused(HTTPStatus.BAD_GATEWAY, UNVERIFIED)
     if is_denied:
         where = f"namespace {choice.namespace[:200]!r}" if choice.namespace else "any namespace"
         text = f"Nomad does not let your token read jobs in {where}; set NOMAD_TOKEN to a token with read-job"
@@ -215,12 +213,19 @@ def _notes(
         readable = [each for each in everything if choice.rights.reads_jobs(each.namespace)]
         teams, namespaces = {each.team for each in readable} - {""}, {each.namespace for each in readable}
         yield f"No job matches. Teams: {listed(teams) or 'none'}. Namespaces: {listed(namespaces) or 'none'}."
+    yield from _left_out(choice, everything)
+    if any(each.count >= FAILED_EACH_MAX for each in failed):
+        yield f"Outrider keeps {FAILED_EACH_MAX:,} failed runs of each job, so that count is a minimum."
+
+
+def _left_out(choice: _Choice, everything: list[JobAvailability]) -> Iterator[str]:
+    if choice.rights.notice:
+        yield choice.rights.notice
+        return
     if not choice.namespace and not all(map(choice.rights.reads_jobs, {each.namespace for each in everything})):
         yield "Your token cannot read every namespace. The jobs of the other namespaces are left out."
     if not (choice.team or choice.namespace or choice.rights.reads_agents):
         yield "Your token lacks node:read, so incidents of servers and clients are left out."
-    if any(each.count >= FAILED_EACH_MAX for each in failed):
-        yield f"Outrider keeps {FAILED_EACH_MAX:,} failed runs of each job, so that count is a minimum."
 
 
 def _incident(whole: Incident, records: list[Record], rights: Rights, now: float) -> ReportedIncident:

@@ -12,7 +12,7 @@ from alert_rules.texts.views import dashboard_address
 from compose.inspection.why.answer import Answer
 from compose.inspection.why.cluster import outage_commands
 from compose.serve.chronicle import Incident, Submission
-from compose.serve.history import HIDDEN_CULPRIT, why_no_logs
+from compose.serve.history import HIDDEN_CULPRIT
 from compose.serve.snapshots import Snapshot
 from compose.serve.web.lazy import lazy
 from compose.serve.web.views import RegionView
@@ -106,7 +106,7 @@ class IncidentView:
             return found
         if not view.plan.history.logs:
             return replace(found, stderr=())
-        note = why_no_logs(view.rights.nomad, found.job[0])
+        note = view.rights.why_no_logs(found.job[0])
         return replace(found, stderr=(), notes=(*found.notes, note)) if note else found
 
     @lazy

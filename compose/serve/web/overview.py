@@ -50,7 +50,7 @@ def _row_of(view: RegionView) -> RegionRow:
     texts = [alarm] if alarm else []
     if outages:
         texts.append(f"{counted(len(outages), 'open incident')}.")
-    if view.is_dark:
+    if view.is_dark and view.rights.problem:
         texts.append("Its jobs and incidents cannot be shown.")
     elif gap:
         texts.append(gap)

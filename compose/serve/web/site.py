@@ -99,7 +99,8 @@ def _after_form(service: Service, form: Mapping[str, str], tokens: dict[str, str
     cluster = form.get("cluster", "")
     token = form.get("token", "").strip()
     if token:
-        _verify(service, cluster, token, now)
+        views = _verify(service, cluster, token, now)
+        in_parallel(lambda view: view.rights.verify_all(view.board.sight.watched), views)
         return tokens | {cluster: token}
     if cluster:
         return {name: kept for name, kept in tokens.items() if name != cluster}
@@ -119,12 +120,12 @@ def _from_header(service: Service, request: Visit) -> dict[str, str]:
     return {cluster: token}
 
 
-def _verify(service: Service, cluster: str, token: str, now: float) -> None:
-    """Raise Refused unless a region of *cluster* knows *token*."""
+def _verify(service: Service, cluster: str, token: str, now: float) -> list[RegionView]:
+    """Return the regions of *cluster*. Raises Refused unless one of them knows *token*."""
     keys = [key for key in service.regions if key[0] == cluster and can_be_sent(token)]
     views = [RegionView(service, key, token, now) for key in keys]
     if any(in_parallel(lambda view: view.rights.has_token(), views)):
-        return
+        return views
     if silent := [view.name for view in views if view.rights.is_unverified]:
         error = (
             f"This token cannot be verified, because no Nomad server answers in {', '.join(silent)}. Try again later."

@@ -40,9 +40,8 @@ class RegionView:
         self.place = self.board.place()
         self.status = self.watched.exporter.status()
         self.problems = self.watched.problems()
-        own = self.watched.exporter.leader_first(service.plan.regions[key].exporter)
         self.is_dark = is_dark(self.watched)
-        self.rights = Rights(own, token, allows_anonymous=service.plan.history.anonymous, is_dark=self.is_dark)
+        self.rights = Rights(service, key, token, now)
         history = KeptHistory(url="", cluster=self.cluster, service=service, region=self.region)
         self._gatherer = Gatherer(self.rights.nomad, history, lambda: now, lambda: last_read_of(self.board))
 
@@ -63,7 +62,10 @@ class RegionView:
     @property
     def is_readable(self) -> bool:
         """Whether an empty list means that there is nothing. Otherwise the visitor must first sign in."""
-        return (self.rights.reads_agents or self._has_valid_token) and not self.rights.problem
+        is_accepted = self.rights.reads_agents or self._has_valid_token
+        if self.rights.is_unverified:
+            return self.rights.is_management()
+        return is_accepted and not self.rights.problem
 
     @property
     def _has_valid_token(self) -> bool:
@@ -81,6 +83,8 @@ class RegionView:
         is_readable = self.is_readable
         if self.rights.problem:
             return self.rights.problem
+        if self.rights.is_unverified:
+            return self.rights.notice or "No server answers, so its state may be outdated."
         if needs_token:
             return "Sign in to see all its jobs and incidents."
         return "" if is_readable else "Nomad does not accept your token in this region."
@@ -184,6 +188,8 @@ class RegionView:
 
     def why(self, job: Subject) -> tuple[Answer, Evidence | None]:
         """Return what `outrider why` says about *job* now, and what it read with the visitor's token."""
+        if self.is_dark:
+            return Answer(state="The job's present state is unknown, because no server answers.", is_well=False), None
         try:
             evidence = self._gatherer.evidence(*job)
         except CannotExplain as error:

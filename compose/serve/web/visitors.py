@@ -1,4 +1,7 @@
-"""Who a visitor is, and what the visitor may read. Nomad decides that at each request, with the visitor's token."""
+"""Who a visitor is, and what the visitor may read. Nomad decides that at each request, with the visitor's token.
+
+While Nomad cannot be asked, its last answers count.
+"""
 
 import secrets
 import threading
@@ -6,20 +9,31 @@ from collections import Counter
 from collections.abc import Collection
 from dataclasses import replace
 
-from compose.serve.history import token_type
+from compose.serve.callers import is_dark
+from compose.serve.history import why_no_logs
+from compose.serve.last_verified import KEPT_SECONDS, MANAGE, NO_ACLS, Right, own_token
+from compose.serve.plan import Key
+from compose.serve.service import Service
 from telemetry.apis.nomad_api import ApiError, ApiFailure, NomadApi
-from telemetry.exporting.state.settings import ExporterSettings
 from telemetry.judging.alerts import BY_NAME
 from telemetry.judging.figures import FIGURES
-from telemetry.judging.records import CauseFacts, Record
+from telemetry.judging.records import CauseFacts, Record, duration
 from telemetry.nomad.refusals import is_refusal
 
 SESSION_SECONDS = 12 * 3_600
 SESSIONS_MAX = 1_000
 _READ_JOB = "/v1/job/-/allocations"
-_MANAGE = "/v1/acl/tokens"
-_NO_ACLS = "ACL support disabled"
-_UNVERIFIED = "No Nomad server can verify your rights now, so jobs and clients are hidden."
+_READ_NODES = "/v1/nodes"
+UNVERIFIED = "No Nomad server can verify your rights now, so jobs and clients are hidden."
+_REMEMBERED = (
+    "No Nomad server can verify your rights now. You see only what Nomad has let your token read in the last"
+    f" {duration(KEPT_SECONDS)}."
+)
+_NOT_ANONYMOUS = (
+    "Nomad has no ACLs, and Outrider cannot verify client certificates or proxy logins. To show jobs and clients to every"
+    " visitor, set serve.history.anonymous in outrider.yaml."
+)
+_NO_LOGS = "The log lines are hidden, because no Nomad server can verify that your token has `read-logs`."
 _NOT_SIGNED_IN = (
     "Sign in with a Nomad token. Outrider cannot verify client certificates or proxy logins, so a cluster without ACLs"
     " needs serve.history.anonymous in outrider.yaml."
@@ -60,67 +74,106 @@ class Sessions:
 
 
 class Rights:
-    """The rights of one token in one region, for one request. Whatever cannot be verified is hidden."""
+    """The rights of one token in one region, for one request. Whatever Nomad has not granted is hidden."""
 
-    def __init__(self, own: ExporterSettings, token: str, *, allows_anonymous: bool, is_dark: bool = False) -> None:
+    def __init__(self, service: Service, key: Key, token: str, now: float) -> None:
+        watched = service.regions[key]
+        own = watched.exporter.leader_first(service.plan.regions[key].exporter)
         # Always use the visitor's token, even if it is empty, and never the token of `serve`.
         self.nomad = replace(own, api=replace(own.api, token=token)).reader()
-        self.is_unverified = is_dark
+        self.is_unverified = is_dark(watched)
         """Whether Nomad could not be asked."""
-        self._answers: dict[tuple[str, str], bool] = {}
+        self._token = token
+        self._now = now
+        self._last = watched.last_verified
+        self._answers: dict[Right, bool] = {}
         self._has_token: bool | None = None
-        self._needs_token = bool(own.api.client_cert or own.api.http_auth) and not allows_anonymous
+        self._needs_token = bool(own.api.client_cert or own.api.http_auth) and not service.plan.history.anonymous
 
     @property
     def problem(self) -> str:
-        """The reason why permissions cannot be verified, if any."""
+        """The reason why the visitor's permissions are unknown, if any."""
         lacks_token = self._needs_token and not self.has_token()
-        if self.is_unverified:
-            return _UNVERIFIED
+        if self.lacks_acls:
+            return _NOT_ANONYMOUS if lacks_token else ""
+        if self.is_unverified and not self.has_token():
+            return UNVERIFIED
         return _NOT_SIGNED_IN if lacks_token else ""
+
+    @property
+    def notice(self) -> str:
+        """A sentence for a visitor whose last verified rights are in use."""
+        return _REMEMBERED if self.is_unverified and self.has_token() else ""
+
+    @property
+    def lacks_acls(self) -> bool:
+        """Whether ACLs were off when Nomad last answered."""
+        return self._last.has_acls is False
+
+    @property
+    def takes_tokens(self) -> bool:
+        """Whether asking the visitor for a token can help."""
+        if self._last.has_acls is None:
+            return not self.is_unverified
+        return self._last.has_acls
 
     def has_token(self) -> bool:
         """Return whether Nomad knows the token."""
         if self._has_token is None and not self.is_unverified:
             try:
-                self._has_token = bool(self.nomad.ask(token_type))
+                token = self.nomad.ask(own_token)
             except ApiFailure:
                 self.is_unverified = True
-        return bool(self._has_token)
+            else:
+                self._has_token = token.is_known
+                self._last.note_token(self._token, token, self._now)
+        if self._has_token is None:
+            return self._last.knows(self._token, self._now)
+        return self._has_token
 
     def has_acls(self) -> bool:
         """Return whether Nomad answers, and refuses this token something."""
         try:
-            self.nomad.ask(lambda api: api.get(_MANAGE, {"per_page": 1}, stale=True, decode=len))
-        except ApiFailure as error:
-            return is_refusal(error) and _NO_ACLS not in str(error)
-        return False
+            return not self.nomad.ask(lambda api: self._ask(api, MANAGE))
+        except ApiFailure:
+            return False
+
+    def verify_all(self, namespaces: Collection[str]) -> None:
+        """Ask about the rights that the pages need, so that all pages work during an outage."""
+        if not self.is_management():
+            self._verify([Right(_READ_NODES), *(Right(_READ_JOB, namespace) for namespace in namespaces)])
+
+    def why_no_logs(self, namespace: str) -> str:
+        """Return why the visitor gets no log lines of *namespace*; "" if the visitor may read them."""
+        if self.is_unverified:
+            return "" if self.is_management() else _NO_LOGS
+        return why_no_logs(self.nomad, namespace)
 
     @property
     def reads_agents(self) -> bool:
         """Whether the visitor may see servers and clients, which requires `node:read`."""
-        return self._allows("/v1/nodes")
+        return self._allows(Right(_READ_NODES))
 
     def reads_jobs(self, namespace: str) -> bool:
         """Return whether the token has `read-job` in *namespace*.
 
         The request names a job that does not exist. Nomad returns an empty list if the token has the capability.
         """
-        return self._allows(_READ_JOB, namespace)
+        return self._allows(Right(_READ_JOB, namespace))
 
     def readable(self, namespaces: Collection[str]) -> set[str]:
         """Return the *namespaces* in which the token has `read-job`."""
         if self.is_management():
             return set(namespaces)
-        self._verify(_READ_JOB, namespaces)
-        return {each for each in namespaces if self._answers.get((_READ_JOB, each))}
+        self._verify([Right(_READ_JOB, namespace) for namespace in namespaces])
+        return set(filter(self.reads_jobs, namespaces))
 
     def reads(self, record: Record) -> bool:
         """Return whether the visitor may see *record*."""
         if "namespace" in BY_NAME[record.alert].subject:
             return self.reads_jobs(record.subject[0])
         path = next((each.source.path for each in FIGURES if each.alert.name == record.alert), None)
-        return self._allows(path) if path else self.reads_agents
+        return self._allows(Right(path)) if path else self.reads_agents
 
     def cause(self, record: Record) -> str:
         """Return the cause of a visible *record*; empty if it could name a job that the visitor may not see."""
@@ -149,30 +202,40 @@ class Rights:
 
     def is_management(self) -> bool:
         """Return whether the visitor may see everything."""
-        return self._allows(_MANAGE)
+        return self._allows(MANAGE)
 
-    def _allows(self, path: str, namespace: str = "default") -> bool:
-        if (path, namespace) not in self._answers:
-            self._verify(path, (namespace,))
-        return self._answers.get((path, namespace), False)
+    def _allows(self, right: Right) -> bool:
+        if right not in self._answers:
+            self._verify([right])
+        if right in self._answers:
+            return self._answers[right]
+        return not self.problem and self._last.allows(self._token, right, self._now)
 
-    def _verify(self, path: str, namespaces: Collection[str]) -> None:
-        """Ask Nomad about all *namespaces* on one connection."""
+    def _verify(self, rights: Collection[Right]) -> None:
+        """Ask Nomad about all *rights* on one connection."""
 
         def ask(api: NomadApi) -> None:
-            for namespace in (each for each in namespaces if (path, each) not in self._answers):
-                try:
-                    api.get(path, {"namespace": namespace, "per_page": 1}, stale=True, decode=len)
-                except ApiError as error:
-                    has_no_acls = _NO_ACLS in str(error)
-                    if not has_no_acls and not is_refusal(error):
-                        raise
-                    self._answers[path, namespace] = has_no_acls
-                else:
-                    self._answers[path, namespace] = True
+            for right in rights:
+                if right not in self._answers:
+                    self._answers[right] = self._ask(api, right)
+                    self._last.note_right(self._token, right, is_granted=self._answers[right])
 
+        if self._token:
+            self.has_token()  # This renews or revokes the remembered token.
+        if self.problem or self.is_unverified:
+            return
         try:
-            if not self.problem:
-                self.nomad.ask(ask)
+            self.nomad.ask(ask)
         except ApiFailure:
             self.is_unverified = True
+
+    def _ask(self, api: NomadApi, right: Right) -> bool:
+        try:
+            api.get(right.path, {"namespace": right.namespace, "per_page": 1}, stale=True, decode=len)
+        except ApiError as error:
+            has_acls = NO_ACLS not in str(error)
+            if has_acls and not is_refusal(error):
+                raise
+            self._last.note_acls(has_acls=has_acls)
+            return not has_acls
+        return True
