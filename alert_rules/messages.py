@@ -101,7 +101,7 @@ class Messages:
         rule = self.rules[alert]
         summary, description = spec.texts(self.settings, rule.hold_seconds)
         texts = {
-            "title": spec.title,
+            "title": spec.wording(self.settings).title,
             "summary": _IF_LABELLED.sub(r"\2{{ \1 }}", summary),
             "description": " ".join(with_cause(description, lambda _: CAUSE).split()),
         }

@@ -12,7 +12,7 @@ from alert_rules.model.budget import Onset
 from alert_rules.model.fallback import Fallback, Yield
 from alert_rules.model.groups import Group
 from alert_rules.model.rule_types import Recorded
-from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Context, Number, Special, decided
+from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Context, Number, Special, Wording, decided
 from alert_rules.queries import series as recorded
 from alert_rules.recording.evidence import SCRAPED, UNCOUNTED_LEADER, current, nested
 from alert_rules.texts.causes import CAUSE, cause_or
@@ -32,6 +32,24 @@ _GOSSIP_SECONDS = 66.0
 _WITHOUT_QUORUM = (
     "Until a majority of servers is back, Nomad cannot schedule work, replace lost clients or accept changes. The loss of"
     " the quorum itself stops no task, but Outrider cannot see whether the jobs still run."
+)
+
+_ONLY_SERVER_DOWN = Wording(
+    title="Nomad does not answer",
+    summary="The only Nomad server of cluster {{ $labels.cluster }} does not answer (region {{ $labels.region }}).",
+    description=f"""
+    Check that the machine is up and reachable, and start Nomad with its existing data directory.
+    {cause_or("The machine may be rebooting, Nomad may have stopped, or the monitoring may be cut off from it.")}
+    Until the server is back, Nomad cannot schedule work, and Outrider cannot see whether the jobs still run.
+    """,
+)
+_ONLY_SERVER_LEADERLESS = Wording(
+    title="No leader",
+    summary="The only Nomad server of cluster {{ $labels.cluster }} is not the leader (region {{ $labels.region }}).",
+    description=f"""
+    Read the server's log. Check that its disk has space, and that its IP address has not changed. {CAUSE} Until the server
+    is the leader, Nomad cannot schedule work or accept changes.
+    """,
 )
 
 _UNWITNESSED = Recorded(
@@ -89,7 +107,7 @@ def _leaderless(context: Context) -> Onset:
 QUORUM_LOST = decided(
     alerts.QUORUM_LOST,
     group=Group.QUORUM,
-    special=Special(waits_for_other_groups=False, suggests_why=False),
+    special=Special(waits_for_other_groups=False, suggests_why=False, with_one_server=_ONLY_SERVER_DOWN),
     fallback=Fallback(
         condition=f"""
         (
@@ -121,8 +139,7 @@ QUORUM_LOST = decided(
     title="Quorum lost",
     summary="Nomad cluster {{ $labels.cluster }} has lost its quorum in region {{ $labels.region }}.",
     description=f"""
-    Start the servers that are down, or restore the network to them. If they cannot come back, run
-    `outrider recovery-plan --lost NAME`.
+    Start the servers that are down, or restore the network to them.
     {cause_or("Most servers do not answer Prometheus. Either the region is down, or the monitoring is cut off from it.")}
     {_WITHOUT_QUORUM}
     """,
@@ -137,7 +154,7 @@ QUORUM_LOST = decided(
 NO_LEADER = decided(
     alerts.NO_LEADER,
     group=Group.QUORUM,
-    special=Special(waits_for_other_groups=False),
+    special=Special(waits_for_other_groups=False, with_one_server=_ONLY_SERVER_LEADERLESS),
     fallback=Fallback(
         condition=f"""
         outrider:leader_signals == 0

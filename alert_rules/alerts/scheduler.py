@@ -241,7 +241,8 @@ REJECTED = AlertSpec(
     severity=Severity.WARNING,
     summary="Nomad cluster {{ $labels.cluster }} keeps rejecting plans for client {{ $labels.node_id }}.",
     description="""
-    Drain client {{ $labels.node_id }} in region {{ $labels.region }}, and see whether the rejections stop. The leader
+    Restart the agent of client {{ $labels.node_id }} in region {{ $labels.region }}. If other clients have room for its
+    allocations, drain it first. The leader
     rejected {{ $value | printf "%.0f" }} plans for this client within $events (alert threshold: $rejections). Nomad
     places allocations on this client late or not at all.
     """,

@@ -79,6 +79,15 @@ class Number:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class Wording:
+    """The templates of an alert's texts."""
+
+    title: str
+    summary: str
+    description: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Special:
     """Options that few alerts need."""
 
@@ -105,6 +114,8 @@ class Special:
     """Whether the alert exists only with direct delivery."""
     direct_description: str = ""
     """Replaces the description with direct delivery."""
+    with_one_server: Wording | None = None
+    """Replaces the texts if every region has a single server."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -225,18 +236,25 @@ class AlertSpec:
                 )
         return values
 
+    def wording(self, settings: RuleSettings) -> Wording:
+        """Return the texts that fit the installation."""
+        if self.special.with_one_server and all(region.expected_servers == 1 for region in settings.regions):
+            return self.special.with_one_server
+        description = self.description
+        if settings.is_direct and self.special.direct_description:
+            description = self.special.direct_description
+        return Wording(title=self.title, summary=self.summary, description=description)
+
     def texts(self, settings: RuleSettings, hold_seconds: float) -> tuple[str, str]:
         """Return the summary and the description, with the chosen numbers in them."""
         values = self.chosen(settings.choices.get(self.alert, Choice()))
         words = {number.name: number.shown(values[number.name]) for number in self.numbers}
         words |= windows(settings) | {"hold": format_duration(hold_seconds)}
-        description = self.description
-        if settings.is_direct and self.special.direct_description:
-            description = self.special.direct_description
-        description = substitute(description, words, self.alert)
+        wording = self.wording(settings)
+        description = substitute(wording.description, words, self.alert)
         if self.is_about_a_cluster and self.special.suggests_why:
             description += _WHY
-        return substitute(self.summary, words, self.alert), description
+        return substitute(wording.summary, words, self.alert), description
 
     def plain_rule(self, settings: RuleSettings, hold_seconds: float) -> AlertRule:
         """Return the alert's rule for *settings*, with *hold_seconds* as its `for`.
@@ -279,7 +297,7 @@ class AlertSpec:
             panel=self.own_panels[0].title if self.panels else "",
             is_owned=self.special.is_owned,
             is_about_serve=self.special.is_about_serve,
-            title=self.title,
+            title=self.wording(settings).title,
         )
 
 

@@ -341,9 +341,10 @@ def notes(settings: Settings) -> Iterator[str]:
     if settings.rules.links == Links(dashboard_url="", places=settings.rules.links.places) and any(
         _leaves(receiver.channel) for receiver in settings.rules.receivers
     ):
+        grafana = "your Grafana and " if settings.deploy.has_grafana else ""
         yield (
             "notifications link to the Alerts page in Prometheus. Notifications show the command"
-            " `outrider runbook` instead of a runbook link. To link to your Grafana and your published runbooks, add"
+            f" `outrider runbook` instead of a runbook link. To link to {grafana}your published runbooks, add"
             " `links` to the settings"
         )
     instance = settings.rules.label_names.get(INSTANCE, INSTANCE)

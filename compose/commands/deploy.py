@@ -290,11 +290,11 @@ def _restarts(plan: deployment.Plan) -> bool:
 def _await_job(
     cluster: Cluster, plan: deployment.Plan, file: Path, earlier: dict[tuple[str, str], int], waiting: rollout.Waiting
 ) -> None:
-    say(
-        "Waiting for the monitoring job to start. Nomad may have to pull images, and watches each of two copies for 90 s."
-        if _restarts(plan)
-        else "Checking the job."
-    )
+    if _restarts(plan):
+        of_pair = ", and watches each of two copies for 90 s" if plan.settings.deploy.second_client else ""
+        say(f"Waiting for the monitoring job to start. Nomad may have to pull images{of_pair}.")
+    else:
+        say("Checking the job.")
     addresses = rollout.started(cluster, earlier, waiting)
     placed = deployment.with_addresses(plan.settings, addresses)
     if placed != plan.settings.source:

@@ -92,6 +92,11 @@ class DeploySettings:
     wants_gossip_tls: bool | None = None
 
     @property
+    def has_grafana(self) -> bool:
+        """Whether the job includes Grafana."""
+        return any(program.name == GRAFANA.name for program in self.programs)
+
+    @property
     def has_gossip_tls(self) -> bool:
         """Whether two Alertmanagers use mutual TLS."""
         return bool(self.addresses and self.wants_gossip_tls)

@@ -24,6 +24,10 @@ _STATUS = f"`nomad job status {_JOB}`"
 _RUNS = f"{_STATUS} lists the runs."
 
 SENTENCES: Mapping[Alert, tuple[str, ...]] = dict.fromkeys(alerts.BY_NAME.values(), (_CAUSE,)) | {
+    alerts.QUORUM_LOST: (
+        _CAUSE,
+        "If the servers that are down cannot come back, run `outrider recovery-plan --lost {lost}`.",
+    ),
     alerts.CLIENT_DOWN: (
         _CAUSE,
         RESCHEDULED,
@@ -89,6 +93,7 @@ def advice(
     *,
     revert_to: int | None = None,
     has_logs: bool = True,
+    has_survivor: bool = False,
 ) -> str:
     """Return the sentences about a record. A command that does not fit into *bytes_max* is left out, never cut."""
     named = dict(zip(alert.subject, subject, strict=True), id=argument)
@@ -99,6 +104,8 @@ def advice(
         cause = values["cause"] = cause.removesuffix(".") + "."
     if has_logs:
         values["task_option"] = argument and f" -task {shell_word(argument)}"
+    if has_survivor:
+        values["lost"] = "NAME"
     if revert_to is not None:
         values["version"] = str(revert_to)
     sentences, room = [], bytes_max - len(cause.encode())
@@ -117,7 +124,7 @@ def advice(
 def outline(alert: Alert) -> str:
     """Return every sentence of *alert* with placeholders, for the manual."""
     names = {name: f"*{name}*" for name in (*alert.subject, "id", "version")}
-    return " ".join(SENTENCES[alert]).format(**names, cause="*(cause)*", task_option=" -task *task*")
+    return " ".join(SENTENCES[alert]).format(**names, lost="NAME", cause="*(cause)*", task_option=" -task *task*")
 
 
 def shell_word(value: str) -> str:

@@ -284,6 +284,7 @@ class Book:
                 namespaces=each.origin.namespaces if each.origin else (),
                 revert_to=each.revert_to,
                 has_logs=each.has_logs,
+                has_survivor=each.has_survivor,
                 unmarked=_cause_text(each, note) if mark else "",
                 caused_by=(each.origin.job or ()) if each.origin else (),
             )

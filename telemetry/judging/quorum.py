@@ -100,6 +100,16 @@ class Quorum:
         """Whether no leader can be elected until a server that does not answer comes back."""
         return bool(self.gone) and not self.has_quorum_without(self.gone)
 
+    @property
+    def has_survivor(self) -> bool:
+        """Whether a server of Raft's configuration runs. `outrider recovery-plan` needs one."""
+        return any(server.answer in RUNNING and not server.is_removed for server in self.servers.values())
+
+    @property
+    def only_server(self) -> Server | None:
+        """The server of a region that has just one."""
+        return next(iter(self.servers.values()), None) if self.size == 1 else None
+
     def may_vote(self, server: Server) -> bool:
         """Return False if *server* is known to have no vote."""
         return not server.is_removed and (not (server.raft_id and self.peers) or server.raft_id in self.voters)

@@ -28,13 +28,26 @@ def down(names: Collection[str], size: int) -> str:
 
 def outage_title(quorum: Quorum, *, is_lost: bool) -> str:
     """Return the title for a region without a leader."""
+    if server := quorum.only_server:
+        return _title_of_only(server)
     state = down(quorum.gone, quorum.size) if quorum.gone else "the servers are running, but elect none"
     return f"{'Quorum lost' if is_lost else 'No leader'}: {state}"
+
+
+def _title_of_only(server: Server) -> str:
+    """Only a refused connection proves that Nomad does not run."""
+    if server.answer is Answer.REFUSED:
+        return f"Nomad is not running on {server.name}"
+    if server.answer in GONE:
+        return f"Nomad does not answer on {server.name}"
+    return f"Nomad has no leader on {server.name}"
 
 
 def need(quorum: Quorum) -> str:
     """Return a sentence about the servers that must come back, or "" if a majority runs."""
     missing, voters = quorum.missing, [name for name in quorum.gone if quorum.may_vote(quorum.servers[name])]
+    if quorum.only_server and voters:
+        return f"The only server, {listed(voters)}, must come back."
     if 0 < missing < len(voters):
         return f"For a majority, {missing} of these servers must come back: {listed(voters)}."
     return f"For a majority, {listed(voters)} must come back." if 0 < missing == len(voters) else ""

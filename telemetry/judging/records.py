@@ -102,6 +102,8 @@ class Finding:
     """The job version to go back to."""
     has_logs: bool = True
     """False if the task never ran."""
+    has_survivor: bool = False
+    """Whether a server still runs from which the quorum can be recovered."""
 
 
 class Clear(NamedTuple):
@@ -131,6 +133,7 @@ class CauseFacts(msgspec.Struct, frozen=True, omit_defaults=True, kw_only=True):
     """If so, only a management token may read the cause."""
     revert_to: int | None = None
     has_logs: bool = True
+    has_survivor: bool = False
     unmarked: str = ""
     """The cause without the mark `CULPRIT`, for web pages and reports. Empty if the cause has no mark."""
     caused_by: Subject = ()
@@ -276,6 +279,7 @@ class Record(msgspec.Struct, frozen=True, omit_defaults=True):
             bytes_max,
             revert_to=facts.revert_to,
             has_logs=facts.has_logs,
+            has_survivor=facts.has_survivor,
         )
 
     def labels(self, place: Place) -> tuple[str, ...]:

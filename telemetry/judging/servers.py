@@ -156,10 +156,12 @@ class Servers:
 
     def _server(self, name: str, evidence: Evidence) -> Server:
         known, answer = self.known.get(name) or KnownServer("", ""), evidence.servers[name]
+        # A process that reboots with the only server has no other witness than its own saved state.
+        has_answered = name in self._answered_at or (name in self.known and len(evidence.servers) == 1)
         return Server(
             name,
             # An address that has never answered may be wrong, and then its refusal says nothing about the server.
-            Answer.SILENT if answer is Answer.REFUSED and name not in self._answered_at else answer,
+            Answer.SILENT if answer is Answer.REFUSED and not has_answered else answer,
             None if name in evidence.unviewed else self._views.get(name),
             known.member,
             known.raft_id,
@@ -212,7 +214,9 @@ class Servers:
         cause = texts.outage(quorum, self.seen())
         title = texts.outage_title(quorum, is_lost=chosen is alerts.QUORUM_LOST)
         return {
-            each: [Finding((), cause, title, wait_seconds=wait, may_open=each is chosen)]
+            each: [
+                Finding((), cause, title, wait_seconds=wait, may_open=each is chosen, has_survivor=quorum.has_survivor)
+            ]
             for each, wait in waits.items()
         }
 

@@ -137,7 +137,7 @@ def test_an_address_where_nobody_listens_is_one_clear_error():
     done = top("--address", "http://127.0.0.1:1")
 
     assert 2 == done.exit_code
-    said = "no agent answered: http://127.0.0.1:1: connection refused; pass other agents with --address"
+    said = "no agent answered: http://127.0.0.1:1: connection refused; check that Nomad runs there, or name a running agent with --address URL"
     assert f"Error: cannot tell the state of cluster at http://127.0.0.1:1, region unknown: {said}\n" == done.stderr
     assert "" == done.stdout
 

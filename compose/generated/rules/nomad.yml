@@ -405,7 +405,7 @@ groups:
     annotations:
       title: Quorum lost
       summary: Nomad cluster {{ $labels.cluster }} has lost its quorum in region {{ $labels.region }}.
-      description: Start the servers that are down, or restore the network to them. If they cannot come back, run `outrider recovery-plan -address http://server-1:4646 -region global -cluster demo --lost NAME`. Most servers do not answer Prometheus. Either the region is down, or the monitoring is cut off from it. Until a majority of servers is back, Nomad cannot schedule work, replace lost clients or accept changes. The loss of the quorum itself stops no task, but Outrider cannot see whether the jobs still run.
+      description: Start the servers that are down, or restore the network to them. Most servers do not answer Prometheus. Either the region is down, or the monitoring is cut off from it. Until a majority of servers is back, Nomad cannot schedule work, replace lost clients or accept changes. The loss of the quorum itself stops no task, but Outrider cannot see whether the jobs still run.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadQuorumLost&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadQuorumLost.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}
@@ -2046,7 +2046,7 @@ groups:
       severity: warning
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} keeps rejecting plans for client {{ $labels.node_id }}.
-      description: 'Drain client {{ if match "[^ -_a-~]" $labels.node_id }}{{ $labels.node_id | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ $labels.node_id }}{{ end }} in region {{ $labels.region }}, and see whether the rejections stop. The leader rejected {{ $value | printf "%.0f" }} plans for this client within 10m (alert threshold: 15). Nomad places allocations on this client late or not at all. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster''s problems.'
+      description: 'Restart the agent of client {{ if match "[^ -_a-~]" $labels.node_id }}{{ $labels.node_id | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ $labels.node_id }}{{ end }} in region {{ $labels.region }}. If other clients have room for its allocations, drain it first. The leader rejected {{ $value | printf "%.0f" }} plans for this client within 10m (alert threshold: 15). Nomad places allocations on this client late or not at all. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster''s problems.'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadPlanRejections&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&node_id={{ $labels.node_id | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadPlanRejections.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&node_id={{ $labels.node_id | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&viewPanel=303348

@@ -77,7 +77,7 @@ def _copies(job: JobFacts, facts: Facts) -> Iterator[Seen]:
             option = "--second-client" if client == job.deploy.second_client else "--client"
             seen, remedy = (
                 f"{seen}, which is down",
-                f"Start the client, or move the job with `outrider deploy {option}`.",
+                f"Start the client. If another client can run the job, move it with `outrider deploy {option}`.",
             )
         elif not node.takes_work:
             seen, remedy = f"{seen}, which is drained", f"Run `nomad node drain -disable {node.ID[:8]}`."

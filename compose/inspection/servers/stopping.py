@@ -160,7 +160,7 @@ def unread(found: Survey) -> str:
     for each in sorted(found.replies, key=lambda each: each.answer not in RUNNING):
         if isinstance(each.error, ApiFailure):
             if each.answer in GONE:
-                return f"{each.api.address} {each.answer.value}; to ask other agents, add -f outrider.yaml or --address URL"
+                return f"{each.api.address} {each.answer.value}; check that Nomad runs there, or name a running agent with --address URL"
             if each.answer is Answer.NO_LEADER and is_refusal(each.error):
                 return f"{each.api.address} has no leader and rejects the token, as a server does while it starts"
             return explained(each.api.address, each.error, each.api).rstrip("?.")
@@ -203,7 +203,7 @@ def of_servers(found: Survey, stopped: Collection[str], contact_seconds: float) 
     if len(working | unsure) >= needed:
         replies = (found.found[name].reply for name in sorted(unsure))
         remedy = unread(Survey(others=[reply for reply in replies if reply]))
-        return Verdict(Code.UNKNOWN, f"{details}; {remedy or 'give their addresses with -f or --address'}")
+        return Verdict(Code.UNKNOWN, f"{details}; {remedy or 'give their addresses with --address'}")
     return Verdict(Code.NO, f"{left}: {details}" if details else left)
 
 

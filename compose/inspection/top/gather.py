@@ -63,7 +63,9 @@ def look(
         leader = reader.leader()
     except ApiFailure:
         reasons = "; ".join(f"{address}: {reason_of(error)}" for address, error in reader.passed_over.items())
-        raise NobodyAnswered(f"no agent answered: {reasons}; pass other agents with --address") from None
+        raise NobodyAnswered(
+            f"no agent answered: {reasons}; check that Nomad runs there, or name a running agent with --address URL"
+        ) from None
     facts = _facts(reader, addresses, leader, clock.wall())
     return facts if prometheus is None else _with_prometheus(facts, AlertSources((), [prometheus], cluster, rules))
 

@@ -66,7 +66,9 @@ def explain_cluster(reader: Gatherer, sources: AlertSources, place: Place, flags
         leader = reader.nomad.leader()
     except ApiFailure as error:
         leader = None
-        notes.append(f"Cannot read Nomad: {error}. To ask another agent, add -f outrider.yaml or --address URL.")
+        notes.append(
+            f"Cannot read Nomad: {error}. Check that Nomad runs there, or name a running agent with --address URL."
+        )
     region = place.region
     with ThreadPoolExecutor(JOBS_MAX, thread_name_prefix="why") as threads:
         asked = threads.submit(
@@ -193,10 +195,10 @@ def outage_commands(quorum: Quorum, place: Place, flags: Sequence[str] = ()) -> 
     lost = (word for name in down for word in ("--lost", name))
     is_our_agent = any(server.raft_address for server in quorum.servers.values())
     unit = "outrider-agent" if is_our_agent else "nomad"
-    return (
-        printable(f"systemctl start {unit}    # on {', '.join(down)} of {place}"),
-        f"{command(place, 'outrider recovery-plan', *flags, *lost)}    # only if they cannot come back",
-    )
+    start = printable(f"systemctl start {unit}    # on {', '.join(down)} of {place}")
+    if not quorum.has_survivor:
+        return (start,)
+    return start, f"{command(place, 'outrider recovery-plan', *flags, *lost)}    # only if they cannot come back"
 
 
 def _of_clients(nodes: Sequence[Node], place: Place) -> Iterator[Problem]:

@@ -120,11 +120,21 @@ def _without_secrets(receiver: Receiver) -> dict[str, object]:
     return entry | {name: values for name, values in chosen.items() if values}
 
 
+def _links_to_own_host(document: Document) -> bool:
+    host = "".join(document.texts_at(PROMETHEUS.name)[:1]).removeprefix("https://").rpartition(":")[0]
+    return bool(re.fullmatch(rf"https?://{re.escape(host)}:\d+{_DASHBOARD}", document.text_at("links", "dashboard")))
+
+
+def unlink_grafana(document: Document) -> None:
+    """Remove the link that `place` wrote, when the job loses its Grafana."""
+    if _links_to_own_host(document):
+        document.drop("links", "dashboard")
+
+
 def place(document: Document, addresses: Mapping[str, str]) -> None:
     """Write the program addresses of all copies. *addresses* maps each program to its host:port in one copy."""
-    link, hosts = document.text_at("links", "dashboard"), document.texts_at("deploy", "addresses")
-    host = "".join(document.texts_at(PROMETHEUS.name)[:1]).removeprefix("https://").rpartition(":")[0]
-    is_ours = not link or re.fullmatch(rf"https?://{re.escape(host)}:\d+{_DASHBOARD}", link)
+    hosts = document.texts_at("deploy", "addresses")
+    is_ours = not document.text_at("links", "dashboard") or _links_to_own_host(document)
     https = "https://" if document.text_at("deploy", "cert_file") else ""
 
     def everywhere(name: str, scheme: str) -> list[str]:

@@ -131,6 +131,17 @@ def add_receivers(
         document.put("alertmanager_version", value=str(version))
 
 
+def can_run(node: Node, driver: Driver) -> bool:
+    """Return whether *node* takes new tasks of *driver*."""
+    state = (node.Drivers or {}).get(driver.value)
+    return node.takes_work and state is not None and state.Healthy
+
+
+def has_partner(first: Node, driver: Driver, nodes: Sequence[Node]) -> bool:
+    """Return whether `--copies 2` would find a second client."""
+    return any(node.Name != first.Name and node.NodePool == first.NodePool and can_run(node, driver) for node in nodes)
+
+
 def candidates(nodes: Sequence[Node], servers: Collection[str], driver: str, client: str) -> list[tuple[Node, Driver]]:
     """Return the clients that can run the job, each with its driver, the best first. Raises DeployError if none can.
 
@@ -147,7 +158,7 @@ def candidates(nodes: Sequence[Node], servers: Collection[str], driver: str, cli
         (node, each)
         for each in drivers
         for node in sorted(named, key=lambda node: (node.Name in servers, node.Name))
-        if node.takes_work and (state := (node.Drivers or {}).get(each.value)) and state.Healthy
+        if can_run(node, each)
     ]
     if not found:
         who = f"client {client} is not" if client else "no client is"

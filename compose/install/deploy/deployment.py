@@ -21,7 +21,7 @@ from compose.install.deploy.guard import PASSWORD_BYTES_MAX, try_certificate
 from compose.install.deploy.risks import losses, risks
 from compose.install.deploy.steps import Planner, Step, Wish, gossips_in_clear, misfit, task_of, uploads
 from compose.serve.files import policy_text
-from compose.settings.deploy import SERIES_PER_SIZE, SERVE, SMALL, SMALL_SERIES, Driver
+from compose.settings.deploy import GRAFANA, SERIES_PER_SIZE, SERVE, SMALL, SMALL_SERIES, Driver
 from compose.settings.file import Settings, parse_settings
 from telemetry.nomad.bodies import Node
 from telemetry.scrape.description import Discovery
@@ -64,7 +64,8 @@ def plan(
     planner = Planner(cluster, deployed, waiting)
     settings = parse_settings(_completed(settings, file, cluster, deployed, planner.running_settings), file)
     refusals: dict[int, list[str]] = {}
-    for stubs, driver in _places(settings, cluster, deployed, servers):
+    clients = cluster.clients()
+    for stubs, driver in _places(settings, cluster, clients, deployed, servers):
         nodes, names = [cluster.get(f"/v1/node/{each.ID}") for each in stubs], " and ".join(each.Name for each in stubs)
         try:
             chosen = parse_settings(_settled(settings, nodes, driver, deployed, secrets, telegram_chat), file)
@@ -79,7 +80,9 @@ def plan(
         if not (restarts and reason):
             for node in nodes:
                 try_certificate(chosen.deploy, choices.address_of(node, chosen.deploy.host_network))
-            warnings = [*risks(chosen, servers), *(losses(chosen.deploy, deployed) if restarts else ())]
+            warnings = list(risks(chosen, servers, has_spare_client=choices.has_partner(stubs[0], driver, clients)))
+            if restarts:
+                warnings += losses(chosen.deploy, deployed)
             warnings += (
                 f"Client {name} is down or ineligible. A copy that is stopped gets the change when it returns."
                 for name in away
@@ -87,9 +90,10 @@ def plan(
             steps = [*saving, *planner.deploying(wish, trial, items)]
             return Plan(settings=chosen, steps=steps, warnings=warnings, is_on_hold=len(away) == len(stubs))
         refusals.setdefault(len(stubs), []).append(f"on {names}, {reason}")
+    reasons = "; ".join(dict.fromkeys(refusals[min(refusals)][:_TRIALS_MAX]))
+    remedy = "Choose another client with --client, or adjust" if len(clients) > 1 else "Adjust"
     raise DeployError(
-        f"Nomad cannot place the job: {'; '.join(dict.fromkeys(refusals[min(refusals)][:_TRIALS_MAX]))}. Choose another client with --client, or"
-        f" adjust the job's ports or resources under `deploy` in {file}"
+        f"Nomad cannot place the job: {reasons}. {remedy} the job's ports or resources under `deploy` in {file}"
     )
 
 
@@ -108,10 +112,10 @@ def discovered_client(settings: Settings) -> str:
 
 
 def _places(
-    settings: Settings, cluster: Cluster, deployed: Deployed, servers: frozenset[str]
+    settings: Settings, cluster: Cluster, nodes: Sequence[Node], deployed: Deployed, servers: frozenset[str]
 ) -> list[tuple[tuple[Node, ...], Driver]]:
     """Return the candidate clients, single or in pairs, best first. Only a new job gets two copies by default."""
-    deploy, nodes = settings.deploy, cluster.clients()
+    deploy = settings.deploy
     driver = Document(settings.source).text_at("deploy", "driver")
     with_data = {each["NodeID"] for each in deployed.volumes if each["Name"] == choices.VOLUME}
     with_data = {each["NodeID"] for each in cluster.allocations()[:1]} or with_data
@@ -163,6 +167,8 @@ def _completed(settings: Settings, file: str, cluster: Cluster, deployed: Deploy
     image = task_of(deployed.job, SERVE.name).get("Config", {}).get("image")
     if image == _FORMER_IMAGE and not document.has("deploy", "serve", "image"):
         document.put("deploy", "serve", "image", value=image)
+    if task_of(deployed.job, GRAFANA.name) and not deploy.has_grafana:
+        carried.unlink_grafana(document)
     has_login = re.search(r"(?ms)^deploy:\W+password_file:", running)
     if deploy.wants_login is False:
         document.drop("deploy", "password_file")

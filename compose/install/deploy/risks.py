@@ -12,8 +12,8 @@ from compose.settings.file import Settings
 from telemetry.scrape.duration import parse_duration
 
 
-def risks(settings: Settings, servers: Collection[str]) -> Iterator[str]:
-    """Yield how the job of *settings* can miss a page."""
+def risks(settings: Settings, servers: Collection[str], *, has_spare_client: bool) -> Iterator[str]:
+    """Yield how the job of *settings* can miss a page. *has_spare_client* is set if a second copy has a place."""
     deploy, image = settings.deploy, settings.deploy.programs[0].image
     yield from form_warnings(settings.rules)
     yield from discovery_warnings(settings)
@@ -23,7 +23,8 @@ def risks(settings: Settings, servers: Collection[str]) -> Iterator[str]:
             " settings."
         )
     if not deploy.second_client:
-        yield f"With one copy, nobody is paged while client {deploy.client} is down or drained. For two copies, add --copies 2."
+        risk = f"With one copy, nobody is paged while client {deploy.client} is down or drained."
+        yield f"{risk} For two copies, add --copies 2." if has_spare_client else risk
         if not any(each.watchdog for each in settings.rules.receivers):
             yield "Nobody is notified when that copy stops. To be alerted, add --dead-mans-switch URL."
     if set(deploy.clients) <= set(servers):

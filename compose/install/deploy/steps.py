@@ -17,7 +17,7 @@ from compose.install.deploy.gossip import new_certificate
 from compose.install.deploy.remains import clients_with_secrets
 from compose.install.deploy.rollout import Waiting, reloaded
 from compose.serve.files import policy_text
-from compose.settings.deploy import ALERTMANAGER, GRAFANA, SERVE, DeploySettings, Driver
+from compose.settings.deploy import ALERTMANAGER, SERVE, DeploySettings, Driver
 from telemetry.shared.saved_text import NoText, read_saved
 
 OWN_VARIABLE, OPERATORS_VARIABLE = variable_paths(JOB)
@@ -140,8 +140,7 @@ class Planner:
     def restarts(self, wish: Wish, trial: Body, items: Mapping[str, tuple[str, str]]) -> bool:
         """Return whether the change needs new allocations instead of a reload."""
         deploy = wish.deploy
-        has_grafana = any(each.name == GRAFANA.name for each in deploy.programs)
-        read_once = {deploy.password_file, deploy.ca_file} if has_grafana else set()
+        read_once = {deploy.password_file, deploy.ca_file} if deploy.has_grafana else set()
         stored = {**self._deployed.own.items, **{name: text for name, (text, _) in items.items()}}
         size = len(str(stored | {UPDATE_ITEM: str(self._update(wish))}).encode())
         return bool(

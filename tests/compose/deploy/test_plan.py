@@ -350,3 +350,21 @@ def test_a_telegram_chat_is_needed_once_and_never_ignored():
             settings_after(PLAIN, secrets, chat)
     with pytest.raises(DeployError, match="change its `chat_id`"):
         settings_after(saved, token, 7)
+
+
+def test_a_second_copy_is_not_advised_without_a_second_client():
+    warnings = str(planned(FakeNomad(node("c1"))).warnings)
+
+    assert (True, False) == ("With one copy" in warnings, "--copies" in warnings)
+
+
+@pytest.mark.parametrize("had_grafana", [True, False])
+def test_the_link_to_grafana_ends_with_the_grafana_of_the_job(had_grafana):
+    """The operator's own Grafana can run on the same machine."""
+    nomad = FakeNomad(node("c1"))
+    without = PLAIN + "deploy: {grafana: {enabled: false}}\n"
+    applied(nomad, PLAIN if had_grafana else without)
+
+    plan = planned(nomad, without + "prometheus: 'h:9090'\nlinks: {dashboard: 'http://h:3000/d/outrider-cluster'}")
+
+    assert had_grafana != bool(plan.settings.rules.links.dashboard_url)
