@@ -8,7 +8,7 @@ from pathlib import PurePosixPath
 from compose.inspection.check.agents import AGENT_CHECKS
 from compose.inspection.check.check import Check, Seen, some
 from compose.inspection.check.facts import AgentFacts, Facts, RegionFacts
-from compose.inspection.check.region import DISK_TIMERS, REGION_CHECKS, typical
+from compose.inspection.check.region import DISK_TIMERS, REGION_CHECKS, typical, unsound_size
 from telemetry.catalogue import client, raft
 from telemetry.catalogue.metric import Role
 from telemetry.shared.finding import Weight
@@ -38,11 +38,9 @@ def _of_agents(weight: Weight, problem: Callable[[AgentFacts], str]) -> Callable
     return look
 
 
-def _number(region: RegionFacts, facts: Facts) -> Iterator[Seen]:
+def _number(region: RegionFacts, _: Facts) -> Iterator[Seen]:
     survives_a_loss = len(region.servers) >= 3
-    return (
-        each if survives_a_loss else replace(each, weight=Weight.ERROR) for each in _SHARED["size"].look(region, facts)
-    )
+    return (each if survives_a_loss else replace(each, weight=Weight.ERROR) for each in unsound_size(region))
 
 
 def _zones(region: RegionFacts, _: Facts) -> Iterator[Seen]:
@@ -170,7 +168,12 @@ ARCHITECTURE_CHECKS = (
         look=_ports,
     ),
     _SHARED["members"],
-    replace(_SHARED["size"], look=_number),
+    replace(
+        _SHARED["size"],
+        what="The region should have three, five or seven servers.",
+        remedy="Run three or five servers, and list them in outrider.yaml.",
+        look=_number,
+    ),
     Check(
         name="mutual-tls",
         what="RPC and HTTP must use TLS, and `verify_server_hostname` must be enabled.",
@@ -230,7 +233,8 @@ ARCHITECTURE_CHECKS = (
         name="dedicated",
         what="A server should not also run as a client.",
         why="A busy task can slow the server down, and a slow server can lose leadership.",
-        remedy="Drain each server that also runs as a client. Then set `client { enabled = false }` in the server's"
+        remedy="First make sure that other clients have room for all jobs."
+        " Drain each server that also runs as a client. Then set `client { enabled = false }` in the server's"
         " configuration.",
         subjects=_regions,
         look=_of_agents(

@@ -52,7 +52,7 @@ class Size:
 
 
 SIZES = (
-    Size(1, "Use a single server only for testing. If that server fails, the cluster is down.", is_sound=False),
+    Size(1, "If the only server fails, Nomad cannot schedule work until it is back.", is_sound=False),
     Size(2, "Two servers are worse than one: if either fails, all writes stop.", is_sound=False),
     Size(3, "The minimum for production.", is_sound=True),
     Size(
@@ -82,7 +82,16 @@ def _named(region: RegionFacts) -> str:
     return f"region {region.name}"
 
 
-def _size(region: RegionFacts, _: Facts) -> Iterator[Seen]:
+def _size(region: RegionFacts, facts: Facts) -> Iterator[Seen]:
+    """A single server is a choice if the settings expect it. Every other unsound size has a smaller, better one."""
+    expected = facts.expected.get(region.name)
+    is_single_by_choice = expected is not None and expected.servers == votes(region.servers) == 1
+    if not is_single_by_choice:
+        yield from unsound_size(region)
+
+
+def unsound_size(region: RegionFacts) -> Iterator[Seen]:
+    """Yield a warning unless the region has three, five or seven servers."""
     many = votes(region.servers)
     size = next((each for each in SIZES if each.servers == many), None)
     if size is None:
@@ -269,9 +278,10 @@ def _snapshot(agent: AgentFacts, entries: int) -> Iterator[Seen]:
 REGION_CHECKS = (
     Check(
         name="size",
-        what="The region should have three, five or seven servers.",
+        what="The region should have three, five or seven servers, or one if outrider.yaml expects one.",
         why="Every write waits for a majority of the servers, so extra servers make writes slower.",
-        remedy="Run three or five servers, and list them in outrider.yaml.",
+        remedy="Run three or five servers, and list them in outrider.yaml. If you run one on purpose, set"
+        " `expected_servers: 1` there.",
         subjects=_regions,
         look=_size,
         alerts=("NomadServerCountUnwise",),

@@ -7,7 +7,7 @@ import pytest
 from alert_rules.queries.dialect import SELECTORS_WITH_BOTH, SHIPPED_SELECTORS
 from compose.inspection.check.check import Check, looked_at
 from compose.inspection.check.checks import CHECKS
-from compose.inspection.check.facts import JobFacts, LoadedRule
+from compose.inspection.check.facts import Expected, JobFacts, LoadedRule
 from compose.inspection.check.region import SIZES, typical
 from telemetry.apis.certificate import Validity
 from telemetry.catalogue import raft
@@ -173,6 +173,14 @@ def test_only_three_five_and_seven_servers_are_sound(facts, many):
     sized = replace(with_region(facts, members=members(facts, many)), expected={}, prometheus=())
 
     assert ([] if many in {3, 5, 7} else ["size"]) == [each[0] for each in found(sized)]
+
+
+@pytest.mark.parametrize(("many", "expected", "warns"), [(1, 1, False), (1, 3, True), (2, 2, True)])
+def test_a_single_server_is_sound_if_the_settings_expect_it(facts, many, expected, warns):
+    chosen = {region.name: Expected(expected, "outrider.yaml") for region in facts.regions}
+    sized = replace(with_region(facts, members=members(facts, many)), expected=chosen, prometheus=())
+
+    assert warns == ("size" in [each[0] for each in found(sized)])
 
 
 def test_the_table_of_sizes_says_majority_and_tolerance():
