@@ -18,6 +18,7 @@ from telemetry.jobs.alerts.dependencies import upstream_causes
 from telemetry.jobs.alerts.endings import Register
 from telemetry.jobs.alerts.origins import last_break
 from telemetry.jobs.alerts.pages import follow_pages, judge_pages, page_samples
+from telemetry.jobs.alerts.restarts import Container, needs_docker
 from telemetry.jobs.alerts.suspects import Suspect, suspect_of
 from telemetry.jobs.alerts.warnings import judge_warnings
 from telemetry.jobs.blindness import View
@@ -171,6 +172,17 @@ class Workload(JobTable):
                     allocations = (*broken.allocations, *group.timeline.allocations[-1:])
                     found.append((broken.at, key, {each.node for each in allocations if each.client_status != "lost"}))
         return sorted(found, key=itemgetter(0), reverse=True)
+
+    def containers_on(self, nodes: Collection[str]) -> dict[str, list[Container]]:
+        """Return the allocations that need Docker on each of *nodes*."""
+        found: dict[str, list[Container]] = {node: [] for node in nodes}
+        with self._lock:
+            groups = ((key, group) for key, known in self._jobs.items() for group in known.groups.values())
+            for key, group in groups if nodes else ():
+                for allocation in group.observed.allocations.values():
+                    if allocation.node in found and needs_docker(group.spec):
+                        found[allocation.node].append(Container(key, allocation))
+        return found
 
     def suspects(self, now: float) -> dict[JobKey, Suspect]:
         """Return the jobs whose new version may have broken them."""

@@ -12,6 +12,9 @@ from telemetry.nomad.diagnosis import NO_IMAGE, Fault, Kind, is_about_vault
 JobKey = tuple[str, str]
 """Namespace and ID."""
 
+DOCKER = "docker"
+"""The name of Docker's task driver."""
+
 _NAME_LETTERS_MAX = 80
 _CLIENT_LETTERS_MAX = 45
 _CLIENTS_NAMED = 2
@@ -37,9 +40,21 @@ class CauseKind(Enum):
     DATA = "Nomad has lost its data"
     JOB = "Job {} is down"
     DRAIN = "Client {} was drained"
+    REBOOT = "Client {} was rebooted"
+    DOCKER_RESTART = "Docker was stopped or restarted on client {}"
 
 
-UNSEEN_BY_THE_JOB = frozenset({CauseKind.ZONE, CauseKind.CUT, CauseKind.DISK, CauseKind.DRIVER, CauseKind.VARIABLE})
+UNSEEN_BY_THE_JOB = frozenset(
+    {
+        CauseKind.ZONE,
+        CauseKind.CUT,
+        CauseKind.DISK,
+        CauseKind.DRIVER,
+        CauseKind.VARIABLE,
+        CauseKind.REBOOT,
+        CauseKind.DOCKER_RESTART,
+    }
+)
 """The causes that `why` cannot find in a job's events, and takes from `serve`."""
 
 
@@ -83,8 +98,11 @@ class Cause(NamedTuple):
     def key(self) -> str:
         """The identity of the cause.
 
-        CUT and CLIENTS share a key, because they look the same until the lost clients have been probed.
+        CUT and CLIENTS share a key, because they look the same until the lost clients have been probed. So do a
+        restart of Docker and its unhealthy driver: only a task that starts before Docker is back notices the latter.
         """
+        if self.kind is CauseKind.DOCKER_RESTART:
+            return Cause(CauseKind.DRIVER, DOCKER).key
         is_of_clients = self.kind in {CauseKind.CLIENTS, CauseKind.CUT}
         return f"{CauseKind.CLIENTS.name} " if is_of_clients else f"{self.kind.name} {self._qualified(self.name)}"
 
@@ -139,6 +157,10 @@ class Signs:
     drivers: Collection[tuple[str, str]] = ()
     """Each client with an unhealthy driver, and that driver."""
     full_disks: Collection[str] = ()
+    booted: Mapping[str, float] = field(default_factory=dict)
+    """When the machine of each client last booted, if that was read."""
+    docker_stopped: Mapping[str, float] = field(default_factory=dict)
+    """When all containers of each client last ended together."""
     variables: Mapping[JobKey, Cause] = field(default_factory=dict)
     """For each job, the Nomad variable that changed just before the job failed and that its templates read."""
     bad_versions: Mapping[JobKey, Mapping[str, BadVersion]] = field(default_factory=dict)
@@ -166,7 +188,7 @@ def cause_in(fault: Fault) -> Cause | None:
     if "no space left on device" in fault.text and fault.allocation and fault.kind is not Kind.RESTART:
         return Cause(CauseKind.DISK, fault.allocation.NodeName, fault.at)
     if fault.kind in {Kind.PULL, Kind.START} and _NO_DOCKER.search(fault.text):
-        return Cause(CauseKind.DRIVER, "docker", fault.at)
+        return Cause(CauseKind.DRIVER, DOCKER, fault.at)
     if fault.kind is Kind.PULL and not fault.reason.endswith(NO_IMAGE) and (image := _IMAGE.search(fault.text)):
         return Cause(CauseKind.REGISTRY, image[1] or "the default registry", fault.at)
     if fault.kind is Kind.MISSING and (is_about_vault(fault.text) or "the Vault secret" in fault.text):

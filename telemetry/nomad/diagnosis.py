@@ -111,6 +111,11 @@ class Failure(NamedTuple):
         return self.reason == _OUT_OF_MEMORY
 
     @property
+    def is_like_a_stop(self) -> bool:
+        """Whether it ended as a container does that Docker stops: cleanly, by SIGKILL or by SIGTERM."""
+        return self.reason in {"exit code 0", "exit code 137", "exit code 143"}
+
+    @property
     def is_of_driver(self) -> bool:
         """Whether the driver could not start the task."""
         return self.reason == "driver failure" or self.reason.endswith(NO_IMAGE)

@@ -1,4 +1,4 @@
-"""Gathers evidence for the cause of a recent failure. It reads only after a failure, and never reads variable values."""
+"""Gathers evidence for the cause of a recent failure. It never reads variable values."""
 
 import logging
 from collections.abc import Callable, Mapping
@@ -16,6 +16,7 @@ from telemetry.exporting.polling.probes import answering_server, is_alive, is_co
 from telemetry.exporting.polling.readers import Reading
 from telemetry.exporting.state.settings import CLIENTS_ASKED, ExporterSettings
 from telemetry.jobs.alerts.origins import could_break
+from telemetry.jobs.alerts.restarts import docker_stopped_at
 from telemetry.judging.causes import Cause, CauseKind, JobKey, Visit
 from telemetry.nomad.bodies import NodeDetails
 from telemetry.nomad.job_bodies import NANOSECONDS
@@ -31,6 +32,8 @@ READS_MAX = 50
 """Maximum reads per round for each kind: clients, disks, variable lists and jobs."""
 FULL_BYTES = 8 * 1024 * 1024
 """A disk with less free space counts as full."""
+_FEW_CLIENTS = 3
+"""With this many clients at most, `serve` or a server is likely to share a machine with one."""
 _VISIT_SECONDS = 0.25
 _HURRIED_SECONDS = 1.0
 """A short timeout for the requests that an alert waits for before it pages."""
@@ -46,6 +49,18 @@ class _Disk(msgspec.Struct, frozen=True):
 
 class _Host(msgspec.Struct, frozen=True):
     AllocDirStats: _Disk | None = None
+    Timestamp: int = 0
+    Uptime: int = 0
+
+    @property
+    def is_full(self) -> bool:
+        disk = self.AllocDirStats
+        return disk is not None and disk.Size > 0 and disk.Available < FULL_BYTES
+
+    @property
+    def booted_at(self) -> float | None:
+        """By the client's clock, which also dates the events of its tasks."""
+        return self.Timestamp / NANOSECONDS - self.Uptime if self.Timestamp and self.Uptime else None
 
 
 class _Variable(msgspec.Struct, frozen=True):
@@ -145,24 +160,47 @@ class LossReader(Asking):
 
 
 class FailureReader(Asking):
-    """Looks for a full disk and for a changed variable behind each job that has just failed."""
+    """Looks for a full disk, a reboot, a restart of Docker and a changed variable behind each job that has just failed."""
 
     def __init__(self, settings: ExporterSettings, reading: Reading) -> None:
         super().__init__(settings, reading)
         self._jobs: dict[tuple[JobKey, float], _Templated | None] = {}
+        self._has_seen_clients = False
 
     def step(self) -> float:
         """Investigate the recent failures."""
         board = self._reading.board
-        breaks = board.workload.breaks(self._reading.clock.wall() - FRESH_SECONDS) if board.workload else []
+        now = self._reading.clock.wall()
+        breaks = board.workload.breaks(now - FRESH_SECONDS) if board.workload else []
         board.signs.variables = self._variables({job: at for at, job, _ in reversed(breaks)})
-        nodes = list(dict.fromkeys(node for _, _, nodes in breaks for node in nodes))
-        board.signs.full_disks = {node for node, is_full in _each(self._is_full, nodes[:READS_MAX]).items() if is_full}
-        return ROUND_SECONDS
+        nodes = list(dict.fromkeys(node for _, _, nodes in breaks for node in nodes))[:READS_MAX]
+        self._find_docker_stops(nodes)
+        ready = board.signs.ready
+        follows_gap = not self._has_seen_clients or now < board.sight.settled_at
+        if follows_gap and len(ready) <= _FEW_CLIENTS:
+            # The gap may have been a reboot. A page can then be due at the first evaluation.
+            nodes += [node for node in ready if node not in nodes]
+        self._read_hosts(nodes)
+        self._has_seen_clients |= bool(ready)
+        return ROUND_SECONDS if self._has_seen_clients or breaks else _VISIT_SECONDS
 
-    def _is_full(self, node: str) -> bool:
-        disk = (self._find("/v1/client/stats", _Host, node_id=node) or _Host()).AllocDirStats
-        return disk is not None and disk.Size > 0 and disk.Available < FULL_BYTES
+    def _read_hosts(self, nodes: list[str]) -> None:
+        signs = self._reading.board.signs
+        hosts = _each(lambda node: self._find("/v1/client/stats", _Host, node_id=node) or _Host(), nodes)
+        signs.full_disks = {node for node, host in hosts.items() if host.is_full}
+        signs.booted = self._renewed(signs.booted, {node: host.booted_at for node, host in hosts.items()})
+
+    def _find_docker_stops(self, nodes: list[str]) -> None:
+        board = self._reading.board
+        containers = board.workload.containers_on(nodes) if board.workload else {}
+        found = {node: docker_stopped_at(own) for node, own in containers.items()}
+        board.signs.docker_stopped = self._renewed(board.signs.docker_stopped, found)
+
+    def _renewed(self, before: Mapping[str, float], found: Mapping[str, float | None]) -> dict[str, float]:
+        """Keep the times of the clients that Nomad lists, because a page can open after `FRESH_SECONDS`."""
+        names = self._reading.board.signs.names
+        kept = {node: at for node, at in before.items() if node in names}
+        return kept | {node: at for node, at in found.items() if at is not None}
 
     def _variables(self, broken: dict[JobKey, float]) -> dict[JobKey, Cause]:
         """Return the variable that broke each job. Keep earlier findings, because the fix changes the variable again."""

@@ -3,8 +3,9 @@
 from collections import defaultdict
 from typing import NamedTuple
 
+from telemetry.jobs.alerts.restarts import is_broken_by_boot, is_broken_by_docker, needs_docker
 from telemetry.jobs.groups import Group
-from telemetry.jobs.policies.durations import SKEW_SECONDS
+from telemetry.jobs.policies.durations import SHUTDOWN_SECONDS, SKEW_SECONDS
 from telemetry.jobs.policies.steadiness import is_steady
 from telemetry.jobs.spans import OPEN
 from telemetry.jobs.timeline.model import ObservedAllocation, Timeline
@@ -48,11 +49,39 @@ def origin_of(job: JobKey, group: Group, signs: Signs) -> Cause | None:
     if loss := _lost_client(broken, signs):
         return loss
     nodes = _failing_clients(timeline, broken)
-    cause = _unhealthy_driver(timeline, nodes, signs) or _stated_cause(timeline, broken) or _full_disk(nodes, signs)
+    reboot = reboot_of(group, signs)
+    stated = _stated_cause(timeline, broken)
+    if reboot and stated and stated.kind is CauseKind.DRIVER:
+        stated = None  # Nomad can start before Docker. A driver that stays unhealthy is still named.
+    cause = _unhealthy_driver(timeline, nodes, signs) or stated or _full_disk(nodes, signs)
     if cause is not None:
         return cause._replace(since=broken.at)
     variable = signs.variables.get(job)
-    return variable if variable and could_break(variable.since, broken.at) else None
+    if variable and could_break(variable.since, broken.at):
+        return variable
+    if reboot:
+        return reboot if reboot.since - broken.at <= SHUTDOWN_SECONDS else None
+    return _docker_restart(timeline, broken, signs)
+
+
+def reboot_of(group: Group, signs: Signs) -> Cause | None:
+    """Return the reboot after which the group has not worked, unless Nomad has given up on the client."""
+    broken = last_break(group)
+    if broken is None or _lost_client(broken, signs):
+        return None
+    for allocation in broken.allocations:
+        booted_at = signs.booted.get(allocation.node)
+        if booted_at is not None and is_broken_by_boot(allocation, booted_at, broken.at):
+            return Cause(CauseKind.REBOOT, allocation.client, booted_at)
+    return None
+
+
+def _docker_restart(timeline: Timeline, broken: Break, signs: Signs) -> Cause | None:
+    for allocation in broken.allocations if needs_docker(timeline.spec) else ():
+        stopped_at = signs.docker_stopped.get(allocation.node)
+        if stopped_at is not None and is_broken_by_docker(stopped_at, broken.at):
+            return Cause(CauseKind.DOCKER_RESTART, allocation.client, stopped_at)
+    return None
 
 
 def could_break(changed_at: float, broken_at: float) -> bool:

@@ -6,10 +6,11 @@ from dataclasses import replace
 from telemetry.catalogue import workload as series
 from telemetry.jobs.alerts.cases import GroupCase, JobCase, Moment, groups_of
 from telemetry.jobs.alerts.endings import Register
+from telemetry.jobs.alerts.origins import reboot_of
 from telemetry.jobs.alerts.warnings import note_reported
 from telemetry.jobs.groups import Group, GroupKey
 from telemetry.jobs.jobs import JobKey, Known
-from telemetry.jobs.policies.durations import ENDED_SECONDS, WELL_SECONDS
+from telemetry.jobs.policies.durations import ENDED_SECONDS, REBOOT_SECONDS, WELL_SECONDS
 from telemetry.jobs.policies.page import GroupState, may_open_page, with_recovery, without_page
 from telemetry.jobs.timeline.model import CATALOG, Timeline
 from telemetry.jobs.wording import cause_of
@@ -84,7 +85,17 @@ def _new_page(case: GroupCase, origin: Cause | None) -> Finding:
         basis=_basis(case.timeline.broken_services),
         may_open=may_open_page(group.verdict, group.situation(now)),
     )
-    return replace(finding, age_seconds=now - _start(group), wait_seconds=group.down_after_seconds)
+    return replace(finding, age_seconds=now - _start(group), wait_seconds=_wait_seconds(case))
+
+
+def _wait_seconds(case: GroupCase) -> float:
+    """Return how long the outage must last to page. After a reboot, the group first gets time to start."""
+    group = case.group
+    reboot = reboot_of(group, case.moment.signs)
+    if reboot is None:
+        return group.down_after_seconds
+    until_boot = max(0.0, reboot.since - _start(group))
+    return until_boot + REBOOT_SECONDS + group.down_after_seconds
 
 
 def _follow(record: Record, register: Register, moment: Moment) -> Judgement | None:

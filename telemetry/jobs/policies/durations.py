@@ -19,6 +19,11 @@ DOWN_AFTER_SECONDS = 30.0
 
 It is long enough for one task restart: Nomad waits 15 s plus up to 25 % jitter.
 """
+REBOOT_SECONDS = 90.0
+"""A page waits this much longer after a reboot. All tasks start at once, and some fail until those that they need are up.
+
+Nomad's default policies need 35 s for two restarts, and 30 s more for a replacement.
+"""
 SIDECAR_SECONDS = 45.0
 """A failing sidecar keeps a page open this much longer. With Nomad's defaults, it fails its allocation after 35 s."""
 WARM_UP_SECONDS = 45.0
@@ -56,6 +61,12 @@ SKEW_SECONDS = 2.0
 """Events this close count as simultaneous, because the clocks of servers and clients differ."""
 UNDATED_SECONDS = 20.0
 """A failing check or a lost client can be noticed this much later than the jobs that it breaks."""
+SHUTDOWN_SECONDS = 180.0
+"""A shutdown can end a task this long before the next boot. systemd waits 90 s for a unit, and the firmware needs time."""
+BOOT_SECONDS = 600.0
+"""Nomad can report a task's end this long after the boot, because it notices the end only when its agent starts."""
+DOCKER_STOP_SECONDS = 15.0
+"""Docker stops all containers within this time: its default `shutdown-timeout`."""
 SUSPECT_SECONDS = 3_600.0
 """`serve` reads the versions of a failing job only this long after a submission, which limits its requests."""
 PLACED_SECONDS = 30.0
