@@ -121,7 +121,13 @@ class Cause(NamedTuple):
 
         If so, one affected job is enough for a shared incident.
         """
-        return self.kind in {CauseKind.ZONE, CauseKind.CLIENTS, CauseKind.CUT, CauseKind.DRIVER}
+        return self.kind in {
+            CauseKind.ZONE,
+            CauseKind.CLIENTS,
+            CauseKind.CUT,
+            CauseKind.DRIVER,
+            CauseKind.DOCKER_RESTART,
+        }
 
 
 class BadVersion(NamedTuple):

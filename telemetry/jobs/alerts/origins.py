@@ -54,14 +54,15 @@ def origin_of(job: JobKey, group: Group, signs: Signs) -> Cause | None:
     if reboot and stated and stated.kind is CauseKind.DRIVER:
         stated = None  # Nomad can start before Docker. A driver that stays unhealthy is still named.
     cause = _unhealthy_driver(timeline, nodes, signs) or stated or _full_disk(nodes, signs)
+    docker = None if reboot else _docker_restart(timeline, broken, signs)
+    if cause and docker and cause.key == docker.key:
+        return docker
     if cause is not None:
         return cause._replace(since=broken.at)
     variable = signs.variables.get(job)
     if variable and could_break(variable.since, broken.at):
         return variable
-    if reboot:
-        return reboot if reboot.since - broken.at <= SHUTDOWN_SECONDS else None
-    return _docker_restart(timeline, broken, signs)
+    return reboot if reboot and reboot.since - broken.at <= SHUTDOWN_SECONDS else docker
 
 
 def reboot_of(group: Group, signs: Signs) -> Cause | None:

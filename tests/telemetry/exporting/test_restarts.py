@@ -132,9 +132,9 @@ def test_a_restart_of_docker_is_named_and_delays_no_page():
 def test_a_task_that_starts_before_docker_is_back_is_in_the_same_incident():
     machine = Machine().exit("ab", 143).wait(10).exit("c", 137).wait(6)
 
-    machine.event("b", "Driver Failure", DisplayMessage=NO_DOCKER).wait(40)
+    machine.event("a", "Driver Failure", DisplayMessage=NO_DOCKER).wait(40)
 
-    assert (3, 1) == (len(machine.pages()), len(machine.titles()))
+    assert ["Docker was stopped or restarted on client nuc: 3 jobs"] == machine.titles()
 
 
 @pytest.mark.parametrize("codes", [(137, 137), (137, 1, 1)])
