@@ -118,7 +118,8 @@ LEADER_SIGNALS = _recorded(
 )
 REGION_FORMS = _recorded(
     "outrider:region_forms",
-    "1 for a region that has been monitored for less than two minutes and has not had a leader yet.",
+    "1 for a region that has been monitored for less than two minutes and has not had a leader yet."
+    " Also 1 for a region of one server, for about 80 s after an outage of Prometheus.",
     unit=Unit.BOOLEAN,
     present=Presence.WHEN_CONFIGURED,
 )

@@ -222,8 +222,17 @@ _LEADERSHIP: list[Recorded] = [
           max_over_time(outrider:leader_signals[1h]) == 0
           unless present_over_time(outrider:leader_signals[1h] offset $forming)
         )
+        or group by (cluster, region) (
+          outrider:servers_expected == 1
+          and present_over_time(outrider:leader_signals[1h] offset $forming)
+          and present_over_time((
+            present_over_time(outrider:leader_signals[$window])
+            unless present_over_time(outrider:leader_signals[$window] offset $window)
+          )[1m:5s])
+        )
         """,
-        why="The range of an hour covers an outage of Prometheus: a gap must not resolve an open page.",
+        why="The range of an hour covers an outage of Prometheus: a gap must not resolve an open page."
+        " A single server gets time to start after such a gap, because Prometheus may have rebooted with it.",
     ),
     Recorded(
         recorded.LEADERLESS_SECONDS,

@@ -174,13 +174,25 @@ groups:
       )
       or 0 * outrider:servers_expected{cluster="demo"}
 
-  # 1 for a region that has been monitored for less than two minutes and has not had a leader yet. The range of an hour
-  # covers an outage of Prometheus: a gap must not resolve an open page.
+  # 1 for a region that has been monitored for less than two minutes and has not had a leader yet. Also 1 for a region
+  # of one server, for about 80 s after an outage of Prometheus. The range of an hour covers an outage of Prometheus: a
+  # gap must not resolve an open page. A single server gets time to start after such a gap, because Prometheus may have
+  # rebooted with it.
   - record: outrider:region_forms
     expr: |-
       group by (cluster, region) (
         max_over_time(outrider:leader_signals{cluster="demo"}[1h]) == 0
         unless present_over_time(outrider:leader_signals{cluster="demo"}[1h] offset 2m)
+      )
+      or group by (cluster, region) (
+        outrider:servers_expected{cluster="demo"} == 1
+        and present_over_time(outrider:leader_signals{cluster="demo"}[1h] offset 2m)
+        and present_over_time(
+          (
+            present_over_time(outrider:leader_signals{cluster="demo"}[22s])
+            unless present_over_time(outrider:leader_signals{cluster="demo"}[22s] offset 22s)
+          )[1m:5s]
+        )
       )
 
   # How long the region has had no leader. This is the minimum over the servers that report no leader.

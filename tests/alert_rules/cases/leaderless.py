@@ -111,6 +111,19 @@ PATIENCE: tuple[Case, ...] = (
         fires=(fires(75.0),),
         silent=(40.0, 60.0, 65.0),
     ),
+    _no_majority(
+        "Prometheus reboots with the only server, which does not come back",
+        {"outrider:servers_up": "1x30 _x8 0x40", "outrider:leader_signals": "1x30 _x8 0x40"},
+        expected=1,
+        fires=(fires(295.0),),
+        silent=(210.0, 240.0, 270.0),
+    ),
+    _no_majority(
+        "the page about the only server outlasts a reboot of Prometheus",
+        {"outrider:servers_up": "1x5 0x24 _x8 0x40", "outrider:leader_signals": "1x5 0x24 _x8 0x40"},
+        expected=1,
+        fires=(fires(100.0), fires(210.0), fires(270.0)),
+    ),
     *(
         Case(
             alert="NomadLeaderFlapping",
