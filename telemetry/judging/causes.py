@@ -14,6 +14,8 @@ JobKey = tuple[str, str]
 
 DOCKER = "docker"
 """The name of Docker's task driver."""
+BOOT_TIMES_SECONDS = 10.0
+"""The longest wait of a page for the first read of the boot times. A machine that has just booted answers slowly."""
 
 _NAME_LETTERS_MAX = 80
 _CLIENT_LETTERS_MAX = 45
@@ -165,6 +167,8 @@ class Signs:
     full_disks: Collection[str] = ()
     booted: Mapping[str, float] = field(default_factory=dict)
     """When the machine of each client last booted, if that was read."""
+    boots_asked_at: float | None = None
+    """Set while a process that has just started reads `booted` for the first time."""
     docker_stopped: Mapping[str, float] = field(default_factory=dict)
     """When all containers of each client last ended together."""
     variables: Mapping[JobKey, Cause] = field(default_factory=dict)
@@ -185,6 +189,10 @@ class Signs:
     """The ineligible clients that have just been lost, each with the time. `LossReader` looks for their allocations."""
     occupied: Collection[str] = ()
     """The clients of `cordoned` that still ran allocations."""
+
+    def awaits_boot_times(self, now: float) -> bool:
+        """Return whether a new page should wait, because this process may have rebooted with a client."""
+        return self.boots_asked_at is not None and abs(now - self.boots_asked_at) < BOOT_TIMES_SECONDS
 
 
 def cause_in(fault: Fault) -> Cause | None:

@@ -34,6 +34,7 @@ FULL_BYTES = 8 * 1024 * 1024
 """A disk with less free space counts as full."""
 _FEW_CLIENTS = 3
 """With this many clients at most, `serve` or a server is likely to share a machine with one."""
+_STARTING_SECONDS = 1.0
 _VISIT_SECONDS = 0.25
 _HURRIED_SECONDS = 1.0
 """A short timeout for the requests that an alert waits for before it pages."""
@@ -165,24 +166,40 @@ class FailureReader(Asking):
     def __init__(self, settings: ExporterSettings, reading: Reading) -> None:
         super().__init__(settings, reading)
         self._jobs: dict[tuple[JobKey, float], _Templated | None] = {}
-        self._has_seen_clients = False
 
     def step(self) -> float:
         """Investigate the recent failures."""
         board = self._reading.board
         now = self._reading.clock.wall()
+        if not board.sight.confirmed_at or board.signs.boots_asked_at is not None:
+            self._read_first_boot_times(now)
+            return _STARTING_SECONDS
         breaks = board.workload.breaks(now - FRESH_SECONDS) if board.workload else []
         board.signs.variables = self._variables({job: at for at, job, _ in reversed(breaks)})
         nodes = list(dict.fromkeys(node for _, _, nodes in breaks for node in nodes))[:READS_MAX]
         self._find_docker_stops(nodes)
-        ready = board.signs.ready
-        follows_gap = not self._has_seen_clients or now < board.sight.settled_at
-        if follows_gap and len(ready) <= _FEW_CLIENTS:
-            # The gap may have been a reboot. A page can then be due at the first evaluation.
-            nodes += [node for node in ready if node not in nodes]
+        if now < board.sight.settled_at:
+            # The servers' outage may have been a reboot, and the tasks can have ended before `FRESH_SECONDS`.
+            nodes += [node for node in self._few_clients() if node not in nodes]
         self._read_hosts(nodes)
-        self._has_seen_clients |= bool(ready)
-        return ROUND_SECONDS if self._has_seen_clients or breaks else _VISIT_SECONDS
+        return ROUND_SECONDS
+
+    def _few_clients(self) -> list[str]:
+        ready = self._reading.board.signs.ready
+        return list(ready) if len(ready) <= _FEW_CLIENTS else []
+
+    def _read_first_boot_times(self, now: float) -> None:
+        """Find out whether this process has rebooted with a client. A page can be due at its first evaluation."""
+        board = self._reading.board
+        signs = board.signs
+        if not board.sight.confirmed_at:
+            signs.boots_asked_at = now  # The wait begins only when the jobs have been read.
+        is_listed = signs.expected is not None
+        unread = [node for node in self._few_clients() if node not in signs.booted]
+        self._read_hosts(unread)
+        is_read = is_listed and all(node in signs.booted for node in unread)
+        if is_read or not signs.awaits_boot_times(now):
+            signs.boots_asked_at = None
 
     def _read_hosts(self, nodes: list[str]) -> None:
         signs = self._reading.board.signs

@@ -1,5 +1,6 @@
 """Turns group verdicts into NomadJobDown records and their series. Pure."""
 
+import math
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
@@ -90,6 +91,8 @@ def _new_page(case: GroupCase, origin: Cause | None) -> Finding:
 
 def _wait_seconds(case: GroupCase) -> float:
     """Return how long the outage must last to page. After a reboot, the group first gets time to start."""
+    if case.moment.signs.awaits_boot_times(case.moment.now):
+        return math.inf
     group = case.group
     reboot = reboot_of(group, case.moment.signs)
     if reboot is None:

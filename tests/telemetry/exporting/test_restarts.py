@@ -22,8 +22,8 @@ class Machine:
         self.life = Life()
         self.now = 0
         self.booted_at = -5_000
-        self.sight = Sight()
-        self.signs = Signs(names={"n": "nuc"}, ready=("n",))
+        self.sight = Sight(confirmed_at=START)
+        self.signs = Signs(names={"n": "nuc"}, ready=("n",), expected=("n",))
         self.events = {job: [] for job in "abc"}
         board = SimpleNamespace(workload=self.life.workload, signs=self.signs, sight=self.sight)
         clock = SimpleNamespace(wall=lambda: START + self.now)
@@ -108,6 +108,23 @@ def test_jobs_that_do_not_come_back_page_together_after_two_minutes(shutdown):
 
     assert ["Client nuc was rebooted: 2 jobs"] == machine.wait(2).titles()
     assert {"b", "c"} == machine.pages().keys()
+
+
+@pytest.mark.parametrize("is_answered", [True, False])
+def test_a_process_that_starts_late_waits_briefly_for_the_boot_time(is_answered):
+    machine = SHUTDOWNS["power loss"]()
+    machine.now += 60
+    machine.signs.booted = {}
+    machine.sight.confirmed_at = 0.0
+    machine.reader._find = lambda *_, **__: None
+    machine.reader.step()
+    machine.sight.confirmed_at = START + machine.now
+    assert {} == machine.wait(8).pages()
+
+    if is_answered:
+        machine.reader._find = machine._answer
+
+    assert is_answered != bool(machine.wait(2).pages())
 
 
 def test_a_failure_long_before_the_boot_gets_the_time_but_not_the_name():
