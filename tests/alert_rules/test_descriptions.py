@@ -55,7 +55,7 @@ TEXTS = {
         *recorded("NomadDrainStuck", "Left: db.", "n1", 'client="c1"'),
         f"Left: db. `nomad node status {FOR_NOMAD} n1`",
     ),
-    "the silent servers": (*recorded("NomadQuorumLost", "Silent: s2."), "--lost NAME`. Silent: s2. Until a majority"),
+    "the silent servers": (*recorded("NomadQuorumLost", "Silent: s2."), "to them. Silent: s2. Until a majority"),
     "the fall-back": (
         "NomadQuorumLost",
         {"outrider:quorum_lost_fallback": ALWAYS},
@@ -118,9 +118,9 @@ def test_a_rule_directs_its_commands_at_the_region_of_the_alert(tmp_path):
     names = [('a"{{ b }}', "global"), ("demo", "eu"), ("demo", "global")]
     places = [Place(cluster=c, region=r, address=f"http://127.0.0.1:{port}") for port, (c, r) in enumerate(names, 1)]
 
-    text = description(PROMTOOLS[0], tmp_path, *TEXTS["the fall-back"][:2], places)
+    text = description(PROMTOOLS[0], tmp_path, "NomadNoLeader", {"outrider:no_leader_fallback": ALWAYS}, places)
 
-    assert "`outrider recovery-plan -address http://127.0.0.1:3 -region global -cluster demo --lost NAME`" in text
+    assert "`outrider why -address http://127.0.0.1:3 -region global -cluster demo`" in text
 
 
 @pytest.mark.parametrize("reason", Blindness)
