@@ -70,10 +70,14 @@ def reboot_of(group: Group, signs: Signs) -> Cause | None:
     broken = last_break(group)
     if broken is None or _lost_client(broken, signs):
         return None
-    for allocation in broken.allocations:
-        booted_at = signs.booted.get(allocation.node)
-        if booted_at is not None and is_broken_by_boot(allocation, booted_at, broken.at):
-            return Cause(CauseKind.REBOOT, allocation.client, booted_at)
+    allocations = group.timeline.allocations
+    booted = signs.booted
+    nodes = {allocation.node for allocation in broken.allocations or allocations}
+    for node in sorted(nodes & booted.keys()):
+        on_node = [allocation for allocation in allocations if allocation.node == node]
+        booted_at = booted[node]
+        if is_broken_by_boot(on_node, booted_at, broken.at):
+            return Cause(CauseKind.REBOOT, on_node[0].client, booted_at)
     return None
 
 

@@ -25,13 +25,13 @@ def needs_docker(spec: TaskGroup) -> bool:
     return any(task.Driver == DOCKER and task.Lifecycle is None for task in spec.Tasks or ())
 
 
-def is_broken_by_boot(allocation: ObservedAllocation, booted_at: float, broken_at: float) -> bool:
-    """Return whether *allocation* ran before its client booted, and has not worked between then and *broken_at*."""
-    if broken_at - booted_at > BOOT_SECONDS or allocation.was_stopped_at(broken_at):
+def is_broken_by_boot(allocations: Sequence[ObservedAllocation], booted_at: float, broken_at: float) -> bool:
+    """Return whether a group's *allocations* on one client predate its boot, and have not worked after it."""
+    if broken_at - booted_at > BOOT_SECONDS or any(each.was_stopped_at(broken_at) for each in allocations):
         return False
-    ran_before = any(run.start < booted_at for run in allocation.ran)
-    later_runs = (run for run in allocation.ran if run.start >= booted_at)
-    return ran_before and not any(is_steady(min(run.end, broken_at) - run.start) for run in later_runs)
+    later_runs = (run for allocation in allocations for run in allocation.ran if run.start >= booted_at)
+    has_worked = any(is_steady(min(run.end, broken_at) - run.start) for run in later_runs)
+    return not has_worked and any(allocation.created_at < booted_at for allocation in allocations)
 
 
 def is_broken_by_docker(stopped_at: float, broken_at: float) -> bool:

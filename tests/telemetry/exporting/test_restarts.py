@@ -7,6 +7,7 @@ import pytest
 
 from telemetry.exporting.polling.cause_readers import FailureReader
 from telemetry.jobs.sight import Sight
+from telemetry.jobs.workload import Workload
 from telemetry.judging.alerts import JOB_DOWN
 from telemetry.judging.causes import Signs
 from telemetry.nomad.job_bodies import Allocation, Payload, Task, TaskEvent, TaskGroup, TaskState
@@ -25,9 +26,9 @@ class Machine:
         self.sight = Sight(confirmed_at=START)
         self.signs = Signs(names={"n": "nuc"}, ready=("n",), expected=("n",))
         self.events = {job: [] for job in "abc"}
-        board = SimpleNamespace(workload=self.life.workload, signs=self.signs, sight=self.sight)
+        self.board = SimpleNamespace(workload=self.life.workload, signs=self.signs, sight=self.sight)
         clock = SimpleNamespace(wall=lambda: START + self.now)
-        self.reader = FailureReader(None, SimpleNamespace(board=board, clock=clock))
+        self.reader = FailureReader(None, SimpleNamespace(board=self.board, clock=clock))
         self.reader._find = self._answer
         for job in self.events:
             self.life.job(name=job, TaskGroups=[TaskGroup("g", Tasks=[Task("t", Driver="docker")])])
@@ -59,7 +60,9 @@ class Machine:
                 ModifyIndex=self.life.index,
                 CreateTime=int(START * 1e9),
                 ModifyTime=at,
-                TaskStates={"t": TaskState(status, StartedAt=moment(started_at), Events=list(self.events[job]))},
+                TaskStates={
+                    "t": TaskState(status, StartedAt=moment(started_at), Restarts=1, Events=self.events[job][-10:])
+                },
             )
             self.life._apply(self.now, Payload(allocation=allocation))
         return self
@@ -125,6 +128,20 @@ def test_a_process_that_starts_late_waits_briefly_for_the_boot_time(is_answered)
         machine.reader._find = machine._answer
 
     assert is_answered != bool(machine.wait(2).pages())
+
+
+def test_the_reboot_is_named_although_nomad_has_dropped_its_events():
+    machine = Machine()
+    stored = list(machine.life.workload.stored_of(("default", "a")))
+    machine.reboot()
+    for _ in range(8):
+        machine.event("a", "Started").wait(1).exit("a", 1).wait(4)
+    machine.life.workload = machine.board.workload = Workload(stored=stored)
+    machine.life.index = 0
+    machine.life.job(name="a")
+
+    assert {} == machine.event("a", "Started").wait(1).exit("a", 1).wait(70).pages()
+    assert "Client nuc was rebooted" in machine.wait(40).pages()["a"].cause
 
 
 def test_a_failure_long_before_the_boot_gets_the_time_but_not_the_name():
