@@ -224,7 +224,7 @@ _LEADERSHIP: list[Recorded] = [
         )
         or group by (cluster, region) (
           outrider:servers_expected == 1
-          and present_over_time(outrider:leader_signals[1h] offset $forming)
+          and present_over_time(outrider:leader_signals[1h] offset 90s)
           and present_over_time((
             present_over_time(outrider:leader_signals[$window])
             unless present_over_time(outrider:leader_signals[$window] offset $window)

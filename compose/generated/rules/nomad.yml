@@ -186,7 +186,7 @@ groups:
       )
       or group by (cluster, region) (
         outrider:servers_expected{cluster="demo"} == 1
-        and present_over_time(outrider:leader_signals{cluster="demo"}[1h] offset 2m)
+        and present_over_time(outrider:leader_signals{cluster="demo"}[1h] offset 1m30s)
         and present_over_time(
           (
             present_over_time(outrider:leader_signals{cluster="demo"}[22s])

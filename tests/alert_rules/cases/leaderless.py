@@ -119,6 +119,13 @@ PATIENCE: tuple[Case, ...] = (
         silent=(210.0, 240.0, 270.0),
     ),
     _no_majority(
+        "the same in the first two minutes of a new Prometheus",
+        {"outrider:servers_up": "1x8 _x10 0x40", "outrider:leader_signals": "1x8 _x10 0x40"},
+        expected=1,
+        fires=(fires(195.0),),
+        silent=(110.0, 130.0, 170.0),
+    ),
+    _no_majority(
         "the page about the only server outlasts a reboot of Prometheus",
         {"outrider:servers_up": "1x5 0x24 _x8 0x40", "outrider:leader_signals": "1x5 0x24 _x8 0x40"},
         expected=1,
