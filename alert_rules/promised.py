@@ -78,6 +78,7 @@ PROMISES: Mapping[str, Promise] = {
     "NomadJobAllocationsMissing": Promise(136),
     "NomadJobAllocationsUnknown": Promise(76),
     "NomadJobAtMaximum": Promise(15),
+    "NomadJobCannotRestart": Promise(86),
     "NomadJobCrashLooping": Promise(16),
     "NomadJobOutOfMemory": Promise(16),
     "NomadJobServiceFailing": Promise(316),

@@ -79,6 +79,7 @@ drill-random: newer-tools ## Random jobs, operations and faults on a real Nomad,
 	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/outrider drill --random $(SEED) --minutes $(MINUTES) --nomad "$$program" --tools .outrider/stacks $(ARGS)
 
 drill-incidents: tools needs-root ## Twenty cascades with a known cause, and a working day, on a real Nomad. SEED=7
+	@compose/fetch-nomad 1.7.3 consul >/dev/null
 	@program=$$(compose/fetch-nomad $(VERSION)) && set -- --random $(SEED) --nomad "$$program" && \
 		$(BIN)/outrider drill "$$@" --plan cascades --minutes 56 --out .outrider/drill/cascades && \
 		$(BIN)/outrider drill "$$@" --plan working-day --minutes 20 --out .outrider/drill/working-day

@@ -9,6 +9,7 @@ from alert_rules.recording.slow import FILLING, PRESSURE, SLOW_SECONDS, THROTTLE
 from alert_rules.texts.causes import CAUSE
 from alert_rules.texts.views import CLIENTS
 from telemetry.catalogue.metric import Unit
+from telemetry.exporting.polling import variables
 from telemetry.judging import alerts
 
 _RECORDED = budget.SCRAPE.plus(seconds=SLOW_SECONDS)
@@ -220,4 +221,15 @@ AT_MAXIMUM = decided(
     fault="scaled-to-maximum",
 )
 
-ALERTS = (NO_SPARE_CLIENT, DISK_FILLING, NODE_PRESSURE, MEMORY_FILLING, THROTTLED, AT_MAXIMUM)
+CANNOT_RESTART = decided(
+    alerts.CANNOT_RESTART,
+    group=Group.CAPACITY,
+    onset=budget.SCRAPE.plus(seconds=variables.ROUND_SECONDS),
+    hold_why="Two lists must lack the variable. A tool may delete it and create it again.",
+    summary=group_summary("is running, but could not start again"),
+    description=f"Create the missing variable. {CAUSE}",
+    panels=("Task groups",),
+    no_fault="The simulated region deletes a variable.",
+)
+
+ALERTS = (NO_SPARE_CLIENT, DISK_FILLING, NODE_PRESSURE, MEMORY_FILLING, THROTTLED, AT_MAXIMUM, CANNOT_RESTART)

@@ -158,7 +158,8 @@ CONSUL_FAILING = AlertSpec(
     summary="Nomad agents cannot update Consul (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
     description="""
     Check Nomad's Consul token. Also check the Consul agent on each Nomad host. Nomad keeps failing to register or
-    deregister services. Tasks keep running, but Consul's catalog may be out of date. Deployments stall while they wait
+    deregister services. If Consul is down, Nomad kills the tasks whose templates read it, by default after about five
+    minutes. Consul's catalog may be out of date. Deployments stall while they wait
     for Consul health checks. Agents affected: {{ $value }}. The runbook lists them.
     """,
     dashboard=TELEMETRY,

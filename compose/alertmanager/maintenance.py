@@ -123,10 +123,10 @@ def plan_job(settings: Settings, namespace: str, job: str, where: Where) -> Plan
     ours = (*_of_region(settings, region), _ours(settings.rules))
     name = f"{namespace}/{job}"
     caused = Matcher(CAUSED_BY, name)
-    notes = ["The jobs that depend on it still page if you stop or purge it, or if its client is lost or drained."]
+    notes = ["The jobs that depend on it still page if its client is lost or drained."]
     if not settings.rules.is_direct:
-        title = Cause(CauseKind.JOB, job, namespace=namespace).text
-        caused = Matcher(ABOUT, alternatives([f"{title}, and "]) + ".*", is_regex=True)
+        titles = (Cause(kind, job, namespace=namespace).text for kind in (CauseKind.JOB, CauseKind.STOPPED))
+        caused = Matcher(ABOUT, "|".join(alternatives([f"{title}, and "]) + ".*" for title in titles), is_regex=True)
         notes.append("With `delivery: relay`, a dependent job also pages if it is not part of a shared incident.")
     silences = (
         (

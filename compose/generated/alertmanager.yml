@@ -408,5 +408,5 @@ inhibit_rules:
   - exported_job
   - task_group
 time_intervals:
-- name: outrider/demo/built-d9114319
+- name: outrider/demo/built-bde57c9e
   time_intervals: []

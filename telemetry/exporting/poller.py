@@ -20,6 +20,7 @@ from telemetry.exporting.polling.prometheus_reader import PrometheusReader
 from telemetry.exporting.polling.readers import AutopilotReader, ListsReader, Reading, ServerReader
 from telemetry.exporting.polling.state_file import StateWriter
 from telemetry.exporting.polling.synthetic_job import TOPICS, SyntheticJobRunner
+from telemetry.exporting.polling.variables import VariablesReader
 from telemetry.exporting.polling.version_reader import VersionReader
 from telemetry.exporting.state.board import Board
 from telemetry.exporting.state.journal import Journal
@@ -99,6 +100,7 @@ class Poller:
             ("conditions", ConditionsReader(settings, reading)),
             ("causes of losses", LossReader(settings, reading)),
             ("causes of failures", FailureReader(settings, reading)),
+            ("variables", VariablesReader(settings, reading)),
             ("bad versions", VersionReader(settings, reading)),
             ("judge of the cluster", ClusterJudge(reading)),
             ("judge of the jobs", JobsJudge(reading)),

@@ -26,8 +26,9 @@ _REMEDIES = {
         "Check the token of the serve process. Also check that the Nomad servers can reach the clients. The process cannot read"
         " the results of health checks."
     ),
-    Blindness.CONSUL: "Check Consul's address and token in outrider.yaml. The serve process cannot read Consul's health checks.",
+    Blindness.CONSUL: "Check Consul, and its address and token in outrider.yaml. The serve process cannot read Consul's health checks.",
 }
+_AT_RISK = "If Consul is down, Nomad kills these jobs in a few minutes, because their templates read it:"
 _PREFIX = "/"
 """Marks a reason among the namespaces that a record rests on."""
 
@@ -40,6 +41,8 @@ class View:
     neglected: Sequence[Neglect] = ()
     unread: Collection[str] = ()
     """The namespaces with a group whose checks have not been read yet."""
+    reading_consul: Collection[str] = ()
+    """While Consul cannot be read: the jobs whose templates watch it."""
     is_current: bool = False
 
 
@@ -73,6 +76,8 @@ def _jobs(view: View, sight: Sight, access: Access, record: Record | None) -> It
         basis = Basis(tuple(sorted({*before, *sight.denied, *(_PREFIX + each.value for each in view.reasons)})))
         # An election does not reset the timer, but opens no warning either.
         text, may_open = f"{_REMEDIES[reason]} Reason: {reason.value}.", reason is not Blindness.NO_LEADER
+        if view.reading_consul:
+            text = f"{_AT_RISK} {listed(view.reading_consul):.220}. {text}"
         yield Finding((), text, may_open=may_open, basis=basis)
     elif view.is_current and not view.reasons:
         # A process that has just started has not yet found out what it cannot read.

@@ -1,6 +1,6 @@
 """One task group of a service or system job: its observations, their timeline, and what the policies decided. Pure."""
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from telemetry.jobs.observations.check_answers import record_checks, record_consul
@@ -41,6 +41,8 @@ class Group:
     """The last out-of-memory kill or failed deployment that an alert has reported."""
     followed_at: float = 0.0
     """The opening time of the last page that the group knows of."""
+    registered: tuple[tuple[str, str], ...] = ()
+    """The provider and the name of its services in the catalogs, if the job file computes a name."""
     _watched_from: float = 0.0
     _timeline: Timeline | None = None
     _timeline_revision: int = 0
@@ -137,7 +139,15 @@ class Group:
 
     def record_consul(self, listed: Mapping[str, Passes], clients: set[str], now: float) -> bool:
         """Record a complete answer of Consul, and return whether anything changed."""
+        self.record_names("consul", (name for each in self.observed.allocations for name in listed.get(each, ())))
         return record_consul(self.observed, listed, clients, now, self._serving_from())
+
+    def record_names(self, provider: str, names: Iterable[str]) -> None:
+        """Remember the names in a catalog. They are needed when the group is down, and the catalog has none."""
+        if not any("${" in service.Name for service in self.spec.main_services):
+            self.registered = ()
+        elif found := {(provider, name) for name in names}:
+            self.registered = (*(each for each in self.registered if each[0] != provider), *sorted(found))
 
     def _serving_from(self) -> float:
         return self.verdict.served_from if self.verdict.state is GroupState.SERVING else 0.0

@@ -11,6 +11,7 @@ from telemetry.jobs import skipped
 from telemetry.jobs.deployments import as_intended, versions_as_intended
 from telemetry.jobs.groups import Group, GroupKey
 from telemetry.jobs.jobs import JobKey, Known
+from telemetry.jobs.offers import Stop, offers_of
 from telemetry.jobs.owner import Default, Owner, owner_of
 from telemetry.jobs.policies.page import GroupState
 from telemetry.jobs.runs import Runs, StoredRuns, lineage
@@ -20,6 +21,7 @@ from telemetry.jobs.vanished import VanishedGroup
 from telemetry.judging import alerts
 from telemetry.judging.records import Ending
 from telemetry.nomad.job_bodies import (
+    NANOSECONDS,
     Allocation,
     Deployment,
     Evaluation,
@@ -68,6 +70,8 @@ class JobTable:
         """The stored batch jobs that have not been read yet, and the periodic jobs that Nomad has lost."""
         self._ends: dict[JobKey, Ending] = {}
         """The stops and purges that events have reported since the last evaluation."""
+        self._stops: dict[JobKey, Stop] = {}
+        """The stops of the last day, which can explain why other jobs fail."""
         self._listed_at = self._lost_data_at = 0.0
         indexes = (each.index for each in self._stored_runs.values() if not each.vanished_at)
         self.index = max((*(each.index for each in self._stored.values()), *indexes), default=0)
@@ -149,6 +153,7 @@ class JobTable:
         expired_until = now - alerts.MEMORY_SECONDS
         with self._lock:
             self.index = index
+            self._stops = {key: stop for key, stop in self._stops.items() if stop.at > expired_until}
             for group in list(self._vanished.values()):
                 if group.key[:2] in stopped or group.since <= expired_until:
                     del self._vanished[group.key]
@@ -310,7 +315,7 @@ class JobTable:
                 if isinstance(item, Allocation):
                     self._allocated(item, now, is_forced=True)
                 else:
-                    self._evaluated(item)
+                    self._evaluated(item, now)
 
     def refresh(self, job: Job, allocations: Sequence[Allocation], now: float) -> None:
         """Apply a read of one job, in place of events that are late."""
@@ -340,6 +345,8 @@ class JobTable:
                         elif payload.job.ParentID and (runs := self._runs_of(*key)):
                             runs.deregistered(payload.job.ID, event.Index)
                         elif key not in self._jobs or self._jobs[key].modified <= event.Index:
+                            if event.Type == "JobDeregistered":
+                                self._note_stop(key, now)
                             self._forget(key)
                             if event.Type == "JobDeregistered":
                                 self._ends[key] = Ending.STOPPED if payload.job.Stop else Ending.PURGED
@@ -348,7 +355,7 @@ class JobTable:
                     case payload if payload.deployment is not None:
                         self._deployed(payload.deployment, now)
                     case payload if payload.evaluation is not None:
-                        self._evaluated(payload.evaluation)
+                        self._evaluated(payload.evaluation, now)
 
     # Mutations. The caller holds the lock.
 
@@ -388,6 +395,7 @@ class JobTable:
             self._left_out[key] = Skip(self._left_out[key].reason, 0, -math.inf)
             self.needs_lists = True
             return
+        self._note_stop(key, now, job)
         if job.Stop or is_new:
             self._forget(key)
         if job.Stop and is_followed:
@@ -396,6 +404,23 @@ class JobTable:
             self._skip(key, Skip(reason, job.JobModifyIndex, now))
         elif not job.Stop:
             self._watch(job, now, is_followed=is_followed)
+
+    def _note_stop(self, key: JobKey, now: float, job: Job | None = None) -> None:
+        """Remember what the groups offered that the new version *job* no longer runs. None means a purge."""
+        known = self._jobs.get(key)
+        specs = (job.TaskGroups if job else None) or []
+        kept = {spec.Name for spec in specs if spec.Count and job and not job.Stop}
+        if known is not None:
+            ended = (group for name, group in known.groups.items() if group.spec.Count and name not in kept)
+            offers = {offer for group in ended for offer in offers_of(key, group.spec, group.registered)}
+        elif job and job.Stop and job.Type in _SERVICES and key not in self._stops:
+            offers = {offer for spec in specs for offer in offers_of(key, spec)}
+        else:
+            return
+        if offers:
+            # Older versions of Nomad do not date a stop.
+            submitted = job.SubmitTime if job and (known is None or job.SubmitTime > known.submitted) else 0
+            self._stops[key] = Stop(min(now, submitted / NANOSECONDS or now), frozenset(offers))
 
     def _past_limit(self, job: Job) -> str:
         known = self._jobs.get((job.Namespace, job.ID))
@@ -509,13 +534,14 @@ class JobTable:
             self._touch(key)
         return is_news
 
-    def _evaluated(self, evaluation: Evaluation) -> None:
+    def _evaluated(self, evaluation: Evaluation, now: float) -> None:
         key = (evaluation.Namespace, evaluation.JobID)
         # Nomad 1.6 sends no event about a job that is purged, only this evaluation.
         is_stop = evaluation.TriggeredBy == "job-deregister"
         if is_stop and key in self._jobs and evaluation.CreateIndex >= self._jobs[key].modified:
             if not self._jobs[key].may_vanish:  # The garbage collection of some versions makes the same evaluation.
                 self._ends[key] = Ending.PURGED
+                self._note_stop(key, now)
             self._forget(key)
         elif runs := self._runs_of(*key):
             runs.evaluation(evaluation)

@@ -13,6 +13,7 @@ from telemetry.scrape.duration import parse_duration
 PREFIX = "outrider_"
 DOWN_AFTER_SECONDS_MAX = 86_400.0
 LETTERS_MAX = 200
+DEPENDENCIES_MAX = 50
 SEVERITIES = {"critical": "critical", "warning": "warning", "info": "info", "page": "critical", "ticket": "warning"}
 _NOT_IN_URL = re.compile(r'[ "<>\\`{|}]')
 """Characters that a URL must percent-encode. In a notification they would end the link and begin other mark-up."""
@@ -29,6 +30,8 @@ class Owner:
     alerts: bool = True
     max_runtime_seconds: float = 0.0
     """How long a batch run may take. With 0, the limit follows from the usual duration."""
+    depends_on: tuple[str, ...] = ()
+    """The jobs and services that it needs, apart from those that its job file names."""
 
     @property
     def labels(self) -> tuple[str, str, str]:
@@ -117,8 +120,18 @@ def _understood(name: str, value: str) -> dict[str, Any]:
             if not value.startswith(("http://", "https://")) or len(value) > LETTERS_MAX or not value.isprintable():
                 raise ValueError("write the URL of a page")
             return {"runbook": _NOT_IN_URL.sub(lambda found: quote(found[0]), value)}
+        case "depends_on":
+            return {"depends_on": _names_in(value)}
         case _:
             raise ValueError(f"this key is unknown, so use one of {', '.join(PREFIX + each for each in SETTINGS)}")
+
+
+def _names_in(value: str) -> tuple[str, ...]:
+    """`meta` has only strings, so people write a list with commas, with spaces, or with `jsonencode`."""
+    names = tuple(re.findall(r"""[^\s,;"'\[\]]+""", value))
+    if len(names) > DEPENDENCIES_MAX or any(len(name) > LETTERS_MAX for name in names):
+        raise ValueError(f'write up to {DEPENDENCIES_MAX} jobs or services, such as "postgres, cache/redis"')
+    return names
 
 
 SETTINGS = tuple(field.name.removesuffix("_seconds") for field in fields(Owner))

@@ -5,7 +5,7 @@ A job is evaluated only while the view of its namespace is current. Otherwise it
 
 import logging
 import math
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import cache, partial
@@ -20,6 +20,7 @@ from telemetry.jobs.alerts.origins import last_break
 from telemetry.jobs.alerts.pages import follow_pages, judge_pages, page_samples
 from telemetry.jobs.alerts.restarts import Container, needs_docker
 from telemetry.jobs.alerts.suspects import Suspect, suspect_of
+from telemetry.jobs.alerts.symptoms import shared_symptoms
 from telemetry.jobs.alerts.warnings import judge_warnings
 from telemetry.jobs.blindness import View
 from telemetry.jobs.deployments import Progress
@@ -39,7 +40,7 @@ from telemetry.jobs.stored_groups import StoredGroup
 from telemetry.jobs.timeline.model import ObservedAllocation
 from telemetry.jobs.vanished import VanishedGroup, vanished_findings, vanished_schedules
 from telemetry.judging import alerts, figures
-from telemetry.judging.causes import UNSEEN_BY_THE_JOB, Cause, Signs
+from telemetry.judging.causes import UNSEEN_BY_THE_JOB, Cause, Signs, Variable
 from telemetry.judging.incidents import WAVE_SECONDS
 from telemetry.judging.ledger import Ledger
 from telemetry.judging.records import Subject
@@ -49,6 +50,7 @@ from telemetry.nomad.job_bodies import (
     NANOSECONDS,
     Registration,
 )
+from telemetry.nomad.templates import Template
 
 __all__ = ["COUNTS", "GROUPS_MAX", "PROBLEM_LETTERS_MAX", "ROLLED_BACK_SECONDS", "Known", "Progress", "Workload"]
 
@@ -158,6 +160,8 @@ class Workload(JobTable):
             if known is None:
                 return
             for group in known.groups.values():
+                own = (entry for entry in catalog if entry.AllocID in group.observed.allocations)
+                group.record_names("nomad", (entry.ServiceName for entry in own))
                 if group.observed.record_catalog(catalog, now):
                     self._restless.add(key)
 
@@ -183,6 +187,21 @@ class Workload(JobTable):
                     if allocation.node in found and needs_docker(group.spec):
                         found[allocation.node].append(Container(key, allocation))
         return found
+
+    def required_variables(self) -> dict[Variable, set[JobKey]]:
+        """Return the variables that templates need, each with its jobs."""
+        found = defaultdict(set)
+        with self._lock:
+            for key, template in self._templates():
+                for path in template.variables:
+                    found[Variable(key[0], path)].add(key)
+        return found
+
+    def _templates(self) -> Iterator[tuple[JobKey, Template]]:
+        for key, known in self._jobs.items():
+            for group in known.groups.values():
+                if known.owner.alerts and group.spec.Count:
+                    yield from ((key, template) for template in group.spec.templates)
 
     def suspects(self, now: float) -> dict[JobKey, Suspect]:
         """Return the jobs whose new version may have broken them."""
@@ -272,7 +291,8 @@ class Workload(JobTable):
             self._troubles = {key: samples for key, samples in self._troubles.items() if key in self._restless}
 
             troubled = {key: known for key, known in seen.items() if key in self._restless}
-            self._last = replace(moment, upstream=upstream_causes(self._jobs, troubled, moment.signs, now))
+            upstream = upstream_causes(self._jobs, troubled, self._stops, moment.signs, now)
+            self._last = replace(moment, upstream=shared_symptoms(troubled, moment.signs) | upstream)
             self._judge_alerts(troubled, register, self._last, sight)
             self._record(seen, sight, now)
             for key in seen.keys() - troubled.keys():
@@ -403,7 +423,9 @@ class Workload(JobTable):
                 for key, group in (self._checked.items() if is_warned else ())
                 if self._jobs[key[:2]].owner.alerts and _lacks_results(group)
             }
+            templates = self._templates() if sight.is_consul_lost else ()
             return View(
+                reading_consul={"/".join(key) for key, template in templates if template.watches_consul},
                 reasons=self._blindness(now, sight, list(self._unwatched(now, restless_only=True))),
                 neglected=list(skipped.neglected(self._left_out, sight)),
                 unread=unread,

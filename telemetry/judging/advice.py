@@ -63,6 +63,11 @@ SENTENCES: Mapping[Alert, tuple[str, ...]] = dict.fromkeys(alerts.BY_NAME.values
         _WHY,
         f"{_STATUS} shows their clients.",
     ),
+    alerts.CANNOT_RESTART: (
+        _CAUSE,
+        "Until the variable exists, do not restart, update or move the job.",
+        "`nomad var list -namespace {namespace}` lists the variables.",
+    ),
     alerts.AT_MAXIMUM: (
         _CAUSE,
         "The autoscaler cannot add allocations.",

@@ -90,6 +90,7 @@ DEPLOYMENT_STUCK = _of_job(
 NOT_STARTING = _of_job("NomadAllocationNotStarting", GROUP, 0.0, {"patience": 240.0}, phrase="does not start")
 ALLOCATIONS_MISSING = _of_job("NomadJobAllocationsMissing", GROUP, 120.0, STEADY, phrase="is missing allocations")
 SYSTEM_MISSING = _of_job("NomadSystemJobMissing", GROUP, 60.0, STEADY, phrase="does not run everywhere it should")
+CANNOT_RESTART = _of_job("NomadJobCannotRestart", GROUP, 40.0, phrase="could not start again")
 AT_MAXIMUM = _of_job("NomadJobAtMaximum", GROUP, 0.0, {"patience": 3_600.0}, phrase="is at its maximum count")
 
 RUN_FAILED = _of_job("NomadBatchJobFailed", JOB, 0.0, {"failures": 10.0}, phrase="has a failed run")

@@ -7,7 +7,8 @@ from datetime import UTC, datetime
 from enum import Enum
 from typing import NamedTuple
 
-from telemetry.nomad.diagnosis import NO_IMAGE, Fault, Kind, is_about_vault
+from telemetry.nomad.diagnosis import ABOUT_IMAGE, NO_CONSUL, NO_IMAGE, Fault, Kind, is_about_vault, missing_variable
+from telemetry.nomad.quoting import plain_words
 
 JobKey = tuple[str, str]
 """Namespace and ID."""
@@ -41,6 +42,11 @@ class CauseKind(Enum):
     VARIABLE = "Variable {} was changed"
     DATA = "Nomad has lost its data"
     JOB = "Job {} is down"
+    STOPPED = "Job {} was stopped"
+    CONSUL = "Nomad cannot read from Consul"
+    NO_VARIABLE = "Tasks cannot read the variable {}"
+    UNPLACED = "Nomad cannot place allocations ({})"
+    MESSAGE = 'Nomad reports "{}"'
     DRAIN = "Client {} was drained"
     REBOOT = "Client {} was rebooted"
     DOCKER_RESTART = "Docker was stopped or restarted on client {}"
@@ -76,8 +82,8 @@ class Cause(NamedTuple):
 
     @property
     def job(self) -> JobKey | None:
-        """The job that is down, if that is the cause."""
-        return (self.namespace, self.name) if self.kind is CauseKind.JOB else None
+        """The job that is down or was stopped, if that is the cause."""
+        return (self.namespace, self.name) if self.kind in {CauseKind.JOB, CauseKind.STOPPED} else None
 
     @property
     def namespaces(self) -> tuple[str, ...]:
@@ -90,7 +96,7 @@ class Cause(NamedTuple):
         return tuple(sorted(found))
 
     def _qualified(self, name: str) -> str:
-        if self.kind is CauseKind.JOB:
+        if self.job:
             return f"{self.namespace}/{name}"
         if self.namespace:
             return f"{name} in namespace {self.namespace}"
@@ -115,7 +121,8 @@ class Cause(NamedTuple):
             subject = f"Clients {self.name} are" if self.clients > 1 else f"Client {self.name} is"
             state = "lost" if self.kind is CauseKind.CLIENTS else "cut off from the servers"
             return f"{subject} {state}"
-        return self.kind.value.format(self._qualified(self.name[:_NAME_LETTERS_MAX]))
+        name = self.name if self.kind is CauseKind.MESSAGE else self.name[:_NAME_LETTERS_MAX]
+        return self.kind.value.format(self._qualified(name))
 
     @property
     def has_own_alert(self) -> bool:
@@ -149,6 +156,22 @@ class Visit(NamedTuple):
     answers: bool | None = None
 
 
+class Variable(NamedTuple):
+    """A Nomad variable."""
+
+    namespace: str
+    path: str
+
+
+class RequiredVariables(NamedTuple):
+    """The variables that templates need. One that is neither *existing* nor *missing* is unknown."""
+
+    existing: Collection[Variable] = ()
+    missing: Collection[Variable] = ()
+    jobs: Collection[JobKey] = ()
+    """The jobs that need a missing one."""
+
+
 @dataclass(slots=True)
 class Signs:
     """Evidence from outside a job's allocations, keyed by node ID or by job.
@@ -173,6 +196,7 @@ class Signs:
     """When all containers of each client last ended together."""
     variables: Mapping[JobKey, Cause] = field(default_factory=dict)
     """For each job, the Nomad variable that changed just before the job failed and that its templates read."""
+    required_variables: RequiredVariables = field(default_factory=RequiredVariables)
     bad_versions: Mapping[JobKey, Mapping[str, BadVersion]] = field(default_factory=dict)
     """By job and group."""
     expected: Collection[str] | None = None
@@ -203,11 +227,25 @@ def cause_in(fault: Fault) -> Cause | None:
         return Cause(CauseKind.DISK, fault.allocation.NodeName, fault.at)
     if fault.kind in {Kind.PULL, Kind.START} and _NO_DOCKER.search(fault.text):
         return Cause(CauseKind.DRIVER, DOCKER, fault.at)
-    if fault.kind is Kind.PULL and not fault.reason.endswith(NO_IMAGE) and (image := _IMAGE.search(fault.text)):
+    if fault.kind is Kind.PULL and not fault.reason.endswith(ABOUT_IMAGE) and (image := _IMAGE.search(fault.text)):
         return Cause(CauseKind.REGISTRY, image[1] or "the default registry", fault.at)
     if fault.kind is Kind.MISSING and (is_about_vault(fault.text) or "the Vault secret" in fault.text):
         return Cause(CauseKind.VAULT, since=fault.at)
-    return None
+    return Cause(CauseKind.CONSUL, since=fault.at) if fault.reason == NO_CONSUL else None
+
+
+def symptom_in(fault: Fault) -> Cause | None:
+    """Return what Nomad says about a failure. That counts as a cause only if several jobs have it."""
+    allocation = fault.allocation
+    if allocation is None or not fault.message:
+        return None
+    if path := missing_variable(fault.message):
+        return Cause(CauseKind.NO_VARIABLE, path, fault.at, namespace=allocation.Namespace)
+    if fault.reason.endswith(ABOUT_IMAGE):
+        image = None if fault.reason.endswith(NO_IMAGE) else _IMAGE.search(fault.message)
+        return Cause(CauseKind.REGISTRY, image[1], fault.at) if image and image[1] else None
+    words = plain_words(fault.message, (allocation.JobID, allocation.TaskGroup, fault.task))
+    return Cause(CauseKind.MESSAGE, words, fault.at) if words else None
 
 
 def sentence(cause: Cause | None) -> str:
@@ -221,7 +259,7 @@ def sentence(cause: Cause | None) -> str:
     if cause.through == cause.job:
         return f"{text} This job depends on it."
     needed = "/".join(cause.through)
-    if cause.kind is CauseKind.JOB:
+    if cause.job:
         return f"{text} This job depends on it through {needed:.200}."
     return f"{text} This job depends on {needed:.200}."
 

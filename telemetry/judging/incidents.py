@@ -159,6 +159,8 @@ class Grouping:
         if origin.kind is CauseKind.JOB:
             others = sum(each != origin.job for each in jobs)
             return f"{origin.text}, and {counted(others, 'job')} that depend{'s' * (others == 1)} on it"
+        if origin.kind is CauseKind.STOPPED:
+            return f"{origin.text}, and {counted(len(jobs), 'job')} that depend on it fail"
         extent = ", ".join(filter(None, (origin.hosts, counted(len(jobs), "job"))))
         is_of_clients = origin.kind in {CauseKind.CLIENTS, CauseKind.CUT}
         is_whole = origin.kind is CauseKind.ZONE or (self._alert is JOB_DOWN and not is_of_clients)

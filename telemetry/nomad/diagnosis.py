@@ -33,6 +33,12 @@ _NO_IMAGE = re.compile(
     r"Failed to pull `([\w.:/-]{1,200}(?:@sha256:\w{64})?)`.*(?:manifest unknown|name unknown|not found)", re.DOTALL
 )
 """Only a plain name is taken from the driver's message, which can hold secrets."""
+_FROM_PROXY = re.compile(r"error parsing HTTP|page not found|404 not found|<html|host not found", re.IGNORECASE)
+"""A registry answers in JSON. Any other "not found" says nothing about the image."""
+_FROM_CONSUL = re.compile(r"Template failed: (?:kv|health|catalog|connect)\.[\w.]+[(:]")
+_MISSING_VARIABLE = re.compile(r"Missing: .*?\bnomad\.var\.block\(([\w~/-]{1,128})[@)]")
+_BLOCKED = re.compile(r"Missing: .*?\b(?:nomad\.var\.block|kv\.block|vault\.read)\(")
+"""These reads wait until somebody writes the value."""
 _MISSING = re.compile(r"Missing: ([\w.]+)\((.*?)\)(.*)", re.DOTALL)
 _DOWNLOADS = re.compile(r"Downloading image|Docker image pull progress|Client is downloading artifacts")
 _SOURCES = {"nomad.var": "the Nomad variable", "vault": "the Vault secret", "kv": "the Consul key"}
@@ -41,10 +47,14 @@ _FROM_VAULT = re.compile(r"Vault: failed|(?:Missing|Template failed): .*\bvault\
 
 NO_SECRET = "no secret from Vault"  # noqa: S105
 """The failure reason for a failed Vault login, or for a template that cannot read its secret."""
+NO_CONSUL = "its template cannot read from Consul"
 CLIENT_LOST = "Its client was lost."
 BY_TEMPLATE = "restarted by a template"
 NO_IMAGE = "does not exist"
-"""Ends the failure reason that names a missing image."""
+NOT_FOUND = "was not found"
+"""containerd reports every 404 as "not found", even that of a proxy. Only a registry says "unknown"."""
+ABOUT_IMAGE = (NO_IMAGE, NOT_FOUND)
+"""The ends of a failure reason that names a missing image."""
 WAITS_FOR_SECRET = "waits for a secret from Vault"  # noqa: S105
 
 
@@ -74,6 +84,10 @@ class Kind(Enum):
     UNKNOWN = "unknown"
 
 
+_QUOTED = frozenset({Kind.MISSING, Kind.TEMPLATE, Kind.PULL, Kind.ARTIFACT, Kind.START})
+"""Unrelated tasks often exit with the same code, so an exit is not quoted."""
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Fault:
     """One failure. *at* is in Unix seconds, 0 if Nomad does not record it. The task had run for *ran* seconds."""
@@ -88,7 +102,10 @@ class Fault:
     task: str = ""
     ran: float = 0.0
     is_about_vault: bool = False
-    """Set by `waiting`."""
+    is_blocked: bool = False
+    """Whether the task cannot start until somebody acts. `waiting` sets both."""
+    message: str = ""
+    """Nomad's own words about a task that it could not start, or has killed. They can hold secrets."""
     counted_at: int = 0
     """When Nomad applied the restart policy or gave the task up, in nanoseconds; 0 if it has done neither."""
 
@@ -118,7 +135,7 @@ class Failure(NamedTuple):
     @property
     def is_of_driver(self) -> bool:
         """Whether the driver could not start the task."""
-        return self.reason == "driver failure" or self.reason.endswith(NO_IMAGE)
+        return self.reason == "driver failure" or self.reason.endswith(ABOUT_IMAGE)
 
 
 _Cause = tuple[Kind, str, str]
@@ -172,7 +189,9 @@ def waiting(allocation: Allocation, roles: Mapping[str, Role]) -> Fault | None:
     if task := next((name for name in last if is_about_vault(last[name])), ""):
         kind, text = Kind.MISSING, f"Task {task} {WAITS_FOR_SECRET}."
     elif task := next((name for name in last if last[name].startswith("Missing")), ""):
-        kind, text = Kind.MISSING, f"Task {task} waits for the data of a template."
+        path = missing_variable(last[task])
+        what = f"the variable {path}" if path else "the data of a template"
+        kind, text = Kind.MISSING, f"Task {task} waits for {what}."
     elif not unstarted:
         return None
     elif task := min(first, default=""):
@@ -183,8 +202,20 @@ def waiting(allocation: Allocation, roles: Mapping[str, Role]) -> Fault | None:
     else:
         kind, task, text = Kind.UNKNOWN, unstarted[0], f"Task {unstarted[0]} has not started."
     at = seconds_of(states[task].StartedAt) if states[task].State == "running" else 0.0
+    is_blocked = _BLOCKED.match(last.get(task, "")) is not None and roles.get(task) is not Role.OTHER
+    if is_blocked:
+        at = (states[task].Events or [])[-1].Time / NANOSECONDS
     needs_vault = is_about_vault(last.get(task, ""))
-    return Fault(kind=kind, text=text, reason=text, at=at, allocation=allocation, task=task, is_about_vault=needs_vault)
+    return Fault(
+        kind=kind,
+        text=text,
+        reason=text,
+        at=at,
+        allocation=allocation,
+        task=task,
+        is_about_vault=needs_vault,
+        is_blocked=is_blocked,
+    )
 
 
 def unplaced(group: str, failure: PlacementFailure, job: Job | None = None) -> Fault:
@@ -202,6 +233,12 @@ def unplaced(group: str, failure: PlacementFailure, job: Job | None = None) -> F
     if job is not None and job.Datacenters:
         text += f" Datacenters: {', '.join(job.Datacenters)}. Node pool: {job.NodePool or 'default'}."
     return Fault(kind=Kind.CONSTRAINT, text=text)
+
+
+def missing_variable(message: str) -> str:
+    """Return the path of the Nomad variable for which a task event says that a template waits, or ""."""
+    found = _MISSING_VARIABLE.match(message)
+    return found[1] if found else ""
 
 
 def is_about_vault(message: str) -> bool:
@@ -225,7 +262,19 @@ def _of_task(allocation: Allocation, task: str, state: TaskState) -> list[Fault]
             kind, reason, text = cause
             at, ran = event.Time / NANOSECONDS, (event.Time - started) / NANOSECONDS if started else 0.0
             text, started = f'Task "{task}" {text}', 0
-            found.append(Fault(kind=kind, text=text, reason=reason, at=at, allocation=allocation, task=task, ran=ran))
+            message = event.DisplayMessage if kind in _QUOTED else ""
+            found.append(
+                Fault(
+                    kind=kind,
+                    text=text,
+                    reason=reason,
+                    at=at,
+                    allocation=allocation,
+                    task=task,
+                    ran=ran,
+                    message=message,
+                )
+            )
         if is_counted:
             found[-1] = replace(found[-1], counted_at=event.Time)
         if event.Type == "Started" or event.Type in _RESTARTS:
@@ -253,8 +302,9 @@ def _read(event: TaskEvent, before: Sequence[TaskEvent], after: Sequence[TaskEve
             return Kind.MISSING, "missing template data", _missing(message)
         case "Failed Artifact Download":
             return Kind.ARTIFACT, event.Type.lower(), f"cannot download its artifact: {message}"
-        case "Driver Failure" if image := _NO_IMAGE.search(message):
-            return Kind.PULL, f"image {image[1]} {NO_IMAGE}", f"cannot pull its image: {message}"
+        case "Driver Failure" if (image := _NO_IMAGE.search(message)) and not _FROM_PROXY.search(message):
+            verdict = NO_IMAGE if "unknown" in message else NOT_FOUND
+            return Kind.PULL, f"image {image[1]} {verdict}", f"cannot pull its image: {message}"
         case "Driver Failure" if _PULL.search(message):
             return Kind.PULL, event.Type.lower(), f"cannot pull its image: {message}"
         case "Driver Failure" | "Setup Failure" | "Failed Validation" | "Task hook failed":
@@ -294,6 +344,8 @@ def _missing(message: str) -> str:
 def _failed_start(message: str, reason: str) -> _Cause:
     if is_about_vault(message):
         return Kind.MISSING, NO_SECRET, f"cannot get a secret: {message}"
+    if _FROM_CONSUL.search(message):
+        return Kind.TEMPLATE, NO_CONSUL, f"cannot read from Consul: {message}"
     if message.lower().startswith("template"):
         return Kind.TEMPLATE, Kind.TEMPLATE.value, f"cannot render a template: {message}"
     if re.search(r"(?<![\w./-])(vault|secrets?)(?![\w/-]|\.\w)", message, re.IGNORECASE):

@@ -14,7 +14,8 @@ import msgspec
 
 from telemetry.nomad.bodies import BodyError
 from telemetry.nomad.check_results import CheckResult, passes_of
-from telemetry.nomad.upstreams import Mesh, services_read
+from telemetry.nomad.templates import Template
+from telemetry.nomad.upstreams import Mesh, services_in_settings
 
 NANOSECONDS = 1e9
 
@@ -200,22 +201,6 @@ class Strategy(msgspec.Struct, frozen=True, gc=False):
     ProgressDeadline: int = 0
 
 
-class Template(msgspec.Struct, frozen=True, gc=False):
-    """A template of a task."""
-
-    DestPath: str = ""
-    ChangeMode: str = "restart"
-    EmbeddedTmpl: str = ""
-    """Dropped at once, because it is large and can hold secrets."""
-    services: tuple[tuple[str, str], ...] = ()
-    """Not from Nomad: the provider and the name of each service that the template reads."""
-
-    def __post_init__(self) -> None:
-        if self.EmbeddedTmpl:
-            msgspec.structs.force_setattr(self, "services", tuple(dict.fromkeys(services_read(self.EmbeddedTmpl))))
-            msgspec.structs.force_setattr(self, "EmbeddedTmpl", "")
-
-
 class Task(msgspec.Struct, frozen=True, gc=False):
     """A task of a group."""
 
@@ -224,6 +209,17 @@ class Task(msgspec.Struct, frozen=True, gc=False):
     Services: list[Service] | None = None
     Driver: str = ""
     Templates: list[Template] | None = None
+    Env: dict[str, Any] | None = None
+    Config: dict[str, Any] | None = None
+    """Both are dropped at once, because they can hold secrets."""
+    named: tuple[tuple[str, str], ...] = ()
+    """Not from Nomad: the provider and the name of each service in its environment and arguments."""
+
+    def __post_init__(self) -> None:
+        if self.Env is not None or self.Config is not None:
+            msgspec.structs.force_setattr(self, "named", services_in_settings(self.Env or {}, self.Config or {}))
+            msgspec.structs.force_setattr(self, "Env", None)
+            msgspec.structs.force_setattr(self, "Config", None)
 
 
 class _Disconnection(msgspec.Struct, frozen=True, gc=False):
@@ -266,9 +262,16 @@ class TaskGroup(msgspec.Struct, frozen=True, gc=False):
 
     @property
     def upstreams(self) -> set[tuple[str, str]]:
-        """The provider and the name of each local service that a template reads, or that a Connect proxy forwards to."""
+        """The provider and the name of each local service that a task reads or names, or that a Connect proxy forwards to."""
         found = {each for task in self.Tasks or () for template in task.Templates or () for each in template.services}
+        found.update(each for task in self.Tasks or () for each in task.named)
         return found.union(*(each.Connect.services for each in self.Services or () if each.Connect))
+
+    @property
+    def templates(self) -> list[Template]:
+        """The templates of the tasks without which the group cannot serve."""
+        tasks = (task for task in self.Tasks or () if task.Lifecycle is None or task.Lifecycle.Hook == "prestart")
+        return [template for task in tasks for template in task.Templates or ()]
 
     @property
     def roles(self) -> dict[str, Role]:
@@ -368,6 +371,7 @@ class Registration(msgspec.Struct, frozen=True, gc=False):
     """An entry in Nomad's catalog of services."""
 
     AllocID: str
+    ServiceName: str = ""
 
 
 class GroupSummary(msgspec.Struct, frozen=True, gc=False):

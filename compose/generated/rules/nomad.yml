@@ -2274,7 +2274,7 @@ groups:
       severity: warning
     annotations:
       summary: Nomad agents cannot update Consul (cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: 'Check Nomad''s Consul token. Also check the Consul agent on each Nomad host. Nomad keeps failing to register or deregister services. Tasks keep running, but Consul''s catalog may be out of date. Deployments stall while they wait for Consul health checks. Agents affected: {{ $value }}. The runbook lists them. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster''s problems.'
+      description: 'Check Nomad''s Consul token. Also check the Consul agent on each Nomad host. Nomad keeps failing to register or deregister services. If Consul is down, Nomad kills the tasks whose templates read it, by default after about five minutes. Consul''s catalog may be out of date. Deployments stall while they wait for Consul health checks. Agents affected: {{ $value }}. The runbook lists them. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster''s problems.'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadConsulSyncFailing&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadConsulSyncFailing.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&viewPanel=256574

@@ -419,6 +419,15 @@ consul {{
 """
 
 
+_IMPATIENT_TEMPLATES = """  template {
+    consul_retry {
+      attempts = 4
+    }
+  }
+"""
+"""A template gives up on Consul after four seconds, not five minutes."""
+
+
 def _alone(settings: LocalSettings, *, has_docker: bool, has_consul: bool) -> str:
     """Return the options that isolate a real Nomad client from its environment.
 
@@ -431,7 +440,7 @@ def _alone(settings: LocalSettings, *, has_docker: bool, has_consul: bool) -> st
     "driver.allowlist"     = "raw_exec{",exec" if files else ""}{",docker" if has_docker else ""}"
     "fingerprint.denylist" = "{"" if has_consul else "consul,"}env_aws,env_azure,env_digitalocean,env_gce{"" if settings.vault_url else ",vault"}"
   }}
-{chroot}"""
+{chroot}{_IMPATIENT_TEMPLATES if has_consul else ""}"""
 
 
 def _rpc_address(settings: LocalSettings, server: LocalAgent) -> str:

@@ -23,7 +23,7 @@ from telemetry.judging.records import (
     Record,
     Subject,
 )
-from telemetry.nomad.diagnosis import NO_IMAGE
+from telemetry.nomad.diagnosis import ABOUT_IMAGE
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,7 +38,7 @@ class Moment:
     schedules: bool = True
     """False while an alert explains why Nomad places nothing."""
     upstream: Mapping[GroupKey, Cause] = field(default_factory=dict)
-    """The result of `upstream_causes`."""
+    """The causes that only a look at other jobs shows: dependencies, and shared symptoms."""
 
 
 class Culprit(NamedTuple):
@@ -168,7 +168,7 @@ class GroupCase(JobCase):
         texts = []
         streak = self.failures.worst_streak
         counts = self.timeline.counts
-        if streak and streak.last.reason.endswith(NO_IMAGE) and counts.serving < counts.asked:
+        if streak and streak.last.reason.endswith(ABOUT_IMAGE) and counts.serving < counts.asked:
             texts.append(f"I{streak.last.reason[1:]}.")
         if version:
             texts.append(f"Version {version.number} has never worked.")

@@ -1,10 +1,12 @@
 """Follows what the job files say that a group needs, to the group that broke first. Pure."""
 
 from collections.abc import Iterable, Iterator, Mapping
+from typing import NamedTuple
 
 from telemetry.jobs.alerts.origins import origin_of
 from telemetry.jobs.groups import Group, GroupKey
 from telemetry.jobs.jobs import JobKey, Known
+from telemetry.jobs.offers import WHOLE_JOB, Offer, Stop, needs_of, offers_of
 from telemetry.jobs.policies.durations import SKEW_SECONDS, UNDATED_SECONDS
 from telemetry.jobs.policies.page import GroupState
 from telemetry.jobs.policies.shortfall import lost_clients
@@ -13,40 +15,47 @@ from telemetry.jobs.timeline.model import CATALOG
 from telemetry.judging.causes import Cause, CauseKind, Signs
 from telemetry.judging.incidents import JOIN_SECONDS
 
-_Service = tuple[str, str]
-"""The namespace and the name. Consul's services have no namespace."""
+
+class _Provider(NamedTuple):
+    """A group that stopped serving *at* that time. A job that a person has stopped has no name of a group."""
+
+    at: float
+    key: GroupKey
+    tolerance: float = SKEW_SECONDS
+    """How much earlier it may have stopped."""
 
 
 def upstream_causes(
-    jobs: Mapping[JobKey, Known], troubled: Iterable[JobKey], signs: Signs, now: float
+    jobs: Mapping[JobKey, Known], troubled: Iterable[JobKey], stops: Mapping[JobKey, Stop], signs: Signs, now: float
 ) -> dict[GroupKey, Cause]:
     """Return the cause for each group that fails because of another job, and for each group at the root of that."""
     failing = {
         (*key, name): group for key in troubled for name, group in jobs[key].groups.items() if _is_failing(group, now)
     }
-    needs = {key: [_service(key[0], *each) for each in group.spec.upstreams] for key, group in failing.items()}
-    providers = _providers(jobs, failing, {service for each in needs.values() for service in each})
+    needs = {key: set(needs_of(key[0], group.spec, jobs[key[:2]].owner.depends_on)) for key, group in failing.items()}
+    needed = set[Offer]().union(*needs.values())
+    providers = _without_served(_providers(failing, stops, needed), jobs, failing) if needed else {}
     if not providers:
         return {}
     own_causes = {key: origin_of(key[:2], group, signs) for key, group in failing.items()}
     upstream = {}
-    for key in failing:
-        needed = [providers[service] for service in needs[key] if service in providers]
-        if own_causes[key] is None and (provider := _first_to_break(key, needed, failing)):
-            upstream[key] = provider
+    for key, group in failing.items():
+        candidates = (providers[offer] for offer in needs[key] if offer in providers)
+        suspects = [
+            provider for provider in candidates if provider.key[:2] != key[:2] and _could_break(provider, group)
+        ]
+        if own_causes[key] is None and suspects:
+            upstream[key] = min(suspects).key
     causes = {}
     for key, root in _roots(upstream):
         namespace, job, _ = root
-        causes[root] = own_causes[root] or Cause(CauseKind.JOB, job, failing[root].verdict.since, namespace=namespace)
-        causes[key] = causes[root]._replace(through=upstream[key][:2])
+        if root in failing:
+            cause = own_causes[root] or Cause(CauseKind.JOB, job, failing[root].verdict.since, namespace=namespace)
+            causes[root] = cause
+        else:
+            cause = Cause(CauseKind.STOPPED, job, stops[namespace, job].at, namespace=namespace)
+        causes[key] = cause._replace(through=upstream[key][:2])
     return causes
-
-
-def _first_to_break(user: GroupKey, needed: Iterable[GroupKey], failing: Mapping[GroupKey, Group]) -> GroupKey | None:
-    """Return the *needed* group of another job that can have broken *user*, and that broke first."""
-    of_other_jobs = (provider for provider in needed if provider[:2] != user[:2])
-    suspects = [provider for provider in of_other_jobs if _could_break(failing[provider], failing[user])]
-    return min(suspects, key=lambda provider: (failing[provider].verdict.since, provider), default=None)
 
 
 def _is_failing(group: Group, now: float) -> bool:
@@ -59,37 +68,46 @@ def _is_failing(group: Group, now: float) -> bool:
     )
 
 
-def _service(namespace: str, provider: str, name: str) -> _Service:
-    return namespace if provider == "nomad" else "", name
-
-
-def _offers(key: GroupKey, group: Group) -> Iterator[_Service]:
-    for each in group.spec.main_services:
-        name = each.Name.replace("${NOMAD_JOB_NAME}", key[1]).replace("${NOMAD_JOB_ID}", key[1])
-        yield _service(key[0], each.provider, name.replace("${NOMAD_GROUP_NAME}", key[2]))
-
-
 def _providers(
-    jobs: Mapping[JobKey, Known], failing: Mapping[GroupKey, Group], needed: set[_Service]
-) -> dict[_Service, GroupKey]:
-    """Return the *needed* services that no group serves, each with the group that was the last to break."""
-    found: dict[_Service, GroupKey] = {}
-    for key, group in sorted(failing.items(), key=lambda each: each[1].verdict.since) if needed else ():
-        found |= {each: key for each in _offers(key, group) if each in needed}
+    failing: Mapping[GroupKey, Group], stops: Mapping[JobKey, Stop], needed: set[Offer]
+) -> dict[Offer, _Provider]:
+    """Return for each *needed* offer the provider that was the last to break or to be stopped."""
+    found = [(_Provider(stop.at, (*job, "")), offer) for job, stop in stops.items() for offer in stop.offers & needed]
+    for key, group in failing.items():
+        is_noticed_late = group.timeline.broken_services or lost_clients(group.timeline)
+        provider = _Provider(group.verdict.since, key, UNDATED_SECONDS if is_noticed_late else SKEW_SECONDS)
+        found += ((provider, offer) for offer in offers_of(key[:2], group.spec, group.registered) if offer in needed)
+    return {offer: provider for provider, offer in sorted(found)}
+
+
+def _without_served(
+    providers: Mapping[Offer, _Provider], jobs: Mapping[JobKey, Known], failing: Mapping[GroupKey, Group]
+) -> dict[Offer, _Provider]:
+    """Leave out what some group still serves."""
+    left = dict(providers)
     groups = (((*job, name), group) for job, known in jobs.items() for name, group in known.groups.items())
-    for key, group in groups if found else ():
-        for service in (each for each in _offers(key, group) if each in found and group.timeline.counts.serving):
-            broken = group.timeline.broken_services
-            if key not in failing or (broken and broken.isdisjoint((service[1], CATALOG))):
-                del found[service]
-    return found
+    for key, group in groups if left else ():
+        for offer in offers_of(key[:2], group.spec, group.registered):
+            if offer not in left or not (group.spec.Count and group.timeline.counts.serving):
+                continue
+            if offer.provider == WHOLE_JOB:
+                is_served = left[offer].key not in failing  # One failing group is enough.
+            else:
+                is_served = key not in failing or _has_other_fault(group, offer)
+            if is_served:
+                del left[offer]
+    return left
 
 
-def _could_break(provider: Group, user: Group) -> bool:
+def _has_other_fault(group: Group, offer: Offer) -> bool:
+    """Return whether only other services of *group* are broken. A computed name may be that of *offer*."""
+    broken = group.timeline.broken_services
+    return bool(broken) and not any(name.lower() in {offer.name.lower(), CATALOG} or "${" in name for name in broken)
+
+
+def _could_break(provider: _Provider, user: Group) -> bool:
     """Return whether *provider* stopped serving shortly before *user*, or at the same time."""
-    is_noticed_late = provider.timeline.broken_services or lost_clients(provider.timeline)
-    tolerance = UNDATED_SECONDS if is_noticed_late else SKEW_SECONDS
-    return -tolerance <= user.verdict.since - provider.verdict.since <= JOIN_SECONDS
+    return -provider.tolerance <= user.verdict.since - provider.at <= JOIN_SECONDS
 
 
 def _roots(upstream: Mapping[GroupKey, GroupKey]) -> Iterator[tuple[GroupKey, GroupKey]]:

@@ -1,6 +1,7 @@
 """When each warning about a task group is bad, and when it is good again. Pure."""
 
 from collections.abc import Iterable
+from dataclasses import replace
 
 from telemetry.jobs.alerts.cases import GroupCase, Rule
 from telemetry.jobs.policies import shortfall
@@ -8,6 +9,7 @@ from telemetry.jobs.policies.durations import OOM_SECONDS, TEMPLATE_LOOP_SECONDS
 from telemetry.jobs.timeline.model import CATALOG, ObservedAllocation
 from telemetry.jobs.wording import templates_of, wait_of
 from telemetry.judging import alerts
+from telemetry.judging.causes import Cause, CauseKind, Variable
 from telemetry.judging.records import NAMES_MAX, Basis, Finding, Record, duration
 from telemetry.nomad.job_bodies import NANOSECONDS
 
@@ -208,6 +210,26 @@ def _is_below_maximum(case: GroupCase, _: Record) -> bool:
     return case.timeline.at_maximum_since is None
 
 
+def _variables_of(case: GroupCase) -> list[Variable]:
+    return [Variable(case.key[0], path) for template in case.group.spec.templates for path in template.variables]
+
+
+def _cannot_restart(case: GroupCase, _: Record | None) -> Finding | None:
+    """Other alerts report a group that is already trying to start."""
+    missing = [each for each in _variables_of(case) if each in case.moment.signs.required_variables.missing]
+    if not missing:
+        return None
+    namespace, path = min(missing)
+    text = f"A template needs the variable {path}, which does not exist."
+    is_running = case.job.is_deployed and case.timeline.counts.serving > 0 and not case.timeline.counts.pending
+    finding = case.found(text, shares=False, may_open=is_running)
+    return replace(finding, origin=Cause(CauseKind.NO_VARIABLE, path, namespace=namespace))
+
+
+def _has_its_variables(case: GroupCase, _: Record) -> bool:
+    return all(each in case.moment.signs.required_variables.existing for each in _variables_of(case))
+
+
 OF_GROUPS: tuple[Rule[GroupCase], ...] = (
     Rule(alerts.SIDECAR_DOWN, _sidecar_down, _is_whole, _slots_serve),
     Rule(alerts.SERVICE_FAILING, _service_failing, _service_passes),
@@ -217,5 +239,6 @@ OF_GROUPS: tuple[Rule[GroupCase], ...] = (
     Rule(alerts.NOT_STARTING, _not_starting, _has_started, _slots_serve),
     Rule(alerts.ALLOCATIONS_MISSING, _service_job_missing, _is_complete),
     Rule(alerts.SYSTEM_MISSING, _system_job_missing, _is_complete),
+    Rule(alerts.CANNOT_RESTART, _cannot_restart, _has_its_variables),
     Rule(alerts.AT_MAXIMUM, _at_maximum, _is_below_maximum),
 )

@@ -50,6 +50,7 @@ def judge_warnings(
 ) -> None:
     """Judge every warning. *down* has the groups with an outage and their jobs. *lost* are vanished periodic jobs."""
     cases = _cases_by_alert(troubled)
+    cases[alerts.CANNOT_RESTART] = _lacking_variables(register, moment)
     records = {alert: ledger.open(alert) for alert in WARNINGS}
     judgements = {alert: [*_follow(_RULES[alert], records[alert].values(), register, moment)] for alert in WARNINGS}
     judgements[alerts.RUN_MISSED] += lost
@@ -84,6 +85,13 @@ def _cases_by_alert(troubled: Sequence[JobCase]) -> dict[Alert, Sequence[JobCase
         **{rule.alert: groups for rule in OF_GROUPS},
         **{rule.alert: batches for rule in OF_RUNS},
     }
+
+
+def _lacking_variables(register: Register, moment: Moment) -> list[GroupCase]:
+    """These jobs are calm, and so not among the troubled ones."""
+    keys = (key for key in moment.signs.required_variables.jobs if key in register.jobs and register.is_seen(key))
+    jobs = (JobCase(key, register.jobs[key], moment) for key in keys)
+    return [case for job in jobs if job.job.owner.alerts for case in groups_of(job) if case.group.spec.Count]
 
 
 def _covered_by_open(

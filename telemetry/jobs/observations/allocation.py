@@ -47,6 +47,8 @@ class Tasks(NamedTuple):
     waiting: str = ""
     """Which main task does not run, as a sentence."""
     waits_for_vault: bool = False
+    blocked_at: float = OPEN
+    """Since when a task has been waiting for a value that somebody must write."""
     dead_sidecars: tuple[str, ...] = ()
     forgotten_until: float = 0.0
     """Nomad dropped a main task's events before this time, and they were never read. 0 if none are missing."""

@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from telemetry.jobs.spans import OPEN, Span, union
-from telemetry.judging.causes import Cause, cause_in
+from telemetry.judging.causes import Cause, cause_in, symptom_in
 from telemetry.nomad.diagnosis import BY_TEMPLATE, Failure, Kind, diagnose
 from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, Role, TaskState, seconds_of
 
@@ -42,6 +42,8 @@ class Faults(NamedTuple):
     """Why the whole allocation ended, as a sentence."""
     origin: Cause | None = None
     """The last cause in its events that other jobs can share."""
+    symptom: Cause | None = None
+    """What Nomad says about its last failure."""
 
 
 NO_FAULTS = Faults()
@@ -63,6 +65,7 @@ def faults_after(known: Faults, allocation: Allocation, roles: Mapping[str, Role
     restarts = set(known.restarts)
     origin = known.origin
     ended_by = ""
+    last = next((fault for fault in reversed(diagnosed) if fault.task), None)
     for fault in diagnosed:
         if fault.counted_at:
             # Keep the first diagnosis, because Nomad drops the causing event before the restart event.
@@ -77,6 +80,7 @@ def faults_after(known: Faults, allocation: Allocation, roles: Mapping[str, Role
         restarts=tuple(sorted(restarts)[-HISTORY_MAX:]),
         ended_by=ended_by,
         origin=origin,
+        symptom=symptom_in(last) if last else known.symptom,
     )
 
 

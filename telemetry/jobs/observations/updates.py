@@ -170,6 +170,7 @@ def _tasks(
         have_started=bool(main_tasks) and all(seconds_of(state.StartedAt) for state in main_tasks.values()),
         waiting=wait.reason if wait else "",
         waits_for_vault=wait is not None and wait.is_about_vault,
+        blocked_at=min(known.tasks.blocked_at, wait.at) if wait and wait.is_blocked else OPEN,
         dead_sidecars=dead_sidecars(body, roles, known.faults),
         forgotten_until=forgotten_until,
     )

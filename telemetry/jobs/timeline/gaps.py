@@ -49,6 +49,7 @@ class Gaps:
         new = [allocation for allocation in self._allocations if _is_new(allocation, gap.start, slots)]
         failures = [at for at in self._failure_times if at >= gap.start]
         failures += (allocation.failed_at for allocation in new)
+        failures += (max(gap.start, allocation.tasks.blocked_at) for allocation in new if allocation.is_wanted)
         failed_at = min([gap.end, *failures])
         until_failure = [Span(gap.start, failed_at)]
         placed = union(map(_time_placed, new))

@@ -428,6 +428,15 @@ def autoscaler_reaches_its_limit(region, network, name):
     job.scale(1)
 
 
+@case("NomadJobCannotRestart", opens=86, ends=45)
+def variable_is_deleted(region, network, name):
+    region.variables.add(name)
+    yield Job(region, name, variable=name).submit()
+    region.variables.remove(name)
+    yield
+    region.variables.add(name)
+
+
 # Batch jobs.
 
 

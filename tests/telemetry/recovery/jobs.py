@@ -37,6 +37,8 @@ class Job:
     """Who checks and lists the group's service: "nomad", "consul", or "" for a group without a service."""
     service: str = ""
     """The name of the service in Consul, if it is not the job's."""
+    variable: str = ""
+    """The variable that its template reads."""
     has_check: bool = True
     migrates_data: bool = False
     meta: dict[str, str] = field(default_factory=dict)
@@ -285,6 +287,7 @@ class Job:
             "HealthyDeadline": int(self.progress_seconds * 5e8),
             "ProgressDeadline": int(self.progress_seconds * 1e9),
         }
+        templates = [{"EmbeddedTmpl": f'{{{{ nomadVar "{self.variable}" }}}}'}] if self.variable else None
         sidecar = {"Hook": "prestart", "Sidecar": True}
         return {
             "Name": "g",
@@ -295,7 +298,12 @@ class Job:
             "Disconnect": {"LostAfter": int(7 * DAY * 1e9), "Replace": False} if self.disconnects else None,
             "EphemeralDisk": {"Migrate": self.migrates_data},
             "Tasks": [
-                {"Name": name, "Driver": "docker", "Lifecycle": None if name == "main" else sidecar}
+                {
+                    "Name": name,
+                    "Driver": "docker",
+                    "Lifecycle": None if name == "main" else sidecar,
+                    "Templates": templates,
+                }
                 for name in self.tasks
             ],
         }

@@ -144,12 +144,18 @@ class Network:
                 return 200, [_plugin(*each) for each in region.plugins.items()]
             case ["volumes"]:
                 return 200, [_volume(*each) for each in region.plugins.items() if self.may_read("shop")]
+            case ["acl", "token", "self"] if region.policy:
+                return 200, {"Type": "client", "Policies": ["outrider"]}
+            case ["acl", "policy", _]:
+                return 200, {"Rules": region.policy}
             case ["acl", "token", "self"]:
                 return 400, b"ACL support disabled"
             case ["job", _, "plan"]:
                 return _DENIED
             case ["vars"]:
-                return 200, []
+                return 200, [
+                    {"Namespace": "shop", "Path": each} for each in region.variables if self.may_read("shop")
+                ]
             case ["job", name, *part]:
                 return self._of_job(region.jobs.get((query["namespace"], unquote(name))), "".join(part))
             case ["node", name, *part]:

@@ -66,6 +66,9 @@ class Region:
         self.leader, self.term, self.elected_at = self.servers[0], 2, START - DAY
         self.index = 10
         self.indexes = dict.fromkeys(("nodes", "jobs", "allocations", "deployments"), 1)
+        self.variables = set()
+        self.policy = ""
+        """The rules of the token of `serve`, if it may read them."""
         self.clients, self.jobs, self.allocations, self.deployments = {}, {}, {}, {}
         self.plugins = {}
         """Whether each CSI plugin is healthy."""

@@ -2,6 +2,7 @@
 
 import json
 import shutil
+import signal
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -76,6 +77,14 @@ class Consul:
         with NomadApi(ApiSettings(address=f"http://{LOOPBACK}:{self._ports.agent}")) as api:
             api.put("/v1/agent/leave", None)
         self._wait(is_listed=False)
+        yield
+        self._table.restart(_AGENT)
+        self._wait(is_listed=True)
+
+    @contextmanager
+    def dead_agent(self) -> Iterator[None]:
+        """Keep the client's agent dead in this context."""
+        self._table.signal(_AGENT, signal.SIGKILL)
         yield
         self._table.restart(_AGENT)
         self._wait(is_listed=True)

@@ -101,6 +101,8 @@ def _schedule(job: Job) -> dict[str, Any]:
 def _group(job: Job, number: int, group: Group, release: Release, ports: Ports) -> dict[str, Any]:
     reads = {"EmbeddedTmpl": f'{{{{ range nomadService "{job.needs}" }}}}{{{{ end }}}}.', "DestPath": "local/upstream"}
     templates = [_TEMPLATE] * job.reads_variable + [reads] * bool(job.needs)
+    if job.reads_consul:
+        templates.append({"EmbeddedTmpl": '{{ keyOrDefault "drill" "none" }}', "DestPath": "local/key"})
     offered = [{"Name": job.offers, "Provider": "nomad", "Address": LOOPBACK}] * bool(job.offers)
 
     def task(name: str, lifecycle: dict[str, Any] | None = None) -> dict[str, Any]:
@@ -133,7 +135,7 @@ def _group(job: Job, number: int, group: Group, release: Release, ports: Ports) 
         "Count": release.counts.get(group.name, group.count),
         "Tasks": tasks,
         "Services": [_service(job, name, f"{number}/{group.name}", ports) for name in group.services] + offered,
-        "Constraints": [_ANY_CONSUL] if job.uses_consul else None,
+        "Constraints": [_ANY_CONSUL] if job.uses_consul or job.reads_consul else None,
         "EphemeralDisk": {"SizeMB": 10},
         **_policies(job, group, release),
     }

@@ -67,6 +67,9 @@ class Cascade(Enum):
     DEPENDENCY = "Job {} is down, and"
     LOST_PROVIDER = "Client {} is lost"
     VERSION = "has never worked"
+    CONSUL = "cannot read from Consul"
+    STOPPED = "Job {} was stopped"
+    NO_ROOM = "cannot place allocations (memory exhausted)"
 
 
 class Kind(Enum):
@@ -199,6 +202,8 @@ class Job(msgspec.Struct, frozen=True, kw_only=True):
     """The job registers the service `offers`. Its template reads the service `needs`."""
     type: JobType = JobType.SERVICE
     uses_consul: bool = False
+    reads_consul: bool = False
+    """Whether its template watches a key in Consul."""
     has_canary_tags: bool = False
     is_spared: bool = False
     """Whether a mass crash leaves it alone, so that no other page hides its own faults."""

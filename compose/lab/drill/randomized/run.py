@@ -31,6 +31,7 @@ from compose.lab.drill.randomized.story_plans import draw_story
 from compose.lab.drill.randomized.story_steps import StorySteps, small_disks
 from compose.lab.drill.randomized.warning_judge import DEPLOYMENT_FAILED, still_open
 from compose.lab.drill.randomized.witness import Witness
+from compose.lab.local.cluster import LocalError
 from compose.tools import Tool, find_tool, has_start_delay
 from telemetry.apis.nomad_api import ApiFailure
 from telemetry.shared.clock import Clock
@@ -83,7 +84,9 @@ class RandomDrill:
             else draw_story(settings.story, seed, seconds)
         )
         self._jobs = (*self._plan.jobs, *self._plan.others)
-        needs_consul = any(job.uses_consul for job in self._jobs)
+        needs_consul = any(job.uses_consul or job.reads_consul for job in self._jobs)
+        if needs_consul and consul is None:
+            raise LocalError("this plan needs Consul; run `compose/fetch-nomad 1.7.3 consul`")
         self._stage = Region(replace(settings, consul=consul if needs_consul else None), pause, clock)
         self._witness = Witness(self._jobs, settings.witness_ports, self._now)
         self._prober = Prober(self._stage.servers.values(), self._now, pause, has_variables=_is_at_least(version, 1, 4))

@@ -72,8 +72,8 @@ class Steps:
             Kind.SEVERITY: lambda step: self.changed(step.target, severity=step.part),
             Kind.RESTART: self._end_allocation,
             Kind.ALLOC_STOP: self._end_allocation,
-            Kind.STOP: self._stop,
-            Kind.PURGE: self._stop,
+            Kind.STOP: self.stopped,
+            Kind.PURGE: self.stopped,
             Kind.CANARY_WAITS: self._preview,
             Kind.RUN_FORCED: self._force_run,
         }
@@ -274,7 +274,8 @@ class Steps:
         yield
 
     @contextmanager
-    def _stop(self, step: Step) -> Iterator[None]:
+    def stopped(self, step: Step) -> Iterator[None]:
+        """Stop or purge a job until the context ends."""
         path, params = self._at_job(step.target)
         self._stage.ask(lambda api: api.delete(path, params | {"purge": str(step.kind is Kind.PURGE).lower()}))
         yield

@@ -196,13 +196,13 @@ class _Case:
             lost = self._act.target.split(" and ")
             allowed.update(map(Cascade.LOST_PROVIDER.value.format, lost))
             allowed.update(Cascade.CLIENTS.value.format(" and ".join(each)) for each in combinations(lost, 2))
-        named = {
-            found
-            for each in _CAUSES
-            for found in re.findall(each.value.format(r"\S+(?: and \S+)?").replace("nomad/jobs", r"\S+"), text)
-        }
+        named = {found for each in _CAUSES for found in re.findall(_pattern(each), text)}
         for wrong in named - (set() if self._is_unrelated(message) else allowed):
             yield f'wrong cause "{wrong}": {message.title}'
+
+
+def _pattern(cascade: Cascade) -> str:
+    return re.escape(cascade.value).replace(r"\{\}", r"\S+(?: and \S+)?").replace("nomad/jobs", r"\S+")
 
 
 def _is_end(message: Message) -> bool:

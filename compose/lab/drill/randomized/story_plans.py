@@ -45,6 +45,7 @@ def draw_story(story: Story, seed: int, seconds: float) -> Plan:
             restart_delay=10,
             healthy_deadline=120,
             reads_variable=True,
+            reads_consul=not is_day and number % len(CLIENTS) == 0,
             offers="" if is_day else f"service-{number}",
             needs=f"service-{_NEEDS[number]}" if number in _NEEDS and not is_day else "",
         )
@@ -99,15 +100,15 @@ def _victims(
             return "", rng.sample([job for job in jobs if job is not just_paged], rng.randint(3, 8))
         case Cascade.VERSION:
             return "", [rng.choice([job for job in jobs if job is not just_paged])]
-        case Cascade.DEPENDENCY:
+        case Cascade.DEPENDENCY | Cascade.STOPPED:
             chains = (_with_dependants(jobs, [jobs[number]]) for number in sorted({*_NEEDS.values()}))
             chain = rng.choice([each for each in chains if just_paged not in each])
             return chain[0].key, chain
         case Cascade.LOST_PROVIDER:
             client = jobs[rng.choice((0, 1))].client
             return client, _with_dependants(jobs, [job for job in jobs if job.client == client])
-        case Cascade.REGISTRY | Cascade.DRIVER:
-            clients = [CLIENTS[0]]  # Only the first client has Docker.
+        case Cascade.REGISTRY | Cascade.DRIVER | Cascade.CONSUL:
+            clients = [CLIENTS[0]]  # Only the first client has Docker and Consul.
     target = ZONES[CLIENTS.index(clients[0])] if cascade is Cascade.ZONE else " and ".join(sorted(clients))
     return target, [job for job in jobs if job.client in clients]
 

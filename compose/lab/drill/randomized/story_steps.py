@@ -25,7 +25,7 @@ _RESTART_SECONDS = 10.0
 _SETTLE_SECONDS = 25.0
 _STAGGER_SECONDS = 2.0
 _HOG = "hog"
-_CRASHING = {Cascade.VARIABLE, Cascade.DISK, Cascade.WAVE, Cascade.DEPENDENCY, Cascade.LOST_PROVIDER}
+_CRASHING = {Cascade.VARIABLE, Cascade.DISK, Cascade.WAVE, Cascade.DEPENDENCY, Cascade.LOST_PROVIDER, Cascade.STOPPED}
 
 
 @contextmanager
@@ -73,7 +73,7 @@ class StorySteps:
     @contextmanager
     def _cascade(self, step: Step) -> Iterator[None]:
         cascade, keys, target = Cascade[step.part], step.group.split(), step.target
-        parts = [(key, "frontend", "app") for key in keys]
+        parts = [(key, "frontend", "app") for key in keys if cascade is not Cascade.STOPPED or key != target]
         for namespace in NAMESPACES:
             self._write(namespace, "unused")  # No incident may blame this change.
         with ExitStack() as stack:
@@ -96,6 +96,12 @@ class StorySteps:
                 yield from (self._steps.part(Kind.CLIENT_KILLED, name) for name in target.split(" and "))
             case Cascade.VERSION:
                 yield self._steps.changed(keys[0], is_bad=True)
+            case Cascade.STOPPED:
+                yield self._steps.stopped(Step(at=0, kind=Kind.STOP, target=target))
+            case Cascade.CONSUL if self._region.consul:
+                yield self._region.consul.dead_agent()
+            case Cascade.NO_ROOM:
+                yield self._shrunk(target, keys)
             case Cascade.DISK:
                 yield self._filled(target)
             case Cascade.PREEMPTION:
@@ -119,10 +125,27 @@ class StorySteps:
         ballast.unlink()
 
     @contextmanager
+    def _shrunk(self, client: str, keys: list[str]) -> Iterator[None]:
+        """The client restarts with almost no memory, and then its allocations are replaced."""
+        file = self._region.local.directory / "agents" / f"{client}.hcl"
+        before = file.read_text("utf-8")
+        file.write_text(before.replace("client {\n", "client {\n  memory_total_mb = 16\n", 1), "utf-8")
+        self._region.restart(client)
+        self._pause.until(lambda: self._memory_of(client) == 16, _DRAINED_SECONDS)
+        for key in keys:
+            self._steps.perform(Step(at=0, kind=Kind.ALLOC_STOP, target=key, group="frontend"))
+        yield
+        file.write_text(before, "utf-8")
+        self._region.restart(client)
+
+    def _memory_of(self, client: str) -> int:
+        nodes = self._region.ask(lambda api: api.get("/v1/nodes", {"resources": "true"}))
+        return next(int(each["NodeResources"]["Memory"]["MemoryMB"]) for each in nodes if each["Name"] == client)
+
+    @contextmanager
     def _hogged(self, client: str) -> Iterator[None]:
         """A job with a higher priority takes all the client's memory."""
-        nodes = self._region.ask(lambda api: api.get("/v1/nodes", {"resources": "true"}))
-        memory = next(each["NodeResources"]["Memory"]["MemoryMB"] for each in nodes if each["Name"] == client)
+        memory = self._memory_of(client)
         body = with_task(
             job(_HOG), Resources={"CPU": 10, "MemoryMB": memory}, LogConfig={"MaxFiles": 1, "MaxFileSizeMB": 1}
         )
