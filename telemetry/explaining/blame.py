@@ -55,7 +55,7 @@ def _blamed(group: GroupEvidence, first: Fault) -> Job | None:
     if evidence.run or first.kind in EVICTIONS or is_steady(first.ran):
         return None
     version = evidence.version_of(first.allocation) if first.allocation else group.job
-    if version is None or not _could_break(group, version):
+    if version is None or not _could_break(group, version, first):
         return None
     own = [allocation for allocation in group.allocations if evidence.version_of(allocation) is version]
     if _has_worked(group, own, first):
@@ -67,10 +67,13 @@ def _blamed(group: GroupEvidence, first: Fault) -> Job | None:
     return version if is_to_blame else None
 
 
-def _could_break(group: GroupEvidence, version: Job) -> bool:
+def _could_break(group: GroupEvidence, version: Job, first: Fault) -> bool:
     position = group.evidence.versions.index(version)
     diffs = group.evidence.diffs
-    return position < len(diffs) and any(change.can_break(group.name) for change in changes_of(diffs[position]))
+    changes = changes_of(diffs[position]) if position < len(diffs) else []
+    if first.kind is Kind.NO_ROOM:
+        changes = [change for change in changes if change.can_take_room]
+    return any(change.can_break(group.name) for change in changes)
 
 
 def _has_worked(group: GroupEvidence, own: Sequence[Allocation], first: Fault) -> bool:

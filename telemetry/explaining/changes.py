@@ -8,6 +8,9 @@ from dataclasses import dataclass
 from typing import Any
 
 _VALUE_LETTERS_MAX = 50
+_OF_PLACEMENT = frozenset(
+    {"Resources", "EphemeralDisk", "Network", "Volume", "Constraint", "Datacenters", "NodePool", "Driver"}
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,6 +32,14 @@ class Change:
     def can_break(self, group: str) -> bool:
         """Return whether the change can make tasks of *group* fail. Scaling cannot."""
         return self.group in {"", group} and self.path[1:] != ("Count",)
+
+    @property
+    def can_take_room(self) -> bool:
+        """Whether an allocation needs more after the change, or fits fewer clients."""
+        if len(self.path) == 1:
+            return bool(self.new)  # A whole task or group.
+        is_amount = self.path[1] in {"Resources", "EphemeralDisk"} and self.old.isdecimal() and self.new.isdecimal()
+        return int(self.new) > int(self.old) if is_amount else self.path[1] in _OF_PLACEMENT
 
 
 def changes_of(diff: Mapping[str, Any]) -> list[Change]:

@@ -36,6 +36,8 @@ class Evidence:
     """Whether the job has ever had an allocation."""
     planned: Mapping[str, PlacementFailure | None] = field(default_factory=dict)
     """A fresh plan's result for each waiting group: the placement failure, or None if the group fits."""
+    room: Mapping[str, str] = field(default_factory=dict)
+    """If a group lacks room: what each group needs, and what is free."""
     nodes: Mapping[str, Node] | None = None
     """By ID; None if they were not read."""
     checks: Mapping[str, tuple[CheckResult, ...]] = field(default_factory=dict)

@@ -15,9 +15,9 @@ from telemetry.jobs.policies.durations import PRESTART_SECONDS
 from telemetry.jobs.policies.page import GroupState
 from telemetry.jobs.policies.steadiness import is_steady
 from telemetry.jobs.timeline.model import Reason
-from telemetry.jobs.wording import templates_of, wait_of
+from telemetry.jobs.wording import missed_deadline, templates_of, wait_of
 from telemetry.nomad.diagnosis import BY_TEMPLATE, Fault, Kind, diagnose, waiting
-from telemetry.nomad.job_bodies import Allocation, Job, seconds_of
+from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, Job, seconds_of
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -96,8 +96,15 @@ def _report(group: GroupEvidence, judged: Group) -> GroupReport:
         blamed=onset.blamed,
         working_since=max((allocation.started_at or allocation.ended_at for allocation in working), default=0.0),
         wait=wait_of(group.timeline),
-        notes=() if of_services else tuple(partial_failures(group)),
+        notes=tuple(_notes(group, has_service_fault=bool(of_services))),
     )
+
+
+def _notes(group: GroupEvidence, *, has_service_fault: bool) -> Iterator[str]:
+    if not has_service_fault:
+        yield from partial_failures(group)
+    if too_slow := missed_deadline(group.timeline, group.job.SubmitTime / NANOSECONDS):
+        yield too_slow
 
 
 def _without(allocations: list[Allocation], faults: list[Fault]) -> list[Allocation]:

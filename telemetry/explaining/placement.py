@@ -40,6 +40,8 @@ def unplaced_of(group: GroupEvidence, past: Sequence[Fault]) -> Unplaced:
             return Unplaced(None, is_waiting)
         is_waiting = True
     fault = replace(unplaced(group.name, failure, group.job), at=_waiting_since(group, failed))
+    if is_waiting and fault.kind is Kind.NO_ROOM and (room := evidence.room.get(group.name)):
+        fault = replace(fault, text=f"{fault.text} {room}")
     if is_waiting:
         fault = _with_eviction(group, fault, past)
     return Unplaced(fault, is_waiting)

@@ -18,6 +18,7 @@ from telemetry.exporting.polling.peers import PeerReader
 from telemetry.exporting.polling.probes import ClientsProbe, ElectionProbe, RecoveryProbe, ServerProbe, ZonesProbe
 from telemetry.exporting.polling.prometheus_reader import PrometheusReader
 from telemetry.exporting.polling.readers import AutopilotReader, ListsReader, Reading, ServerReader
+from telemetry.exporting.polling.room_reader import RoomReader
 from telemetry.exporting.polling.state_file import StateWriter
 from telemetry.exporting.polling.synthetic_job import TOPICS, SyntheticJobRunner
 from telemetry.exporting.polling.variables import VariablesReader
@@ -101,6 +102,7 @@ class Poller:
             ("causes of losses", LossReader(settings, reading)),
             ("causes of failures", FailureReader(settings, reading)),
             ("variables", VariablesReader(settings, reading)),
+            ("room", RoomReader(settings, reading)),
             ("bad versions", VersionReader(settings, reading)),
             ("judge of the cluster", ClusterJudge(reading)),
             ("judge of the jobs", JobsJudge(reading)),

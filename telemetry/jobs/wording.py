@@ -3,10 +3,13 @@
 from collections.abc import Iterator
 from typing import NamedTuple
 
+from telemetry.jobs.policies.durations import SKEW_SECONDS
 from telemetry.jobs.policies.page import GroupState, Verdict
 from telemetry.jobs.policies.steadiness import RUNNING_AGAIN
+from telemetry.jobs.spans import OPEN
 from telemetry.jobs.timeline.model import Barrier, ObservedAllocation, Reason, Timeline
 from telemetry.judging.causes import Cause, CauseKind
+from telemetry.judging.records import duration
 from telemetry.nomad.diagnosis import CLIENT_LOST
 from telemetry.nomad.job_bodies import TaskGroup
 
@@ -50,6 +53,27 @@ def wait_of(timeline: Timeline) -> str:
         elif is_first_start and not allocation.faults.failures:
             waits.append(_on_client("The allocation has not been set up.", allocation))
     return min(waits, default="")
+
+
+def missed_deadline(timeline: Timeline, since: float) -> str:
+    """Say what was missing when an allocation's `healthy_deadline` passed after *since*; "" if none has."""
+    late = (each for each in timeline.allocations if since <= each.unhealthy_at < OPEN and not each.faults.failures)
+    allocation = max(late, key=lambda each: each.unhealthy_at, default=None)
+    if allocation is None or not timeline.spec.is_deployed:
+        return ""
+    version = timeline.version_numbered(allocation.version) or timeline.version
+    deadline = version.update_deadline_seconds
+    if allocation.unhealthy_at - allocation.created_at < deadline - SKEW_SECONDS:
+        return ""
+    services = version.health_services.intersection(timeline.services.failing) or version.health_services
+    if not allocation.ran or allocation.ran[0].start > allocation.unhealthy_at:
+        missing = "its tasks had not started"
+    elif services:
+        missing = f"the check of service {' or '.join(sorted(services)[:NAMES_MAX]):.100} had not passed steadily"
+    else:
+        missing = "its tasks had not run for min_healthy_time"
+    length = f"{deadline:.0f} s" if deadline % 60 else duration(deadline)
+    return f"An allocation missed its healthy_deadline of {length}: {missing}."
 
 
 def templates_of(spec: TaskGroup, task: str) -> str:

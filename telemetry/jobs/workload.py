@@ -188,6 +188,16 @@ class Workload(JobTable):
                         found[allocation.node].append(Container(key, allocation))
         return found
 
+    def without_room(self) -> dict[JobKey, int]:
+        """Return the services that lack a resource, each with the Raft index of its version."""
+        with self._lock:
+            services = ((key, self._jobs[key]) for key in self._restless if self._jobs[key].kind == "service")
+            return {
+                key: known.modified
+                for key, known in services
+                if known.owner.alerts and any(group.timeline.placement.exhausted for group in known.groups.values())
+            }
+
     def required_variables(self) -> dict[Variable, set[JobKey]]:
         """Return the variables that templates need, each with its jobs."""
         found = defaultdict(set)

@@ -197,6 +197,8 @@ class Signs:
     variables: Mapping[JobKey, Cause] = field(default_factory=dict)
     """For each job, the Nomad variable that changed just before the job failed and that its templates read."""
     required_variables: RequiredVariables = field(default_factory=RequiredVariables)
+    room: Mapping[JobKey, Mapping[str, str]] = field(default_factory=dict)
+    """What each group of a job without room needs, and what is free, in sentences."""
     bad_versions: Mapping[JobKey, Mapping[str, BadVersion]] = field(default_factory=dict)
     """By job and group."""
     expected: Collection[str] | None = None

@@ -14,6 +14,7 @@ import msgspec
 
 from telemetry.nomad.bodies import BodyError
 from telemetry.nomad.check_results import CheckResult, passes_of
+from telemetry.nomad.retries import Rescheduling, Restarting
 from telemetry.nomad.templates import Template
 from telemetry.nomad.upstreams import Mesh, services_in_settings
 
@@ -35,6 +36,7 @@ class TaskEvent(msgspec.Struct, frozen=True, gc=False):
     Details: dict[str, str] | None = None
     DisplayMessage: str = ""
     FailsTask: bool = False
+    StartDelay: int = 0
 
 
 class TaskState(msgspec.Struct, frozen=True, gc=False):
@@ -243,6 +245,8 @@ class TaskGroup(msgspec.Struct, frozen=True, gc=False):
     Disconnect: _Disconnection | None = None
     MaxClientDisconnect: int | None = None
     EphemeralDisk: _Disk | None = None
+    RestartPolicy: Restarting | None = None
+    ReschedulePolicy: Rescheduling | None = None
 
     @property
     def migrates_data(self) -> bool:
@@ -482,6 +486,8 @@ class Evaluation(msgspec.Struct, frozen=True, gc=False):
     CreateTime: int = 0
     CreateIndex: int = 0
     TriggeredBy: str = ""
+    ID: str = ""
+    WaitUntil: datetime | None = None
 
 
 class Payload(msgspec.Struct, frozen=True, gc=False, rename="pascal"):

@@ -16,8 +16,10 @@ from compose.inspection.why.answer import moment
 from compose.inspection.why.history import HistorySource, noted
 from telemetry.apis.nomad_api import ApiError, ApiFailure
 from telemetry.explaining.evidence import Evidence
+from telemetry.explaining.room import room_text
 from telemetry.history.records import History, merged
 from telemetry.nomad.bodies import BodyError, Node, typed
+from telemetry.nomad.capacity import read_demands, read_rooms
 from telemetry.nomad.check_results import CheckResult, passes_of
 from telemetry.nomad.diagnosis import Kind, faults_of
 from telemetry.nomad.job_bodies import (
@@ -129,6 +131,7 @@ class Gatherer:
             planned, problem = plan.result()
             notes += _about_old_reason(evidence, planned, problem)
             evidence = replace(evidence, planned=planned)
+            evidence = replace(evidence, room=self._room(evidence, notes))
         evidence = replace(evidence, nodes=nodes.result(), catalog=self._catalog(evidence, notes))
         return replace(evidence, notes=tuple(dict.fromkeys((*staleness.result(), *notes, *history.result().notes))))
 
@@ -198,6 +201,16 @@ class Gatherer:
             if is_refusal(error):
                 return {}, "To see why placement fails now, use a token that has `submit-job`."
             return {}, f"Cannot ask Nomad why placement fails now: {error}"
+
+    def _room(self, evidence: Evidence, notes: list[str]) -> dict[str, str]:
+        recorded = (failure for each in evidence.evaluations for failure in (each.FailedTGAllocs or {}).values())
+        lacks_room = any(failure and failure.DimensionExhausted for failure in evidence.planned.values() or recorded)
+        if not lacks_room or evidence.job is None or evidence.job.Type in {"system", "sysbatch"}:
+            return {}
+        name = evidence.run or evidence.name
+        rooms = optional("the free room", "node:read", notes, lambda: read_rooms(self.nomad))
+        demands = optional("the job", "read-job", notes, lambda: read_demands(self.nomad, evidence.namespace, name))
+        return {group: room_text(demand, rooms) for group, demand in (demands or {}).items()}
 
     def _kept(self, namespace: str, name: str) -> History:
         return self._history.read(self.nomad.api, self.nomad.region(), namespace, name) if self._history else noted()

@@ -5,6 +5,7 @@ from dataclasses import replace
 
 from compose.inspection.why.answer import Answer, clock_time, moment, span
 from compose.inspection.why.headline import headline, main_tasks, starting_allocations
+from compose.inspection.why.outlook import retry_of, risks_of
 from telemetry.explaining.changes import changes_of
 from telemetry.explaining.evidence import Evidence
 from telemetry.explaining.groups import GroupReport, reports_of
@@ -56,6 +57,9 @@ def explain(evidence: Evidence, place: Place, read_stderr: ReadStderr | None = N
             also=(*own, *answer.also),
             next=(status,) if report.blamed else (status, *answer.next),
         )
+    if not answer.is_well and (retry := retry_of(evidence, report.group, place)):
+        answer = replace(answer, next=tuple(dict.fromkeys((*answer.next, retry.command))))
+        notes = (*notes, retry.note)
     return replace(
         answer,
         also=(
@@ -65,7 +69,7 @@ def explain(evidence: Evidence, place: Place, read_stderr: ReadStderr | None = N
         changed=tuple(_changed(evidence, report)),
         events=tuple(_events(evidence, *subject)) if subject else (),
         stderr=stderr,
-        notes=(*notes, *(note for each in reports for note in each.notes), *evidence.notes),
+        notes=(*notes, *(note for each in reports for note in each.notes), *risks_of(evidence), *evidence.notes),
     )
 
 

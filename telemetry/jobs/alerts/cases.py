@@ -148,7 +148,13 @@ class GroupCase(JobCase):
     def unplaced(self) -> str:
         """A sentence about a failed placement, if there was one."""
         blocked = self.timeline.blocked
-        return f"Nomad cannot place group {self.name}: {blocked.reason:.300}." if blocked else ""
+        return f"Nomad cannot place group {self.name}: {blocked.reason:.300}. {self.room}".rstrip() if blocked else ""
+
+    @property
+    def room(self) -> str:
+        """What the group needs and what is free, if it lacks a resource."""
+        lacks_room = self.timeline.blocked and self.timeline.placement.exhausted
+        return self.moment.signs.room.get(self.key, {}).get(self.name, "") if lacks_room else ""
 
     def has_logs(self) -> bool:
         """Return False if the task that is to blame never ran."""

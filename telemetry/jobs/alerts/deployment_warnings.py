@@ -3,8 +3,10 @@
 from telemetry.jobs.alerts.cases import JobCase, Rule, groups_of
 from telemetry.jobs.alerts.group_warnings import over
 from telemetry.jobs.policies.shortfall import is_renewed
+from telemetry.jobs.wording import missed_deadline
 from telemetry.judging import alerts
 from telemetry.judging.records import Basis, Ending, Finding, Record
+from telemetry.nomad.job_bodies import NANOSECONDS
 
 _STUCK = {"paused": "It is paused.", "promotion": "The canaries are healthy and are waiting to be promoted."}
 
@@ -20,8 +22,12 @@ def _failed(case: JobCase, record: Record | None) -> Finding | None:
         return None
     failure = max((each.failure for each in groups), default="")
     unplaced = max((each.unplaced for each in groups), default="")
+    began_at = progress.deployment.CreateTime / NANOSECONDS
+    too_slow = max((missed_deadline(each.timeline, began_at) for each in groups), default="")
     basis = Basis(index=progress.deployment.JobSpecModifyIndex)
-    return case.found("Nomad has marked the deployment as failed.", failure, unplaced, case.reverted, basis=basis)
+    return case.found(
+        "Nomad has marked the deployment as failed.", failure or too_slow, unplaced, case.reverted, basis=basis
+    )
 
 
 def _is_deployed_again(case: JobCase, record: Record) -> bool | Ending:

@@ -14,7 +14,7 @@ from telemetry.jobs.jobs import JobKey, Known
 from telemetry.jobs.policies.durations import ENDED_SECONDS, REBOOT_SECONDS, WELL_SECONDS
 from telemetry.jobs.policies.page import GroupState, may_open_page, with_recovery, without_page
 from telemetry.jobs.timeline.model import CATALOG, Timeline
-from telemetry.jobs.wording import cause_of
+from telemetry.jobs.wording import cause_of, missed_deadline
 from telemetry.judging.alerts import JOB_DOWN
 from telemetry.judging.causes import Cause
 from telemetry.judging.incidents import Trouble
@@ -81,6 +81,8 @@ def _new_page(case: GroupCase, origin: Cause | None) -> Finding:
     now = case.moment.now
     finding = case.found(
         cause_of(case.timeline, group.verdict, origin),
+        case.room,
+        missed_deadline(case.timeline, group.verdict.stopped_at),
         case.reverted,
         argument=case.failed_task,
         basis=_basis(case.timeline.broken_services),

@@ -37,7 +37,7 @@ def _symptom_of(group: Group) -> Cause | None:
         return None
     if current := [symptom for symptom in reported if symptom.since >= broken.at - SKEW_SECONDS]:
         return max(current, key=lambda symptom: symptom.since)._replace(since=broken.at)
-    if blocked:
+    if blocked and (exhausted := timeline.placement.exhausted):
         # Each job filters the clients by its own constraints, but all lack the same resource.
-        return Cause(CauseKind.UNPLACED, blocked.reason.partition("; ")[0], broken.at)
-    return None
+        return Cause(CauseKind.UNPLACED, f"{exhausted[0]} exhausted", broken.at)
+    return Cause(CauseKind.UNPLACED, blocked.reason, broken.at) if blocked else None

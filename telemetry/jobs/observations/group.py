@@ -39,6 +39,8 @@ class Placement(NamedTuple):
     """The clients on which a system job has failed. Nomad does not run it there again, and collects the allocation."""
     is_elastic: bool = False
     """Whether the node pool may be empty. A system job may then run nowhere."""
+    exhausted: tuple[str, ...] = ()
+    """The resources that the last failed placement lacked."""
 
 
 class Rollout(NamedTuple):
@@ -146,9 +148,11 @@ class Observations:
         failure = (evaluation.FailedTGAllocs or {}).get(self.spec.Name)
         if queued is None and not (self.kind == "system" and failure):
             return
-        placement = self.placement._replace(queued=queued or 0, failure="")
+        placement = self.placement._replace(queued=queued or 0, failure="", exhausted=())
         if failure is not None:
-            placement = placement._replace(failure=failure.reason or "no client fits")
+            placement = placement._replace(
+                failure=failure.reason or "no client fits", exhausted=tuple(sorted(failure.DimensionExhausted or ()))
+            )
             if evaluation.CreateTime and not self.allocations:
                 failed_at = min(placement.first_failed_at, evaluation.CreateTime / NANOSECONDS)
                 placement = placement._replace(first_failed_at=failed_at)

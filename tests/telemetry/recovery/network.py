@@ -153,9 +153,7 @@ class Network:
             case ["job", _, "plan"]:
                 return _DENIED
             case ["vars"]:
-                return 200, [
-                    {"Namespace": "shop", "Path": each} for each in region.variables if self.may_read("shop")
-                ]
+                return 200, [{"Namespace": "shop", "Path": each} for each in region.variables if self.may_read("shop")]
             case ["job", name, *part]:
                 return self._of_job(region.jobs.get((query["namespace"], unquote(name))), "".join(part))
             case ["node", name, *part]:

@@ -1,0 +1,60 @@
+"""Finds out why a group has no room, so that its alert can say so."""
+
+import logging
+import math
+
+from telemetry.apis.nomad_api import ApiFailure
+from telemetry.explaining.room import room_text
+from telemetry.exporting.polling.cause_readers import READS_MAX, ROUND_SECONDS, Asking
+from telemetry.exporting.polling.probes import answering_server
+from telemetry.exporting.polling.readers import Reading
+from telemetry.exporting.state.settings import LIST_TIMEOUT_SECONDS, ExporterSettings
+from telemetry.judging.causes import JobKey
+from telemetry.nomad.capacity import Demand, read_demands, read_rooms
+from telemetry.nomad.reader import Reader
+
+log = logging.getLogger(__name__)
+
+AGAIN_SECONDS = 60.0
+SOONEST_SECONDS = 15.0
+"""The time between two reads if a further job lacks room."""
+
+
+class RoomReader(Asking):
+    """Sends no request while every group has room."""
+
+    def __init__(self, settings: ExporterSettings, reading: Reading) -> None:
+        super().__init__(settings, reading)
+        self._demands: dict[tuple[JobKey, int], dict[str, Demand]] = {}
+        self._read_at = -math.inf
+
+    def step(self) -> float:
+        """Explain the jobs without room, those that were changed last first."""
+        board = self._reading.board
+        waiting = board.workload.without_room() if board.workload else {}
+        versions = sorted(waiting.items(), key=lambda each: -each[1])[:READS_MAX]
+        self._demands = {version: self._demands[version] for version in versions if version in self._demands}
+        board.signs.room = {job: board.signs.room[job] for job, _ in self._demands if job in board.signs.room}
+        unread = [version for version in versions if version not in self._demands]
+        server = answering_server(self._settings, self._reading)
+        now = self._reading.clock.monotonic()
+        if not versions or server is None or now - self._read_at < (SOONEST_SECONDS if unread else AGAIN_SECONDS):
+            return ROUND_SECONDS
+        self._read_at = now
+        try:
+            self._read(Reader(self._settings.api_of(server, LIST_TIMEOUT_SECONDS)), unread)
+        except ApiFailure as error:
+            if type(error) not in self._failed:
+                log.warning("cannot read the free room, so an alert may lack its figures error=%r", str(error))
+            self._failed.add(type(error))
+            board.signs.room = {}
+        return ROUND_SECONDS
+
+    def _read(self, reader: Reader, unread: list[tuple[JobKey, int]]) -> None:
+        rooms = read_rooms(reader)
+        for job, index in unread:
+            self._demands[job, index] = read_demands(reader, *job)
+        self._reading.board.signs.room = {
+            job: {group: room_text(demand, rooms, job[0]) for group, demand in demands.items()}
+            for (job, _), demands in self._demands.items()
+        }
