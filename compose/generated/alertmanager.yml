@@ -408,5 +408,5 @@ inhibit_rules:
   - exported_job
   - task_group
 time_intervals:
-- name: outrider/demo/built-bde57c9e
+- name: outrider/demo/built-cadc5b0c
   time_intervals: []
