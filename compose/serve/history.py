@@ -11,6 +11,7 @@ import msgspec
 
 from compose.inspection.why.history import HistorySource, noted
 from compose.serve.callers import Refused, asked_regions, cluster_of_caller, unclear_region
+from compose.serve.last_verified import NO_ACLS, own_token
 from compose.serve.plan import Key
 from compose.serve.service import Service
 from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, NomadApi
@@ -26,8 +27,6 @@ REQUESTS_MAX = 8
 """The limit on concurrent requests. Requests that wait for Nomad or the disk must leave connections for Prometheus."""
 HIDDEN_CULPRIT = "A job failed that your token may not read."
 _PROBES_MAX = 3
-_NO_ACLS = frozenset({"anonymous", "acls-disabled"})
-"""The accessors that Nomad reports for a request without a token, and for any request while ACLs are off."""
 
 
 class HistoryEndpoint:
@@ -89,7 +88,7 @@ def _history(service: Service, query: Mapping[str, str], token: str) -> History:
     # returns an empty list.
     path = f"/v1/job/{quote(job, safe='')}/allocations"
     theirs.ask(lambda api: api.get(path, {"namespace": namespace}, stale=True, decode=len))
-    if (own.api.client_cert or own.api.http_auth) and not chosen.anonymous and not theirs.ask(token_type):
+    if (own.api.client_cert or own.api.http_auth) and not chosen.anonymous and not theirs.ask(own_token).is_known:
         raise Refused(
             HTTPStatus.FORBIDDEN,
             "This cluster requires a client certificate or a proxy login, but `outrider serve` can verify only ACL"
@@ -126,15 +125,6 @@ def _region(service: Service, query: Mapping[str, str], token: str) -> Key:
     return found[0]
 
 
-def token_type(api: NomadApi) -> str:
-    """Return "client" or "management" for an ACL token; "" without a token, or while ACLs are off."""
-    try:
-        token = api.get("/v1/acl/token/self", stale=True).value
-    except ApiError:
-        return ""
-    return str(token.get("Type", "")) if isinstance(token, dict) and token.get("AccessorID") not in _NO_ACLS else ""
-
-
 def why_no_logs(theirs: Reader, namespace: str) -> str:
     """Return why the caller gets no log lines of *namespace*; "" if the caller may read them."""
     try:
@@ -158,7 +148,7 @@ def _reads_logs(api: NomadApi, namespace: str) -> bool:
 
     The capability applies to the whole namespace, but Nomad checks it only for an allocation that still exists.
     """
-    if token_type(api) == "management" or _has_no_acls(api):
+    if own_token(api).Type == "management" or _has_no_acls(api):
         return True
 
     def having(status: str) -> list[Any]:
@@ -183,5 +173,5 @@ def _has_no_acls(api: NomadApi) -> bool:
     try:
         api.get("/v1/acl/policies", stale=True, decode=len)
     except ApiError as error:
-        return "ACL support disabled" in error.body
+        return NO_ACLS in error.body
     return False

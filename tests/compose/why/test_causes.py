@@ -185,7 +185,7 @@ def test_a_check_is_the_cause_only_if_it_fails_on_every_allocation(second, kind)
     job = version(0, 1_000, stable=True, count=2, deploys=False, services=[Service("db", "nomad", [Check()])])
     answer = why([job], *pair, checks=checks)
 
-    assert (kind, bool(kind)) == (answer.kind, not answer.notes)
+    assert (kind, not kind) == (answer.kind, any("db" in note for note in answer.notes))
 
 
 def test_a_hanging_prestart_task_is_named_and_not_the_crash_before_it():
