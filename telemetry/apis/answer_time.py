@@ -36,22 +36,34 @@ class TimedAnswer(http.client.HTTPResponse):
         super().__init__(sock, *args, **options)
         self.fp.close()
         self.reader = TimedReader(sock, sock.gettimeout(), _CLOCK, "the answer did not come in time")
-        self.fp = io.BufferedReader(self.reader)
+        self.fp = _Lines(self.reader)
 
-    def _read_status(self) -> tuple[str, int, str]:
-        """Treat "HTTP/0.0" as HTTP/1.1. Some builds of Nomad 1.11.2 start their event stream with it."""
-        version, status, reason = super()._read_status()  # type: ignore[misc]
-        return "HTTP/1.1" if version == "HTTP/0.0" else version, status, reason
+
+class _Lines(io.BufferedReader):
+    """Reads "HTTP/0.0" as HTTP/1.1. Some builds of Nomad 1.11.2 start their event stream with it."""
+
+    _is_first = True
+
+    def readline(self, size: int | None = -1, /) -> bytes:
+        line = super().readline(size)
+        if self._is_first and line.startswith(b"HTTP/0.0 "):
+            line = line.replace(b"0.0", b"1.1", 1)
+        self._is_first = False
+        return line
 
 
 class _Connection(HTTPConnection):
-    response_class = TimedAnswer
+    reader: TimedReader
+    """Reads the present response."""
+
+    def response_class(self, *args: Any, **options: Any) -> TimedAnswer:  # type: ignore[override]
+        answer = TimedAnswer(*args, **options)
+        self.reader = answer.reader
+        return answer
 
 
-class _SecuredConnection(HTTPSConnection):
+class _SecuredConnection(_Connection, HTTPSConnection):
     """Reads the TLS files each time that it connects, so that renewed certificates need no restart."""
-
-    response_class = TimedAnswer
 
     def __init__(self, *args: Any, **options: Any) -> None:
         file, folder, *pair = (
@@ -124,7 +136,7 @@ def cause_of(error: BaseException) -> str:
 
 def take_slowly(answer: requests.Response) -> None:
     """Remove the limit for the whole body of *answer*: from now on, the time limit starts again with every byte."""
-    cast("TimedAnswer", answer.raw._original_response).reader.wait_as_usual()  # noqa: SLF001 - no public accessor
+    cast("_Connection", answer.raw.connection).reader.wait_as_usual()
 
 
 def body_of(answer: requests.Response, bytes_max: int) -> bytes:

@@ -32,7 +32,6 @@ import requests
 import urllib3
 
 from telemetry.apis import answer_time
-from telemetry.apis.quick_reads import QuickReads
 from telemetry.apis.tokens import can_be_sent, token_in, without_token
 from telemetry.shared.clock import Clock, SystemClock
 
@@ -53,7 +52,6 @@ BODY_BYTES_MAX = 256 * 1024 * 1024
 
 RETRY_PAUSE_SECONDS = 0.25
 _TOKEN_LETTERS_MAX = 1_000
-_REAL_TIME = SystemClock()
 
 Params = Mapping[str, str | int]
 
@@ -201,7 +199,6 @@ class NomadApi:
         self._clock = clock or SystemClock()
         self._pause = pause or threading.Event().wait
         self._session = _session(self.settings)
-        self._quick = QuickReads(self.settings.address, self.settings.credentials, _REAL_TIME)
 
     def __enter__(self) -> Self:
         return self
@@ -211,7 +208,6 @@ class NomadApi:
 
     def close(self) -> None:
         """Close the connections."""
-        self._quick.close()
         self._session.close()
 
     def get(
@@ -367,14 +363,8 @@ class NomadApi:
         self, method: str, path: str, query: Mapping[str, str | int], data: bytes | None, timeout: float
     ) -> "_Raw":
         url = self.settings.address.rstrip("/") + path
-        began = _REAL_TIME.monotonic()
         try:
-            if method == "GET" and (reply := self._quick.get(path, urlencode(query), timeout)):
-                status, headers, body = reply
-                return _Raw(status, headers, self._redacted(status, body), f"{method} {url}")
-            limit = answer_time.within(max(timeout - (_REAL_TIME.monotonic() - began), 0.001))
-            with self._request(method, url, query, data, limit) as response:
-                self._quick.share(response)
+            with self._request(method, url, query, data, answer_time.within(timeout)) as response:
                 body = self._body(response, f"{method} {url}")
                 return _Raw(response.status_code, response.headers, body, f"{method} {url}")
         except (requests.RequestException, urllib3.exceptions.HTTPError, OSError) as error:
@@ -423,12 +413,9 @@ class NomadApi:
             body = answer_time.body_of(response, BODY_BYTES_MAX)
         except answer_time.AnswerTooLarge as error:
             raise ApiMalformed(f"{request}: {error}") from error
-        return self._redacted(response.status_code, body)
-
-    def _redacted(self, status: int, body: bytes) -> bytes:
-        """Redact the token in an error response, because a proxy may echo it."""
-        if status == 200:
+        if response.status_code == 200:
             return body
+        # A proxy may echo the token in an error.
         return without_token(body.decode("latin-1"), self.settings.token).encode("latin-1")
 
     def _hint(self, error: BaseException) -> str:

@@ -14,7 +14,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Mapping
 from concurrent.futures import Future
 from contextlib import closing, suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from http import HTTPStatus
 from typing import Any, Self
 from urllib.parse import parse_qsl
@@ -203,6 +203,8 @@ class HttpServer(ABC):
         return kind(sock, max_buffer_size=2 * HEADER_BYTES_MAX + self.body_bytes_max, read_chunk_size=16 * 1_024)
 
     async def _answer(self, request: Request) -> Response:
+        if request.method == "HEAD":
+            request = replace(request, method="GET")
         if request.method not in self.methods:
             return Response(HTTPStatus.NOT_IMPLEMENTED, f"use {' or '.join(self.methods)}\n".encode())
         if (lane := self.lane_of(request)) is None:

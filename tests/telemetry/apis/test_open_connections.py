@@ -1,47 +1,13 @@
-"""A read on an open connection gives the answers and errors of the first read, which `requests` sends."""
+"""A read on an open connection gives the answers and errors of the first read."""
 
-import gzip
 import socket
 from contextlib import closing
-from unittest.mock import patch
 
 import pytest
 
-from telemetry.apis import quick_reads
 from telemetry.apis.nomad_api import ApiFailure, ApiSettings, ApiUnreachable, NomadApi
 from tests.certificates import Authority, plain_context
 from tests.telemetry.exporting import fake_nomad
-
-OK, PACKED = b"HTTP/1.1 200 OK\r\n", gzip.compress(b"[1]")
-CHUNKED, GZIP = OK + b"Transfer-Encoding: chunked\r\n\r\n", OK + b"Content-Encoding: gzip\r\n"
-
-
-def sized(head, body):
-    return b"%sContent-Length: %d\r\n\r\n%s" % (head, len(body), body)
-
-
-ORDINARY = {
-    "headers": sized(OK + b"x-NOMAD-index:7\r\nVary: a\r\nVary: b\r\nConnection: close\r\n", b"[1]"),
-    "empty": sized(OK, b""),
-    "chunks": CHUNKED + b"1\r\n[\r\nA\r\n123456789]\r\n0\r\n\r\n",
-    "gzip": sized(GZIP, PACKED),
-    "echoed token": sized(b"HTTP/1.1 403 Forbidden\r\n", b"bad token a-long-secret"),
-}
-UNUSUAL = {
-    "nothing": b"",
-    "cut body": sized(OK, b"1234")[:-1],
-    "cut chunks": CHUNKED + b"1\r\n1\r\n",
-    "cut gzip": sized(GZIP, PACKED[:-9]),
-    "two gzips": sized(GZIP, PACKED * 2),
-    "no gzip": sized(GZIP, b"[1]"),
-    "trailer": CHUNKED + b"1\r\n1\r\n0\r\nA: b\r\n\r\n",
-    "no length": OK + b"\r\n[1]",
-    "long header": sized(OK + b"A: " + b"a" * 70_000 + b"\r\n", b"1"),
-    "redirect": sized(b"HTTP/1.1 302 Found\r\nLocation: /small\r\n", b""),
-    "large": sized(OK, b"1" * 200),
-    "large gzip": sized(GZIP, gzip.compress(b"1" * 200)),
-    "large chunks": CHUNKED + b"1\r\n1\r\n" * 200 + b"0\r\n\r\n",
-}
 
 
 @pytest.fixture
@@ -66,24 +32,6 @@ def outcome(api, path):
     except ApiFailure as error:
         return type(error), str(error)
     return answer, answer.headers
-
-
-@pytest.mark.parametrize("name", [*ORDINARY, *UNUSUAL])
-def test_a_response_has_the_same_outcome_on_an_open_connection(secured, monkeypatch, name):
-    def respond(handler, _):
-        handler.close_connection = True
-        handler.wfile.write((ORDINARY | UNUSUAL)[name])
-
-    server, connect = secured
-    server.events = []
-    monkeypatch.setattr(fake_nomad._Handler, "_stream", respond)
-    monkeypatch.setattr(quick_reads, "BYTES_MAX", 150)
-    with connect() as new, connect() as used:
-        used.get("/small")
-        with patch.object(used, "_request", wraps=used._request) as slow:
-            assert outcome(new, "/v1/event/stream") == outcome(used, "/v1/event/stream")
-
-    assert (name in UNUSUAL) == slow.called
 
 
 @pytest.mark.parametrize("address", ["https://{}", "https://{}/nomad/", "https://me:pw@{}"])
