@@ -122,7 +122,7 @@ services:
 
   alertmanager:
     <<: *hardened
-    image: prom/alertmanager:v0.33.1
+    image: prom/alertmanager:v0.35.1
     # After a restart it waits until `serve` has repeated its alerts; else it could call an open page resolved.
     entrypoint: [sh, -c, 'exec alertmanager "$$@" $$(test -s /alertmanager/nflog && echo --dispatch.start-delay=5s)', sh]
     command:
@@ -142,7 +142,7 @@ services:
 
   prometheus:
     <<: *hardened
-    image: prom/prometheus:v3.13.2
+    image: prom/prometheus:v3.13.7
     command:
       - --config.file=/etc/outrider/prometheus.yml
       - --storage.tsdb.path=/prometheus

@@ -27,6 +27,11 @@ _NTFY_HEADERS = {
     "X-Priority": "{{ .priority }}",
 }
 """Templates that ntfy fills in from the payload. Its own JSON format would put the secret topic into alertmanager.yml."""
+PUSHOVER_PRIORITY = (
+    '{{ if ne .Status "firing" }}0{{ else if eq .CommonLabels.severity "warning" }}-1{{ else }}2{{ end }}'
+)
+"""By default, Alertmanager sends every firing alert as an emergency, which rings until somebody confirms it."""
+_RAW_DEFAULTS = {"pushover_configs": {"priority": PUSHOVER_PRIORITY}}
 
 
 def receiver_entry(receiver: Receiver, prefix: str = "") -> dict[str, Any]:
@@ -37,7 +42,10 @@ def receiver_entry(receiver: Receiver, prefix: str = "") -> dict[str, Any]:
     assert not isinstance(channel, Existing), "that one is the operator's"
     if isinstance(channel, Raw):
         # The operator's settings come last, so they take precedence.
-        return entry | {kind: [resolved | config for config in configs] for kind, configs in channel.configs.items()}
+        for kind, configs in channel.configs.items():
+            defaults = resolved | _RAW_DEFAULTS.get(kind, {})
+            entry[kind] = [defaults | config for config in configs]
+        return entry
     kind = Webhook.kind if isinstance(channel, Ntfy) else channel.kind
     return entry | {f"{kind}_configs": [_config(channel) | resolved]}
 

@@ -124,7 +124,8 @@ _RAW = """## raw
 
 Use `raw` for a receiver type or a setting that is not listed above. Write the settings in Alertmanager's own syntax.
 Outrider passes them on unchanged, but refuses inline secrets. For Outrider's usual title and text, use
-`{{{{ template "outrider.title" . }}}}` and `{{{{ template "outrider.text" . }}}}`.
+`{{{{ template "outrider.title" . }}}}` and `{{{{ template "outrider.text" . }}}}`. Unless you set `priority`, Pushover gets a
+page as an emergency, and a warning without sound.
 
 ```yaml
 {example}```

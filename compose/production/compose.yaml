@@ -33,13 +33,13 @@ x-consul: &consul
 
 x-prometheus: &prometheus
   <<: *hardened
-  image: prom/prometheus:v3.13.2
+  image: prom/prometheus:v3.13.7
   command: [--config.file=/etc/outrider/prometheus.yml, --storage.tsdb.path=/prometheus, --storage.tsdb.retention.time=30d]
   depends_on: [exporter]
 
 x-alertmanager: &alertmanager
   <<: *hardened
-  image: prom/alertmanager:v0.33.1
+  image: prom/alertmanager:v0.35.1
   command:
     - --config.file=/etc/outrider/alertmanager.yml
     - --storage.path=/alertmanager

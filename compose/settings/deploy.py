@@ -50,10 +50,10 @@ class Program:
 
 SERVE = Program(name="serve", image=f"outrider:{version('outrider')}", program="outrider", port=4650, memory_mb=256)
 PROMETHEUS = Program(
-    name="prometheus", image="prom/prometheus:v3.13.2", program="prometheus", port=9090, memory_mb=1024, cpu_mhz=500
+    name="prometheus", image="prom/prometheus:v3.13.7", program="prometheus", port=9090, memory_mb=1024, cpu_mhz=500
 )
 ALERTMANAGER = Program(
-    name="alertmanager", image="prom/alertmanager:v0.33.1", program="alertmanager", port=9093, memory_mb=128
+    name="alertmanager", image="prom/alertmanager:v0.35.1", program="alertmanager", port=9093, memory_mb=128
 )
 GRAFANA = Program(
     name="grafana", image="grafana/grafana:12.4.12", program="/usr/share/grafana/bin/grafana", port=3000, memory_mb=512

@@ -187,3 +187,11 @@ def test_scrapes_and_signed_in_visitors_are_answered_during_a_flood_within_256_m
         print(f"peak: {peak} MB")
         assert peak < 256
     assert "Traceback" not in log.read_text()
+
+
+@pytest.mark.parametrize("login", [LOGIN, None])
+@pytest.mark.parametrize("path", ["/", "/healthz", "/metrics", "/absent"])
+def test_head_gets_the_status_of_get_without_a_body(url, path, login):
+    head = requests.head(url + path, auth=login)
+
+    assert (requests.get(url + path, auth=login).status_code, b"") == (head.status_code, head.content)

@@ -6,6 +6,7 @@ import subprocess
 
 import pytest
 
+from alert_rules.alertmanager.integrations import receiver_entry
 from alert_rules.alertmanager.templates import message_templates
 from compose.install.builder import generate, undo
 from compose.install.builder.merged import ALERTMANAGER
@@ -76,6 +77,19 @@ def test_their_own_alerts_look_as_before(tmp_path, amtool, name):
         return subprocess.run([amtool.path, "template", "render", *words], capture_output=True, check=True).stdout
 
     assert rendered(tmp_path / "own.tmpl") == rendered(tmp_path / "out/merged/outrider.tmpl")
+
+
+@pytest.mark.parametrize(
+    ("status", "severity", "priority"),
+    [("firing", "critical", "2"), ("firing", "warning", "-1"), ("resolved", "critical", "0")],
+)
+def test_only_a_page_is_an_emergency_at_pushover(tmp_path, status, severity, priority):
+    settings = parse_settings(SETTINGS.replace("existing: {receiver: ops}", "raw: {pushover_configs: [{sound: bike}]}"))
+    [config] = receiver_entry(settings.rules.receivers[0])["pushover_configs"]
+    (tmp_path / "data.json").write_text(json.dumps({"status": status, "commonLabels": {"severity": severity}}))
+    words = [f"--template.data={tmp_path}/data.json", f"--template.text={config['priority']}", "--template.glob=none"]
+
+    assert priority == subprocess.check_output([AMTOOLS[0].path, "template", "render", *words], text=True)
 
 
 def test_undo_deletes_the_file_that_redefines_the_defaults(tmp_path):

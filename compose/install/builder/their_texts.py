@@ -10,7 +10,7 @@ from glob import glob
 from pathlib import Path
 
 from alert_rules.alertmanager.defaults import DEFAULTS, default_templates
-from alert_rules.alertmanager.integrations import receiver_entry
+from alert_rules.alertmanager.integrations import PUSHOVER_PRIORITY, receiver_entry
 from alert_rules.alertmanager.templates import message_templates
 from alert_rules.choices.receivers import Existing
 from alert_rules.rule_set import rule_set
@@ -98,6 +98,8 @@ def preview(settings: Settings, merged: Merged, out: Path) -> Iterator[str]:
                     if (own and '"outrider.' not in own) or (not own and each.name in taken):
                         yield f"""    This is your own text. For Outrider's, use {{{{ template "outrider.{each.ours}" . }}}}"""
                     can_improve |= not own and each.name not in taken
+                if kind == "pushover" and not text_at(config, "priority"):
+                    yield f"  Warnings ring as emergencies here. To make them quiet, add `priority: '{PUSHOVER_PRIORITY}'`"
     if can_improve and not settings.outrider_texts:
         yield (
             "note: for titles that name the cause, and a link to the incident, add `outrider_texts: true` to outrider.yaml"

@@ -163,7 +163,7 @@ def candidates(nodes: Sequence[Node], servers: Collection[str], driver: str, cli
     if not found:
         who = f"client {client} is not" if client else "no client is"
         raise DeployError(
-            f"{who} able to run the job. The job needs a ready, eligible client with a healthy"
+            f"{who} able to run the job. The job needs a ready, eligible Linux client with a healthy"
             f" {' or '.join(each.value for each in drivers)} driver. Check the clients with `nomad node status"
             " -verbose`. To choose another client or driver, use --client or --driver"
         )

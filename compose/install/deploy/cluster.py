@@ -114,8 +114,9 @@ class Cluster:
         return frozenset(each.agent for each in typed(self.get("/v1/agent/members"), Gossip).servers())
 
     def clients(self) -> list[Node]:
-        """Return the clients."""
-        return typed(self.get("/v1/nodes"), list[Node])
+        """Return the clients. One with Windows has no usable driver: the images and the exec driver need Linux."""
+        nodes = (node | {"Drivers": None} if _runs_windows(node) else node for node in self.get("/v1/nodes"))
+        return typed(list(nodes), list[Node])
 
     def series(self) -> int:
         """Return about how many series the region has: 400 for a client, 40 for a job, and 30 for an allocation."""
@@ -163,3 +164,8 @@ class Cluster:
             return DeployError(explained(place, error, self._api.settings, MANAGEMENT_TOKEN))
         remedy = "; try again when the cluster has a leader" if "No cluster leader" in error.body else ""
         return DeployError(f"{place} refused the request with status {error.status} ({error.body.strip()}){remedy}")
+
+
+def _runs_windows(node: Body) -> bool:
+    docker = (node.get("Drivers") or {}).get("docker") or {}
+    return (docker.get("Attributes") or {}).get("driver.docker.os_type") == "windows"

@@ -105,6 +105,14 @@ def test_the_job_goes_to_a_client_with_room_that_is_no_server():
         planned(nomad)
 
 
+def test_a_windows_client_is_never_chosen():
+    windows = node("a") | {"Drivers": {"docker": {"Healthy": True, "Attributes": {"driver.docker.os_type": "windows"}}}}
+
+    assert ["b"] == list(planned(FakeNomad(windows, node("b"))).settings.deploy.clients)
+    with pytest.raises(DeployError, match="Linux client"):
+        planned(FakeNomad(windows))
+
+
 def test_an_older_nomad_gets_a_token_and_a_sticky_disk():
     """The token is made once, and the data is not deleted without --delete-data."""
     nomad = FakeNomad(node("c1", "1.6.3"))
