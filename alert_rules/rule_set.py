@@ -11,14 +11,15 @@ from alert_rules.alerts import BY_NAME, SPECS, causes_first, inhibitions
 from alert_rules.alerts.monitoring import DEAD_MANS_SWITCH, RULES_FAILING
 from alert_rules.choices.backend import Kind
 from alert_rules.choices.settings import Choice, RuleSettings, Severity, Times
-from alert_rules.model import budget
+from alert_rules.model import budget, unknown
 from alert_rules.model.groups import RULES_MAX, Group
-from alert_rules.model.rule_types import AlertRule, Part, RecordingRule, RuleError
+from alert_rules.model.rule_types import AlertRule, Latch, Part, RecordingRule, RuleError
 from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec
 from alert_rules.promised import PROMISES
 from alert_rules.queries.printing import printed
 from alert_rules.queries.promql import resolve
 from alert_rules.queries.rewriting import has_range_below, widened
+from alert_rules.recording.evidence import current
 from alert_rules.recording.rules import recording_rules
 from alert_rules.recording.slow import SLOW_SECONDS
 from alert_rules.relay import rules as relay
@@ -67,7 +68,11 @@ class RuleGroup:
 
     def interval_seconds(self, settings: RuleSettings) -> float:
         """Return how often the group is evaluated."""
-        return SLOW_SECONDS if self.subject is Group.USAGE else settings.times.evaluation_interval_seconds
+        return _interval_seconds(self.subject, settings)
+
+
+def _interval_seconds(group: Group, settings: RuleSettings) -> float:
+    return SLOW_SECONDS if group is Group.USAGE else settings.times.evaluation_interval_seconds
 
 
 @lru_cache(maxsize=8)  # one build or check asks for the same rules up to ten times
@@ -92,7 +97,7 @@ def rule_set(settings: RuleSettings) -> RuleSet:
         recording = [
             replace(each, expr=widened(each.expr, budget.window_seconds(settings.times))) for each in recording
         ]
-    promised = (_as_served(rule, alerts, settings) for rule in alerts.values())
+    promised = (_latched(_as_served(rule, alerts, settings), settings) for rule in alerts.values())
     return RuleSet(recording=tuple(recording), alerts=(*promised, DEAD_MANS_SWITCH.plain_rule(settings, 0.0)))
 
 
@@ -171,6 +176,32 @@ def _kept(rule: AlertRule, seconds: float) -> AlertRule:
     return replace(rule, keep_firing_seconds=max(rule.keep_firing_seconds, seconds))
 
 
+def _latched(rule: AlertRule, settings: RuleSettings) -> AlertRule:
+    """Return *rule* so that it keeps firing in the states of its `unknown_while`."""
+    spec = BY_NAME[rule.alert]
+    if not spec.unknown_while:
+        return rule
+    times = settings.times
+    name = f"result:{rule.alert}"
+    series = f"outrider:{name}"
+    # A recorded series can change this much later than the evidence.
+    late_seconds = 2 * (times.scrape_interval_seconds + times.evaluation_interval_seconds)
+    if any(state.is_late for state in spec.unknown_while):
+        rule = _kept(rule, late_seconds)
+    kept = unknown.kept(series, spec.unknown_while, for_seconds=rule.for_seconds, late_seconds=late_seconds)
+    kept = spec.filled(kept, settings)
+    if settings.needs_verdicts:
+        kept = widened(kept, budget.window_seconds(times))
+    age_seconds = budget.window_seconds(times) + 2 * _interval_seconds(rule.group, settings)
+    latch = Latch(
+        name=name,
+        kept=kept,
+        read=current(series, format_duration(age_seconds)),
+        why=f"The condition of {rule.alert}. {rule.why} The last operand of `or` repeats the value of a firing alert.",
+    )
+    return replace(rule, latch=latch, why=f"Fires on the series above. {unknown.in_words(spec.unknown_while)}")
+
+
 def _slowed(spec: AlertSpec, rule: AlertRule, recording: Sequence[RecordingRule], settings: RuleSettings) -> AlertRule:
     """Return *rule* with ranges and waits that allow for slow scrapes, a gap in remote write, and rules in any order."""
     times = settings.times
@@ -198,6 +229,8 @@ def _slowed(spec: AlertSpec, rule: AlertRule, recording: Sequence[RecordingRule]
         lag = _lag_seconds(rule.expr, recording, interval)
         hold += lag  # Inputs can disagree until the slowest input has caught up.
         lag += interval * bool(parts)
+        if spec.unknown_while:
+            lag += _interval_seconds(spec.group, settings)
     is_fixed = spec.special.hold_is_stated or settings.choices.get(spec.alert, Choice()).hold_seconds is not None
     hold = rule.hold_seconds if is_fixed else max(rule.hold_seconds, hold)
     return replace(rule, onset=rule.onset.plus(seconds=lag), hold_seconds=hold)

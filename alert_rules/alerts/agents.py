@@ -5,7 +5,7 @@ from dataclasses import replace
 from alert_rules.alerts.blindness import EXPORTER_DOWN as EXPORTER_DOWN  # noqa: PLC0414, a released name
 from alert_rules.alerts.blindness import QUORUM_HOLDS, RENEWAL_LEFT, RENEWAL_SHARE
 from alert_rules.choices.settings import Severity
-from alert_rules.model import budget
+from alert_rules.model import budget, unknown
 from alert_rules.model.groups import Group
 from alert_rules.model.rule_types import Part
 from alert_rules.model.spec import KEPT_SECONDS, AlertSpec, Number, Special
@@ -15,6 +15,11 @@ from alert_rules.texts.views import FLEET, TELEMETRY, Also
 from telemetry.apis.certificate import SHORT_SECONDS
 from telemetry.catalogue.external import UP
 from telemetry.catalogue.metric import Unit
+
+_CERTIFICATE_UNREAD = unknown.Unknown(
+    "only `serve` can read the certificate and is down",
+    f"{unknown.SERVE_DOWN.clause} unless on (cluster, region, instance) nomad_agent_tls_cert_expiration_seconds",
+)
 
 MISSING = AlertSpec(
     alert="NomadMetricsMissing",
@@ -154,6 +159,7 @@ FROZEN = AlertSpec(
         ),
     ),
     keep_firing_seconds=KEPT_SECONDS,
+    unknown_while=(unknown.ITS_SERVER_DOWN,),
     severity=Severity.WARNING,
     unit=UP.unit,
     summary="Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} reports frozen metrics.",
@@ -198,6 +204,7 @@ SCRAPE_SLOW = AlertSpec(
             why="A share of the scrape interval, which is also the scrape timeout. Nomad needed 0.5 s for 77,000 series.",
         ),
     ),
+    unknown_while=(unknown.TARGET_DOWN,),
     severity=Severity.WARNING,
     summary="Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} is slow to answer scrapes.",
     description="""
@@ -257,6 +264,7 @@ CERTIFICATE_EXPIRING = AlertSpec(
     keep_firing_seconds=KEPT_SECONDS,
     unit=Unit.SECONDS,
     numbers=(RENEWAL_LEFT, RENEWAL_SHARE),
+    unknown_while=(unknown.TARGET_DOWN, _CERTIFICATE_UNREAD),
     severity=Severity.WARNING,
     summary="Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} has a certificate that expires soon.",
     description="""
@@ -292,6 +300,7 @@ CERTIFICATE_ALMOST_EXPIRED = AlertSpec(
         ),
         replace(RENEWAL_SHARE, default=RENEWAL_SHARE.default / 2),
     ),
+    unknown_while=(unknown.TARGET_DOWN, _CERTIFICATE_UNREAD),
     severity=Severity.CRITICAL,
     summary="Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} has a certificate that is about to expire.",
     description="""
@@ -329,6 +338,7 @@ DESCRIPTORS = AlertSpec(
             why="The rest is needed for a failover, when every client reconnects.",
         ),
     ),
+    unknown_while=(unknown.TARGET_DOWN,),
     severity=Severity.WARNING,
     summary="Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} is running out of file descriptors.",
     description="""

@@ -1,7 +1,7 @@
 """Alerts about an exporter that cannot see the jobs. Without these alerts, unwatched jobs would look healthy."""
 
 from alert_rules.choices.settings import Severity
-from alert_rules.model import budget
+from alert_rules.model import budget, unknown
 from alert_rules.model.budget import Onset
 from alert_rules.model.fallback import Fallback, judged
 from alert_rules.model.groups import Group
@@ -271,6 +271,7 @@ CREDENTIAL_EXPIRING = AlertSpec(
     numbers=(RENEWAL_LEFT, RENEWAL_SHARE),
     oldest_nomad=None,
     works_with_exporter=True,
+    unknown_while=(unknown.ITS_SERVE_DOWN,),
     severity=Severity.WARNING,
     summary=f"{_SERVE} has a {{{{ $labels.credential }}}} that expires soon.",
     description="""
@@ -322,6 +323,7 @@ HISTORY_FAILING = AlertSpec(
     unit=Unit.BOOLEAN,
     oldest_nomad=None,
     works_with_exporter=True,
+    unknown_while=(unknown.ITS_SERVE_DOWN,),
     severity=Severity.WARNING,
     summary=f"{_SERVE} cannot save the history of job failures.",
     description="""

@@ -2,7 +2,7 @@
 
 from alert_rules.alerts.jobs import WHY_COMMAND, group_summary
 from alert_rules.choices.settings import Severity
-from alert_rules.model import budget
+from alert_rules.model import budget, unknown
 from alert_rules.model.groups import Group
 from alert_rules.model.spec import KEPT_SECONDS, AlertSpec, Number, Special, decided
 from alert_rules.recording.slow import FILLING, PRESSURE, SLOW_SECONDS, THROTTLED_PERIODS
@@ -15,6 +15,18 @@ from telemetry.judging import alerts
 _RECORDED = budget.SCRAPE.plus(seconds=SLOW_SECONDS)
 _STATE = f"{WHY_COMMAND} shows the state of the job."
 
+_CLIENT_LOST = unknown.Unknown(
+    "a client is down, until the pool has two clients and no job waits for room",
+    """
+    and on (cluster, region) max_over_time(outrider:clients_down[2m]) > 0
+    unless on (cluster, region, node_pool) (
+      count by (cluster, region, node_pool) (nomad_client_allocated_memory offset 90s) > 1
+      unless on (cluster, region) (changes(outrider:clients_down[2m]) > 0 or max_over_time(outrider:evaluations_blocked[2m]) > 0)
+    )
+    """,
+    is_late=True,
+)
+
 NO_SPARE_CLIENT = AlertSpec(
     alert="NomadNoRoomForLostClient",
     group=Group.CAPACITY,
@@ -25,6 +37,7 @@ NO_SPARE_CLIENT = AlertSpec(
     hold_why="Long enough for an autoscaler to add clients, and for a deployment to release its extra allocations.",
     special=Special(hold_is_stated=True),
     unit=Unit.RATIO,
+    unknown_while=(_CLIENT_LOST,),
     severity=Severity.WARNING,
     summary="Nomad does not have enough spare capacity to lose a client (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
     description="""
@@ -39,6 +52,11 @@ NO_SPARE_CLIENT = AlertSpec(
         "CPU allocated by client",
     ),
     fault="no-spare-client",
+)
+
+_NO_INODES = unknown.Unknown(
+    "the disk has no free inode",
+    "and on (cluster, region, instance, disk) nomad_client_host_disk_inodes_percent == 100",
 )
 
 DISK_FILLING = AlertSpec(
@@ -75,6 +93,7 @@ DISK_FILLING = AlertSpec(
             why="At this level the alert fires without growth. Nomad has collected all finished allocations long before.",
         ),
     ),
+    unknown_while=(unknown.TARGET_DOWN, _NO_INODES),
     severity=Severity.WARNING,
     summary="Disk {{ $labels.disk }} on Nomad client {{ $labels.instance }} is almost full, or will be full within four hours"
     " (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
@@ -108,6 +127,7 @@ NODE_PRESSURE = AlertSpec(
             why="Above this, the kernel soon starts to kill tasks.",
         ),
     ),
+    unknown_while=(unknown.TARGET_DOWN,),
     severity=Severity.WARNING,
     summary="Nomad client {{ $labels.instance }} is running out of memory or inodes (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
     description="""
@@ -132,6 +152,15 @@ def _task_summary(title: str) -> str:
     )
 
 
+_AT_THE_LIMIT = unknown.Unknown(
+    "a task of the group is at its limit, or was lately killed there",
+    """
+    and on (cluster, region, namespace, exported_job, task_group)
+      (outrider:task_memory_ratio >= 1 or outrider_job_oom_kills or outrider:group_oom_kills)
+    """,
+    is_late=True,
+)
+
 MEMORY_FILLING = AlertSpec(
     alert="NomadTaskMemoryFilling",
     group=Group.CAPACITY,
@@ -155,6 +184,7 @@ MEMORY_FILLING = AlertSpec(
             why="Heaps and caches are often sized at up to 90 % of the limit, and stay there.",
         ),
     ),
+    unknown_while=(_AT_THE_LIMIT,),
     severity=Severity.WARNING,
     summary=_task_summary("will reach its memory limit within four hours"),
     description="""

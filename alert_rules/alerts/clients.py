@@ -1,7 +1,7 @@
 """Alerts about clients: those that fail, miss heartbeats or accept no work."""
 
 from alert_rules.choices.settings import Severity
-from alert_rules.model import budget
+from alert_rules.model import budget, unknown
 from alert_rules.model.budget import Onset
 from alert_rules.model.fallback import Fallback, Yield, judged
 from alert_rules.model.groups import Group
@@ -237,6 +237,7 @@ NOT_READY = AlertSpec(
     hold_why="A client that has registered keeps exporting `initializing` for a minute.",
     # Keep firing until NomadClientDown takes over, or the restarted agent exports its status again.
     keep_firing_seconds=60.0,
+    unknown_while=(unknown.TARGET_DOWN,),
     severity=Severity.WARNING,
     unit=Unit.BOOLEAN,
     summary="Nomad client {{ $labels.instance }} of cluster {{ $labels.cluster }} is running but is not ready.",
@@ -336,6 +337,7 @@ HEARTBEATS_STRETCHED = AlertSpec(
             why="Nomad detects a lost client after one to two heartbeat intervals, plus ten seconds.",
         ),
     ),
+    unknown_while=(unknown.NO_STEADY_LEADER,),
     severity=Severity.WARNING,
     summary="Nomad has too many clients for its heartbeat rate limit (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
     description="""

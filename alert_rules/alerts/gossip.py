@@ -1,7 +1,7 @@
 """Alerts about gossip between the servers: failed members, flapping members, and inconsistent member lists."""
 
 from alert_rules.choices.settings import Severity
-from alert_rules.model import budget
+from alert_rules.model import budget, unknown
 from alert_rules.model.budget import Onset
 from alert_rules.model.groups import Group
 from alert_rules.model.rule_types import Part
@@ -138,6 +138,7 @@ FAILED = AlertSpec(
     " this long.",
     keep_firing_seconds=KEPT_SECONDS,
     numbers=(lists_number(),),
+    unknown_while=(unknown.ANY_SERVER_DOWN,),
     severity=Severity.WARNING,
     summary="A Nomad server is running, but gossip has marked it as failed (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
     description="""
@@ -185,6 +186,7 @@ DISAGREE = AlertSpec(
     special=Special(hold_is_stated=True),
     numbers=(lists_number(),),
     keep_firing_seconds=KEPT_SECONDS,
+    unknown_while=(unknown.ANY_SERVER_DOWN,),
     severity=Severity.WARNING,
     summary="Nomad servers disagree about which gossip members are alive (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
     description="""

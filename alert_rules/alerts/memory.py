@@ -1,7 +1,7 @@
 """The alert about server memory. A Nomad server exports its memory use, but not its host's total memory."""
 
 from alert_rules.choices.settings import Severity
-from alert_rules.model import budget
+from alert_rules.model import budget, unknown
 from alert_rules.model.groups import Group
 from alert_rules.model.spec import AlertSpec, Number
 from alert_rules.texts.views import TELEMETRY
@@ -39,6 +39,7 @@ SERVER_MEMORY = AlertSpec(
             why="The rest is needed for the next snapshot and for the operating system.",
         ),
     ),
+    unknown_while=(unknown.ITS_SERVER_DOWN,),
     severity=Severity.WARNING,
     summary="Nomad server {{ $labels.instance }} is running out of memory (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
     description="""

@@ -1,7 +1,7 @@
 """Alerts about Raft: elections, leases, commits, logs and threads."""
 
 from alert_rules.choices.settings import Severity
-from alert_rules.model import budget
+from alert_rules.model import budget, unknown
 from alert_rules.model.budget import Onset
 from alert_rules.model.groups import Group
 from alert_rules.model.rule_types import Part
@@ -34,6 +34,7 @@ FLAPPING = AlertSpec(
             " The count must also exceed the number of servers.",
         ),
     ),
+    unknown_while=(unknown.NO_STEADY_LEADER,),
     severity=Severity.WARNING,
     summary="Nomad cluster {{ $labels.cluster }} keeps changing its leader in region {{ $labels.region }}.",
     description="""
@@ -81,6 +82,7 @@ LEASE_LOST = AlertSpec(
             " server takes over.",
         ),
     ),
+    unknown_while=(unknown.NO_STEADY_LEADER,),
     severity=Severity.WARNING,
     summary="The leader of Nomad cluster {{ $labels.cluster }} keeps losing its lease in region {{ $labels.region }}.",
     description="""
@@ -94,6 +96,10 @@ LEASE_LOST = AlertSpec(
     ),
     silenced_by=OUTAGE,
     fault="lease-flapping",
+)
+
+_FOLLOWER_SILENT = unknown.Unknown(
+    "a follower does not answer at all", "and on (cluster, region) outrider:contact_milliseconds > $limit"
 )
 
 FOLLOWERS_SLOW = AlertSpec(
@@ -127,6 +133,7 @@ FOLLOWERS_SLOW = AlertSpec(
             " 50 s.",
         ),
     ),
+    unknown_while=(unknown.NO_STEADY_LEADER, _FOLLOWER_SILENT),
     severity=Severity.WARNING,
     summary="Nomad followers are slow to answer their leader (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
     description="""
@@ -167,6 +174,7 @@ COMMIT_SLOW = AlertSpec(
             " scheduler waits longer than it works.",
         ),
     ),
+    unknown_while=(unknown.NO_STEADY_LEADER,),
     severity=Severity.WARNING,
     summary="Nomad cluster {{ $labels.cluster }} has slow Raft commits in region {{ $labels.region }}.",
     description="""
@@ -232,6 +240,7 @@ LOG_GROWING = AlertSpec(
             why="The alert fires if the log grows by `entries` within this time and Nomad takes no snapshot.",
         ),
     ),
+    unknown_while=(unknown.ITS_SERVER_DOWN,),
     severity=Severity.WARNING,
     summary="Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} is not taking snapshots of its Raft log.",
     description="""
@@ -268,6 +277,7 @@ LAGGING = AlertSpec(
             " gauges are accurate to 8 entries.",
         ),
     ),
+    unknown_while=(unknown.ITS_SERVER_DOWN,),
     severity=Severity.WARNING,
     summary="Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} lags behind its leader.",
     description="""
@@ -304,6 +314,7 @@ SATURATED = AlertSpec(
             why="Above this share, new work has to wait, including heartbeats and votes.",
         ),
     ),
+    unknown_while=(unknown.ITS_SERVER_DOWN,),
     severity=Severity.WARNING,
     summary="Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} has a saturated Raft thread.",
     description="""

@@ -3,7 +3,7 @@
 from alert_rules.alerts.gossip import LISTS_SECONDS, lists_number
 from alert_rules.alerts.quorum import probed
 from alert_rules.choices.settings import Severity
-from alert_rules.model import budget
+from alert_rules.model import budget, unknown
 from alert_rules.model.fallback import Fallback, Yield
 from alert_rules.model.groups import Group
 from alert_rules.model.rule_types import Part, Recorded
@@ -65,6 +65,12 @@ ZONE_DOWN = decided(
     fault="zone-lost-labelled",
 )
 
+_ANY_REGION_LEADERLESS = unknown.Unknown(
+    "a region of the cluster has no leader",
+    "and on (cluster) min_over_time(outrider:leader_signals[1m]) == 0",
+    is_late=True,
+)
+
 CUT_OFF = AlertSpec(
     alert="NomadRegionCutOff",
     group=Group.REGIONS,
@@ -77,6 +83,7 @@ CUT_OFF = AlertSpec(
     hold_why="Gossip finds a returning region within 30 s, and the member counts show it up to two minutes later.",
     keep_firing_seconds=KEPT_SECONDS,
     numbers=(lists_number(),),
+    unknown_while=(_ANY_REGION_LEADERLESS,),
     severity=Severity.WARNING,
     summary="Region {{ $labels.region }} of Nomad cluster {{ $labels.cluster }} is cut off from the other regions.",
     description="""
@@ -122,6 +129,7 @@ REPLICATION_STALLED = AlertSpec(
     keep_firing_seconds=60.0,  # a new leader counts from zero
     numbers=(Number(name="age", default=30.0, unit=Unit.SECONDS, least=10.0, why="The leader replicates every 5 s."),),
     unit=Unit.SECONDS,
+    unknown_while=(unknown.NO_STEADY_LEADER,),
     severity=Severity.WARNING,
     summary="ACL replication to region {{ $labels.region }} of Nomad cluster {{ $labels.cluster }} has stalled.",
     description="""
@@ -132,6 +140,11 @@ REPLICATION_STALLED = AlertSpec(
     dashboard=FLEET,
     panels=("Region status", "Leader by region"),
     fault="replication-token-revoked",
+)
+
+_FAILING_AGENT_DOWN = unknown.Unknown(
+    "an agent is down that failed to sync within the last hour",
+    f"and on (cluster, region) (present_over_time(nomad_client_consul_sync_failure[1h]) {unknown.TARGET_DOWN.clause})",
 )
 
 CONSUL_FAILING = AlertSpec(
@@ -154,6 +167,7 @@ CONSUL_FAILING = AlertSpec(
             why="Nomad waits up to 30 s between two attempts.",
         ),
     ),
+    unknown_while=(_FAILING_AGENT_DOWN,),
     severity=Severity.WARNING,
     summary="Nomad agents cannot update Consul (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
     description="""

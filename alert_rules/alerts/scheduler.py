@@ -4,7 +4,7 @@ Only the leader's gauges have a value; those of other servers are 0. So the rule
 """
 
 from alert_rules.choices.settings import Severity
-from alert_rules.model import budget
+from alert_rules.model import budget, unknown
 from alert_rules.model.budget import Onset
 from alert_rules.model.groups import Group
 from alert_rules.model.rule_types import Part
@@ -46,6 +46,7 @@ SCHEDULING_SLOW = AlertSpec(
             " placements, or `spread` over thousands of clients.",
         ),
     ),
+    unknown_while=(unknown.NO_STEADY_LEADER,),
     severity=Severity.WARNING,
     summary="The {{ $labels.scheduler }} scheduler of Nomad cluster {{ $labels.cluster }} is slow in region {{ $labels.region }}.",
     description="""
@@ -87,6 +88,7 @@ STUCK = AlertSpec(
             why="Even the largest jobs are scheduled faster, and a worker that hangs loses its evaluation after a minute.",
         ),
     ),
+    unknown_while=(unknown.NO_STEADY_LEADER,),
     severity=Severity.WARNING,
     summary="Evaluations are stuck in Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }}.",
     description="""
@@ -121,6 +123,7 @@ PLAN_QUEUE = AlertSpec(
             why="Each worker submits one plan at a time, so this is more than all workers of one server can submit.",
         ),
     ),
+    unknown_while=(unknown.NO_STEADY_LEADER,),
     severity=Severity.WARNING,
     summary="Scheduler plans are piling up on the leader of Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }}.",
     description="""
@@ -157,6 +160,7 @@ BACKLOG = AlertSpec(
             why="A cluster with six workers finishes about this many evaluations in a second.",
         ),
     ),
+    unknown_while=(unknown.NO_STEADY_LEADER,),
     severity=Severity.WARNING,
     summary="Evaluations are piling up in Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }}.",
     description="""
@@ -185,18 +189,22 @@ BACKLOG = AlertSpec(
 BLOCKED = AlertSpec(
     alert="NomadEvaluationsBlocked",
     group=Group.SCHEDULER,
-    why="The count is 0 for a moment after a failover. The maximum over a window keeps `for` from starting again.",
-    expr="max_over_time(outrider:evaluations_blocked[$mean]) > 0",
+    why="One job must have waited for the whole time. A `for` would add up the waits of different jobs.",
+    expr="""
+    max_over_time(outrider:evaluations_blocked[$mean]) > 0
+    and on (cluster, region) max_over_time(outrider:job_waited_seconds[$mean]) >= $hold_seconds
+    """,
     onset=budget.SCRAPE,
     hold_seconds=900.0,
     hold_why="Long enough for an autoscaler to add clients.",
     keep_firing_seconds=KEPT_SECONDS,
     special=Special(hold_is_stated=True),
+    unknown_while=(unknown.NO_STEADY_LEADER,),
     severity=Severity.WARNING,
     summary="Nomad cluster {{ $labels.cluster }} cannot place some jobs in region {{ $labels.region }}.",
     description="""
     Run `nomad eval list -namespace '*' -status blocked` to find the jobs. `nomad job status` then shows why Nomad
-    cannot place each job. Evaluations that have been blocked for longer than $hold: {{ $value }}.
+    cannot place each job. At least one job has waited for longer than $hold. Blocked evaluations: {{ $value }}.
     """,
     dashboard=JOBS,
     panels=(
@@ -238,6 +246,7 @@ REJECTED = AlertSpec(
             " rejection tracker, if enabled, marks a client ineligible after 100 rejections in five minutes.",
         ),
     ),
+    unknown_while=(unknown.NO_STEADY_LEADER,),
     severity=Severity.WARNING,
     summary="Nomad cluster {{ $labels.cluster }} keeps rejecting plans for client {{ $labels.node_id }}.",
     description="""
@@ -286,6 +295,7 @@ FAILING = AlertSpec(
             why="Nomad marks an evaluation failed only after three attempts.",
         ),
     ),
+    unknown_while=(unknown.NO_STEADY_LEADER,),
     severity=Severity.WARNING,
     summary="Evaluations are failing in Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }}.",
     description="""

@@ -2,7 +2,7 @@
 
 from alert_rules.alerts.jobs import EVENT_SECONDS, RESTART_SECONDS
 from alert_rules.choices.settings import Severity
-from alert_rules.model import budget
+from alert_rules.model import budget, unknown
 from alert_rules.model.budget import Onset
 from alert_rules.model.groups import Group
 from alert_rules.model.spec import AlertSpec, Number, Special, decided
@@ -63,6 +63,7 @@ NO_WORKERS = AlertSpec(
     hold_seconds=60.0,
     hold_why="Longer than the restart of the only server that has workers.",
     keep_firing_seconds=RESTART_SECONDS,
+    unknown_while=(unknown.NO_STEADY_LEADER,),
     severity=Severity.WARNING,
     summary=f"No Nomad scheduler worker is processing the waiting evaluations {_PLACE}.",
     description="""
@@ -132,6 +133,7 @@ TEST_JOB = AlertSpec(
     unit=Unit.NONE,
     oldest_nomad=None,
     works_with_exporter=True,
+    unknown_while=(unknown.SERVE_DOWN, unknown.NO_STEADY_LEADER),
     severity=Severity.WARNING,
     summary=f"Outrider's Nomad test job is failing or stuck {_PLACE}.",
     description=f"""
@@ -159,6 +161,7 @@ TEST_JOB_DENIED = AlertSpec(
     unit=Unit.BOOLEAN,
     oldest_nomad=None,
     works_with_exporter=True,
+    unknown_while=(unknown.SERVE_DOWN,),
     severity=Severity.WARNING,
     summary=f"Outrider's Nomad token is not allowed to run the test job in namespace {{{{ $labels.namespace }}}} {_PLACE}.",
     description="""

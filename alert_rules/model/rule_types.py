@@ -63,6 +63,18 @@ class Part:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class Latch:
+    """The recorded result of an alert's expression. `unknown.py` says why it exists."""
+
+    name: str
+    kept: str
+    """PromQL for the earlier results that still count."""
+    read: str
+    """The expression of the alerting rule."""
+    why: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class AlertRule:
     """One alert.
 
@@ -110,6 +122,9 @@ class AlertRule:
     affected: str = ""
     """The template of the annotation `affected_jobs`."""
     skips_group_wait: bool = False
+    is_hold_in_expr: bool = False
+    """Whether *expr* itself waits for *hold_seconds*."""
+    latch: Latch | None = None
 
     def __post_init__(self) -> None:
         query = _resolved(self.alert, self.condition or self.expr)
@@ -138,6 +153,13 @@ class AlertRule:
         """Labels that every notification of this alert has."""
         return resolve(self.condition or self.expr).shape.labels | {"alertname", "severity"} | set(self.labels)
 
+    @property
+    def for_seconds(self) -> float:
+        """The `for` in the rule file."""
+        if self.is_judged:
+            return self.fallback_hold_seconds
+        return 0.0 if self.is_hold_in_expr else self.hold_seconds
+
     def named(self) -> tuple[list[Part], Node]:
         """Return the parts in use and the expression, with each nested part replaced by its series name."""
         whole, parts, names = parse(self.expr), [], dict[Node, Node]()
@@ -149,7 +171,10 @@ class AlertRule:
             if (tree := parse(part.expr)) in walk(whole):
                 parts.append(replace(part, expr=str(shortened(tree))))
                 names[tree] = Selector(part.series)
-        return parts, shortened(whole)
+        if self.latch is None:
+            return parts, shortened(whole)
+        result = Part(self.latch.name, f"({shortened(whole)}) or ({self.latch.kept})", self.latch.why)
+        return [*parts, result], parse(self.latch.read)
 
     def promised_seconds(self, times: Times) -> float:
         """Return the maximum time from the fault to the notification, excluding the duration that the summary states."""
@@ -162,9 +187,8 @@ class AlertRule:
     def document(self, links: Links, dialect: Dialect = OURS) -> dict[str, Any]:
         """Return the rule for a rule file, with its whole expression."""
         document: dict[str, Any] = {"alert": self.alert, "expr": printed(dialect.translated(parse(self.expr)))}
-        hold_seconds = self.fallback_hold_seconds if self.is_judged else self.hold_seconds
-        if hold_seconds:
-            document["for"] = format_duration(hold_seconds)
+        if self.for_seconds:
+            document["for"] = format_duration(self.for_seconds)
         if self.keep_firing_seconds:
             document["keep_firing_for"] = format_duration(self.keep_firing_seconds)
         document["labels"] = {"severity": self.severity.value}

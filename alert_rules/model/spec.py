@@ -17,6 +17,7 @@ from alert_rules.model.budget import Onset
 from alert_rules.model.fallback import Fallback
 from alert_rules.model.groups import Group
 from alert_rules.model.rule_types import AlertRule, Part, Recorded, RecordingRule, RuleError
+from alert_rules.model.unknown import Unknown
 from alert_rules.queries.parsing import parse
 from alert_rules.queries.series import record_labels
 from alert_rules.texts.views import CLUSTER, JOB, Also, On, View
@@ -148,6 +149,8 @@ class AlertSpec:
     """The reason for the `for`, shown in the reference."""
     keep_firing_seconds: float = 0.0
     """The rule's `keep_firing_for`."""
+    unknown_while: tuple[Unknown, ...] = ()
+    """The worse faults that make `expr` return nothing. A firing alert outlasts them."""
     unit: Unit = Unit.COUNT
     """The unit of the expression's value."""
     numbers: tuple[Number, ...] = ()
@@ -262,7 +265,7 @@ class AlertSpec:
         If `serve` decides the alert, the expression only names its labels, and the way of delivery completes the rule.
         """
         choice = settings.choices.get(self.alert, Choice())
-        words = self._words(settings)
+        words = self._words(settings) | {"hold_seconds": f"{hold_seconds:.15g}"}
         parts = []
         for part in self.parts:
             parts.append(replace(part, expr=substitute(part.expr, words, self.alert)))
@@ -289,6 +292,7 @@ class AlertSpec:
             description=description,
             onset=self.onset_with(settings, has_serve=settings.needs_verdicts),
             hold_seconds=hold_seconds,
+            is_hold_in_expr="$hold_seconds" in expr,
             keep_firing_seconds=self.keep_firing_seconds,
             stated_seconds=hold_seconds if self.special.hold_is_stated else 0.0,
             unit=Unit.UNIX_SECONDS if self.judged else self.unit,

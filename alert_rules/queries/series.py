@@ -325,6 +325,22 @@ EVALUATIONS_UNACKED = _recorded(
 EVALUATIONS_BLOCKED = _recorded(
     "outrider:evaluations_blocked", "Evaluations that wait for capacity.", present=Presence.WHEN_CONFIGURED
 )
+_of_waiting_job = partial(_recorded, present=Presence.AFTER_FIRST_EVENT, labels=(*_REGION, "namespace", "exported_job"))
+JOB_WAITING = _of_waiting_job(
+    "outrider:job_waiting",
+    "1 for each job with queued allocations, while evaluations are blocked. If jobs lack their series, one series"
+    " without a job stands for them.",
+    unit=Unit.BOOLEAN,
+)
+JOB_WAITING_SINCE = _of_waiting_job(
+    "outrider:job_waiting_since_seconds", "When each job began to wait for capacity.", unit=Unit.UNIX_SECONDS
+)
+JOB_WAITED = _recorded(
+    "outrider:job_waited_seconds",
+    "The longest time that a job has been waiting for capacity.",
+    unit=Unit.SECONDS,
+    present=Presence.AFTER_FIRST_EVENT,
+)
 PLAN_QUEUE = _recorded("outrider:plan_queue", "Plans that wait to be applied.", present=Presence.WHEN_CONFIGURED)
 JOB_MISSING = _recorded(
     "outrider:job_missing",

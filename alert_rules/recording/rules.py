@@ -8,6 +8,7 @@ from alert_rules.choices.settings import RuleSettings
 from alert_rules.model.groups import Group
 from alert_rules.model.rule_types import Recorded, RecordingRule
 from alert_rules.model.spec import standard, substitute
+from alert_rules.model.unknown import NO_STEADY_LEADER
 from alert_rules.queries import series as recorded
 from alert_rules.recording.evidence import OF_THE_LEADER, UNCOUNTED_LEADER, current, nested
 from alert_rules.recording.slow import OF_A_GROUP, SLOW_RULES
@@ -481,6 +482,35 @@ _SCHEDULER: list[Recorded] = [
         """,
         why="Nomad's gauge of blocked evaluations drifts, also below zero (Nomad issue 17722). It is read only where"
         " the series of single jobs are missing.",
+    ),
+    Recorded(
+        recorded.JOB_WAITING,
+        Group.SCHEDULER,
+        """
+        group by (cluster, region, namespace, exported_job) (
+          nomad_nomad_job_summary_queued > 0
+          or (
+            label_replace(label_replace(outrider:evaluations_blocked, "namespace", "", "", ""), "exported_job", "", "", "")
+            unless on (cluster, region) (nomad_nomad_job_summary_queued unless on (cluster, region) outrider_jobs_without_series > 0)
+          )
+        )
+        and on (cluster, region) outrider:evaluations_blocked > 0
+        """,
+    ),
+    Recorded(
+        recorded.JOB_WAITING_SINCE,
+        Group.SCHEDULER,
+        f"""
+        (outrider:job_waiting_since_seconds and present_over_time(outrider:job_waiting[$mean]))
+        or (outrider:job_waiting_since_seconds {NO_STEADY_LEADER.clause})
+        or timestamp({current("outrider:job_waiting")})
+        """,
+        why="The counts are 0 during a failover, so a short gap does not restart the wait.",
+    ),
+    Recorded(
+        recorded.JOB_WAITED,
+        Group.SCHEDULER,
+        f"max by (cluster, region) (timestamp({current('outrider:job_waiting')}) - outrider:job_waiting_since_seconds)",
     ),
     Recorded(recorded.PLAN_QUEUE, Group.PLANS, "max by (cluster, region) (nomad_nomad_plan_queue_depth)"),
     Recorded(

@@ -67,7 +67,7 @@ def _largest(what: str) -> str:
     client = f"{_POOL}, instance"
     return f"""
           max by ({_POOL}) ({free} + on ({client}) group_left () max by ({client}) (nomad_client_allocated_{what}))
-          / sum by ({_POOL}) (max by ({client}) ({free}))
+          / clamp_min(sum by ({_POOL}) (max by ({client}) ({free})), 1)
           > 1"""
 
 
@@ -90,6 +90,7 @@ _HOSTS: list[Recorded] = [
         )
         and count by ({_POOL}) (nomad_client_allocated_memory) > 1
         """,
+        why="The free capacity of an overbooked pool is zero or negative.",
     ),
     Recorded(
         recorded.DISK_FILLING,

@@ -138,8 +138,8 @@ def test_a_named_part_is_recorded_once_and_above_its_readers(chosen):
         above = set()
         for rule in group["rules"]:
             read = {node.name for node in walk(parse(rule["expr"])) if isinstance(node, Selector)}
+            above.add(name_of(rule))  # The result of an alert reads its own last value.
             assert {name for name in read if KNOWN.find(name) is None} <= above, name_of(rule)
-            above.add(name_of(rule))
             recorded.append(name_of(rule))
 
     assert {"outrider:servers_expected"} >= {name for name, count in Counter(recorded).items() if count > 1}

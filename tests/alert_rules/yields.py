@@ -134,7 +134,7 @@ def _with_condition(document: Document) -> Document:
 
 def _held(rule: AlertRule) -> Stand:
     """Return the stand at which what an evaluation more or less would change is seen."""
-    hold = 0 if rule.is_judged else math.ceil(rule.hold_seconds / STEP)
+    hold = math.ceil(rule.for_seconds / STEP)
     fires = 2 + hold
     gone = fires + 4 + math.ceil(rule.keep_firing_seconds / STEP)
     steps = {fires - 1: "", fires: "i", gone - 1: "i", gone: ""}

@@ -973,20 +973,34 @@ groups:
       __dashboardUid__: outrider-clients
       __panelId__: '642719'
 
-  # A client exports `initializing` until it has registered, which takes a leader with its root key. NomadClientDown
-  # reports a client that Nomad lists as down. Clients are matched by ID, because a target may have another name than
-  # its node.
+  # The condition of NomadClientNotReady. A client exports `initializing` until it has registered, which takes a leader
+  # with its root key. NomadClientDown reports a client that Nomad lists as down. Clients are matched by ID, because a
+  # target may have another name than its node. The last operand of `or` repeats the value of a firing alert.
+  - record: outrider:result:NomadClientNotReady
+    expr: |-
+      (
+        group by (cluster, region, instance) (
+          nomad_client_allocations_running{cluster="demo", node_status="initializing"}
+          and present_over_time(nomad_client_allocations_running{cluster="demo", node_status="initializing"}[22s])
+          unless on (cluster, region, node_id) last_over_time(outrider_verdict_client_down{cluster="demo"}[15m])
+            == 1
+        )
+        unless on (cluster, region) (
+          outrider:no_leader_by_metrics{cluster="demo"} == 1
+          or outrider_keyring_broken{cluster="demo"} == 1
+        )
+      )
+      or (
+        outrider:result:NomadClientNotReady{cluster="demo"}
+        and on (cluster, region, instance) min_over_time(up{cluster="demo"}[1m]) == 0
+        and present_over_time(outrider:result:NomadClientNotReady{cluster="demo"}[2m] offset 2m)
+      )
+
+  # Fires on the series above. It keeps firing while its target is down.
   - alert: NomadClientNotReady
     expr: |-
-      group by (cluster, region, instance) (
-        nomad_client_allocations_running{cluster="demo", node_status="initializing"}
-        and present_over_time(nomad_client_allocations_running{cluster="demo", node_status="initializing"}[22s])
-        unless on (cluster, region, node_id) last_over_time(outrider_verdict_client_down{cluster="demo"}[15m]) == 1
-      )
-      unless on (cluster, region) (
-        outrider:no_leader_by_metrics{cluster="demo"} == 1
-        or outrider_keyring_broken{cluster="demo"} == 1
-      )
+      outrider:result:NomadClientNotReady{cluster="demo"}
+      and present_over_time(outrider:result:NomadClientNotReady{cluster="demo"}[32s])
     for: 2m
     keep_firing_for: 1m
     labels:
@@ -1052,10 +1066,33 @@ groups:
   - record: outrider:clients_many
     expr: clamp_min(0.2 * outrider:clients_before{cluster="demo"}, 2)
 
-  # The leader limits the heartbeats per second. More clients get a longer interval, so a dead client is noticed later.
+  # The condition of NomadHeartbeatsStretched. The leader limits the heartbeats per second. More clients get a longer
+  # interval, so a dead client is noticed later. The last operand of `or` repeats the value of a firing alert.
+  - record: outrider:result:NomadHeartbeatsStretched
+    expr: |-
+      outrider:heartbeats_active{cluster="demo"} / 50 > 60
+      or (
+        (
+          outrider:result:NomadHeartbeatsStretched{cluster="demo"}
+          or last_over_time(outrider:result:NomadHeartbeatsStretched{cluster="demo"}[20s])
+        )
+        and on (cluster, region) (
+          present_over_time(outrider:leader{cluster="demo"}[1h])
+          unless on (cluster, region) (
+            outrider:leader{cluster="demo"}
+            and outrider:leader{cluster="demo"} offset 1m
+          )
+        )
+        and present_over_time(outrider:result:NomadHeartbeatsStretched{cluster="demo"}[2m] offset 10m)
+      )
+
+  # Fires on the series above. It keeps firing while no server has led for a minute, for an hour at most.
   - alert: NomadHeartbeatsStretched
-    expr: outrider:heartbeats_active{cluster="demo"} / 50 > 60
+    expr: |-
+      outrider:result:NomadHeartbeatsStretched{cluster="demo"}
+      and present_over_time(outrider:result:NomadHeartbeatsStretched{cluster="demo"}[32s])
     for: 10m
+    keep_firing_for: 20s
     labels:
       severity: warning
     annotations:
@@ -1650,9 +1687,31 @@ groups:
         )
       )
 
-  # A leader steps down when it does not reach a majority within its lease.
+  # The condition of NomadLeaseLost. A leader steps down when it does not reach a majority within its lease. The last
+  # operand of `or` repeats the value of a firing alert.
+  - record: outrider:result:NomadLeaseLost
+    expr: |-
+      outrider:lease_losses{cluster="demo"} >= 3
+      or (
+        (
+          outrider:result:NomadLeaseLost{cluster="demo"}
+          or last_over_time(outrider:result:NomadLeaseLost{cluster="demo"}[20s])
+        )
+        and on (cluster, region) (
+          present_over_time(outrider:leader{cluster="demo"}[1h])
+          unless on (cluster, region) (
+            outrider:leader{cluster="demo"}
+            and outrider:leader{cluster="demo"} offset 1m
+          )
+        )
+        and present_over_time(outrider:result:NomadLeaseLost{cluster="demo"}[2m] offset 1m)
+      )
+
+  # Fires on the series above. It keeps firing while no server has led for a minute, for an hour at most.
   - alert: NomadLeaseLost
-    expr: outrider:lease_losses{cluster="demo"} >= 3
+    expr: |-
+      outrider:result:NomadLeaseLost{cluster="demo"}
+      and present_over_time(outrider:result:NomadLeaseLost{cluster="demo"}[32s])
     for: 1m
     keep_firing_for: 20s
     labels:
@@ -1666,11 +1725,33 @@ groups:
       __dashboardUid__: outrider-review
       __panelId__: '12275'
 
-  # A rolling restart can cause one election for each server, so the limit is at least the number of servers.
+  # The condition of NomadLeaderFlapping. A rolling restart can cause one election for each server, so the limit is at
+  # least the number of servers. The last operand of `or` repeats the value of a firing alert.
+  - record: outrider:result:NomadLeaderFlapping
+    expr: |-
+      outrider:elections{cluster="demo"} > clamp_min(outrider:servers_expected{cluster="demo"}, 4)
+      or (
+        (
+          outrider:result:NomadLeaderFlapping{cluster="demo"}
+          or last_over_time(outrider:result:NomadLeaderFlapping{cluster="demo"}[20s])
+        )
+        and on (cluster, region) (
+          present_over_time(outrider:leader{cluster="demo"}[1h])
+          unless on (cluster, region) (
+            outrider:leader{cluster="demo"}
+            and outrider:leader{cluster="demo"} offset 1m
+          )
+        )
+        and present_over_time(outrider:result:NomadLeaderFlapping{cluster="demo"}[2m] offset 1m30s)
+      )
+
+  # Fires on the series above. It keeps firing while no server has led for a minute, for an hour at most.
   - alert: NomadLeaderFlapping
-    expr: outrider:elections{cluster="demo"} > clamp_min(outrider:servers_expected{cluster="demo"}, 4)
+    expr: |-
+      outrider:result:NomadLeaderFlapping{cluster="demo"}
+      and present_over_time(outrider:result:NomadLeaderFlapping{cluster="demo"}[32s])
     for: 1m30s
-    keep_firing_for: 10s
+    keep_firing_for: 20s
     labels:
       severity: warning
     annotations:
@@ -1747,8 +1828,9 @@ groups:
         0
       )
 
-  # A Raft thread that is always busy delays every write.
-  - alert: NomadRaftSaturated
+  # The condition of NomadRaftSaturated. A Raft thread that is always busy delays every write. The last operand of `or`
+  # repeats the value of a firing alert.
+  - record: outrider:result:NomadRaftSaturated
     expr: |-
       max by (cluster, region, instance) (
         label_replace(
@@ -1759,6 +1841,17 @@ groups:
         or rate(nomad_raft_thread_fsm_saturation_sum{cluster="demo"}[1m])
           / (rate(nomad_raft_thread_fsm_saturation_count{cluster="demo"}[1m]) > 0)
       ) > 0.8
+      or (
+        outrider:result:NomadRaftSaturated{cluster="demo"}
+        and on (cluster, region, instance) min_over_time(up{cluster="demo", role="server"}[1m]) == 0
+        and present_over_time(outrider:result:NomadRaftSaturated{cluster="demo"}[2m] offset 2m)
+      )
+
+  # Fires on the series above. It keeps firing while its server is down.
+  - alert: NomadRaftSaturated
+    expr: |-
+      outrider:result:NomadRaftSaturated{cluster="demo"}
+      and present_over_time(outrider:result:NomadRaftSaturated{cluster="demo"}[32s])
     for: 2m
     keep_firing_for: 30s
     labels:
@@ -1772,13 +1865,34 @@ groups:
       __dashboardUid__: outrider-raft
       __panelId__: '473465'
 
-  # Every change in Nomad waits for a Raft commit.
-  - alert: NomadCommitSlow
+  # The condition of NomadCommitSlow. Every change in Nomad waits for a Raft commit. The last operand of `or` repeats
+  # the value of a firing alert.
+  - record: outrider:result:NomadCommitSlow
     expr: |-
       max by (cluster, region) (
         rate(nomad_raft_commitTime_sum{cluster="demo"}[1m])
         / (rate(nomad_raft_commitTime_count{cluster="demo"}[1m]) > 0)
       ) > 100
+      or (
+        (
+          outrider:result:NomadCommitSlow{cluster="demo"}
+          or last_over_time(outrider:result:NomadCommitSlow{cluster="demo"}[20s])
+        )
+        and on (cluster, region) (
+          present_over_time(outrider:leader{cluster="demo"}[1h])
+          unless on (cluster, region) (
+            outrider:leader{cluster="demo"}
+            and outrider:leader{cluster="demo"} offset 1m
+          )
+        )
+        and present_over_time(outrider:result:NomadCommitSlow{cluster="demo"}[2m] offset 2m)
+      )
+
+  # Fires on the series above. It keeps firing while no server has led for a minute, for an hour at most.
+  - alert: NomadCommitSlow
+    expr: |-
+      outrider:result:NomadCommitSlow{cluster="demo"}
+      and present_over_time(outrider:result:NomadCommitSlow{cluster="demo"}[32s])
     for: 2m
     keep_firing_for: 30s
     labels:
@@ -1822,9 +1936,22 @@ groups:
         unless on (cluster, region, instance) outrider:own_has_leader{cluster="demo"}
       )
 
-  # A server that takes no snapshots fills its disk, and restarts slowly.
+  # The condition of NomadRaftLogGrowing. A server that takes no snapshots fills its disk, and restarts slowly. The last
+  # operand of `or` repeats the value of a firing alert.
+  - record: outrider:result:NomadRaftLogGrowing
+    expr: |-
+      outrider:raft_log_entries{cluster="demo"} > 40000
+      or (
+        outrider:result:NomadRaftLogGrowing{cluster="demo"}
+        and on (cluster, region, instance) min_over_time(up{cluster="demo", role="server"}[1m]) == 0
+        and present_over_time(outrider:result:NomadRaftLogGrowing{cluster="demo"}[2m] offset 1m)
+      )
+
+  # Fires on the series above. It keeps firing while its server is down.
   - alert: NomadRaftLogGrowing
-    expr: outrider:raft_log_entries{cluster="demo"} > 40000
+    expr: |-
+      outrider:result:NomadRaftLogGrowing{cluster="demo"}
+      and present_over_time(outrider:result:NomadRaftLogGrowing{cluster="demo"}[32s])
     for: 1m
     keep_firing_for: 10s
     labels:
@@ -1838,13 +1965,43 @@ groups:
       __dashboardUid__: outrider-raft
       __panelId__: '822565'
 
-  # The mean grows without limit while a follower is dead. The upper bound leaves that case to other alerts.
-  - alert: NomadFollowersSlow
+  # The condition of NomadFollowersSlow. The mean grows without limit while a follower is dead. The upper bound leaves
+  # that case to other alerts. The last operand of `or` repeats the value of a firing alert.
+  - record: outrider:result:NomadFollowersSlow
     expr: |-
       max by (cluster, region) (
         rate(nomad_raft_leader_lastContact_sum{cluster="demo"}[1m])
         / (rate(nomad_raft_leader_lastContact_count{cluster="demo"}[1m]) > 0)
       ) > 250 < 20 * 250
+      or (
+        (
+          (
+            (
+              outrider:result:NomadFollowersSlow{cluster="demo"}
+              or last_over_time(outrider:result:NomadFollowersSlow{cluster="demo"}[20s])
+            )
+            and on (cluster, region) (
+              present_over_time(outrider:leader{cluster="demo"}[1h])
+              unless on (cluster, region) (
+                outrider:leader{cluster="demo"}
+                and outrider:leader{cluster="demo"} offset 1m
+              )
+            )
+          )
+          or (
+            outrider:result:NomadFollowersSlow{cluster="demo"}
+            and on (cluster, region) outrider:contact_milliseconds{cluster="demo"} > 250
+          )
+        )
+        and present_over_time(outrider:result:NomadFollowersSlow{cluster="demo"}[2m] offset 2m30s)
+      )
+
+  # Fires on the series above. It keeps firing while no server has led for a minute, for an hour at most, or while a
+  # follower does not answer at all.
+  - alert: NomadFollowersSlow
+    expr: |-
+      outrider:result:NomadFollowersSlow{cluster="demo"}
+      and present_over_time(outrider:result:NomadFollowersSlow{cluster="demo"}[32s])
     for: 2m30s
     keep_firing_for: 30s
     labels:
@@ -1858,17 +2015,31 @@ groups:
       __dashboardUid__: outrider-raft
       __panelId__: '230874'
 
-  # Only servers that answer count. NomadServerDown reports the others.
+  # The condition of NomadFollowerLagging. Only servers that answer count. NomadServerDown reports the others. The last
+  # operand of `or` repeats the value of a firing alert.
+  - record: outrider:result:NomadFollowerLagging
+    expr: |-
+      (
+        clamp_min(
+          max by (cluster, region) (nomad_raft_lastIndex{cluster="demo"} offset 20s)
+          - on (cluster, region) group_right () max by (cluster, region, instance) (
+            nomad_raft_appliedIndex{cluster="demo"}
+          ),
+          0
+        ) > 1000
+        and on (cluster, region, instance) up{cluster="demo", role="server"} == 1
+      )
+      or (
+        outrider:result:NomadFollowerLagging{cluster="demo"}
+        and on (cluster, region, instance) min_over_time(up{cluster="demo", role="server"}[1m]) == 0
+        and present_over_time(outrider:result:NomadFollowerLagging{cluster="demo"}[2m] offset 2m30s)
+      )
+
+  # Fires on the series above. It keeps firing while its server is down.
   - alert: NomadFollowerLagging
     expr: |-
-      clamp_min(
-        max by (cluster, region) (nomad_raft_lastIndex{cluster="demo"} offset 20s)
-        - on (cluster, region) group_right () max by (cluster, region, instance) (
-          nomad_raft_appliedIndex{cluster="demo"}
-        ),
-        0
-      ) > 1000
-      and on (cluster, region, instance) up{cluster="demo", role="server"} == 1
+      outrider:result:NomadFollowerLagging{cluster="demo"}
+      and present_over_time(outrider:result:NomadFollowerLagging{cluster="demo"}[32s])
     for: 2m30s
     keep_firing_for: 10s
     labels:
@@ -1887,13 +2058,34 @@ groups:
   interval: 5s
   rules:
 
-  # An idle worker takes a ready evaluation at once. The average allows for workers that take other job types.
-  - alert: NomadNoSchedulerWorkers
+  # The condition of NomadNoSchedulerWorkers. An idle worker takes a ready evaluation at once. The average allows for
+  # workers that take other job types. The last operand of `or` repeats the value of a firing alert.
+  - record: outrider:result:NomadNoSchedulerWorkers
     expr: |-
       max by (cluster, region) (
         nomad_nomad_broker_total_ready{cluster="demo"} > 0
         and avg_over_time(nomad_nomad_broker_total_unacked{cluster="demo"}[22s]) < 0.5
       )
+      or (
+        (
+          outrider:result:NomadNoSchedulerWorkers{cluster="demo"}
+          or last_over_time(outrider:result:NomadNoSchedulerWorkers{cluster="demo"}[20s])
+        )
+        and on (cluster, region) (
+          present_over_time(outrider:leader{cluster="demo"}[1h])
+          unless on (cluster, region) (
+            outrider:leader{cluster="demo"}
+            and outrider:leader{cluster="demo"} offset 1m
+          )
+        )
+        and present_over_time(outrider:result:NomadNoSchedulerWorkers{cluster="demo"}[2m] offset 1m)
+      )
+
+  # Fires on the series above. It keeps firing while no server has led for a minute, for an hour at most.
+  - alert: NomadNoSchedulerWorkers
+    expr: |-
+      outrider:result:NomadNoSchedulerWorkers{cluster="demo"}
+      and present_over_time(outrider:result:NomadNoSchedulerWorkers{cluster="demo"}[32s])
     for: 1m
     keep_firing_for: 1m
     labels:
@@ -1907,9 +2099,42 @@ groups:
       __dashboardUid__: outrider-scheduler
       __panelId__: '710482'
 
-  # The value is the step that failed. With two processes of `outrider serve`, one successful run is enough.
+  # The condition of NomadTestJobFailing. The value is the step that failed. With two processes of `outrider serve`, one
+  # successful run is enough. The last operand of `or` repeats the value of a firing alert.
+  - record: outrider:result:NomadTestJobFailing
+    expr: |-
+      min by (cluster, region) (outrider_test_job_failed_step{cluster="demo"}) > 0
+      or (
+        (
+          (
+            outrider:result:NomadTestJobFailing{cluster="demo"}
+            and on (cluster, region) max by (cluster, region) (
+              min_over_time(up{cluster="demo", role="exporter"}[1m])
+            ) == 0
+          )
+          or (
+            (
+              outrider:result:NomadTestJobFailing{cluster="demo"}
+              or last_over_time(outrider:result:NomadTestJobFailing{cluster="demo"}[20s])
+            )
+            and on (cluster, region) (
+              present_over_time(outrider:leader{cluster="demo"}[1h])
+              unless on (cluster, region) (
+                outrider:leader{cluster="demo"}
+                and outrider:leader{cluster="demo"} offset 1m
+              )
+            )
+          )
+        )
+        and present_over_time(outrider:result:NomadTestJobFailing{cluster="demo"}[2m] offset 2m30s)
+      )
+
+  # Fires on the series above. It keeps firing while `serve` is down, or while no server has led for a minute, for an
+  # hour at most.
   - alert: NomadTestJobFailing
-    expr: min by (cluster, region) (outrider_test_job_failed_step{cluster="demo"}) > 0
+    expr: |-
+      outrider:result:NomadTestJobFailing{cluster="demo"}
+      and present_over_time(outrider:result:NomadTestJobFailing{cluster="demo"}[32s])
     for: 2m30s
     keep_firing_for: 1m
     labels:
@@ -2003,9 +2228,31 @@ groups:
       )
       or 0 * outrider:scheduling_milliseconds{cluster="demo"}
 
-  # A worker handles one evaluation at a time, so slow scheduling delays every job.
+  # The condition of NomadSchedulingSlow. A worker handles one evaluation at a time, so slow scheduling delays every
+  # job. The last operand of `or` repeats the value of a firing alert.
+  - record: outrider:result:NomadSchedulingSlow
+    expr: |-
+      outrider:scheduler_run_milliseconds{cluster="demo"} > 2000
+      or (
+        (
+          outrider:result:NomadSchedulingSlow{cluster="demo"}
+          or last_over_time(outrider:result:NomadSchedulingSlow{cluster="demo"}[20s])
+        )
+        and on (cluster, region) (
+          present_over_time(outrider:leader{cluster="demo"}[1h])
+          unless on (cluster, region) (
+            outrider:leader{cluster="demo"}
+            and outrider:leader{cluster="demo"} offset 1m
+          )
+        )
+        and present_over_time(outrider:result:NomadSchedulingSlow{cluster="demo"}[2m] offset 2m)
+      )
+
+  # Fires on the series above. It keeps firing while no server has led for a minute, for an hour at most.
   - alert: NomadSchedulingSlow
-    expr: outrider:scheduler_run_milliseconds{cluster="demo"} > 2000
+    expr: |-
+      outrider:result:NomadSchedulingSlow{cluster="demo"}
+      and present_over_time(outrider:result:NomadSchedulingSlow{cluster="demo"}[32s])
     for: 2m
     keep_firing_for: 30s
     labels:
@@ -2019,9 +2266,31 @@ groups:
       __dashboardUid__: outrider-scheduler
       __panelId__: '563244'
 
-  # The leader applies plans one after the other, so a queue delays every placement.
+  # The condition of NomadPlanQueueBacklog. The leader applies plans one after the other, so a queue delays every
+  # placement. The last operand of `or` repeats the value of a firing alert.
+  - record: outrider:result:NomadPlanQueueBacklog
+    expr: |-
+      max by (cluster, region) (nomad_nomad_plan_queue_depth{cluster="demo"}) > 10
+      or (
+        (
+          outrider:result:NomadPlanQueueBacklog{cluster="demo"}
+          or last_over_time(outrider:result:NomadPlanQueueBacklog{cluster="demo"}[20s])
+        )
+        and on (cluster, region) (
+          present_over_time(outrider:leader{cluster="demo"}[1h])
+          unless on (cluster, region) (
+            outrider:leader{cluster="demo"}
+            and outrider:leader{cluster="demo"} offset 1m
+          )
+        )
+        and present_over_time(outrider:result:NomadPlanQueueBacklog{cluster="demo"}[2m] offset 3m10s)
+      )
+
+  # Fires on the series above. It keeps firing while no server has led for a minute, for an hour at most.
   - alert: NomadPlanQueueBacklog
-    expr: max by (cluster, region) (nomad_nomad_plan_queue_depth{cluster="demo"}) > 10
+    expr: |-
+      outrider:result:NomadPlanQueueBacklog{cluster="demo"}
+      and present_over_time(outrider:result:NomadPlanQueueBacklog{cluster="demo"}[32s])
     for: 3m10s
     keep_firing_for: 20s
     labels:
@@ -2051,9 +2320,31 @@ groups:
         )
       )
 
-  # Single rejections are normal. Many for one client mean that the scheduler and the leader disagree about that client.
+  # The condition of NomadPlanRejections. Single rejections are normal. Many for one client mean that the scheduler and
+  # the leader disagree about that client. The last operand of `or` repeats the value of a firing alert.
+  - record: outrider:result:NomadPlanRejections
+    expr: |-
+      outrider:plan_rejections{cluster="demo"} >= 15
+      or (
+        (
+          outrider:result:NomadPlanRejections{cluster="demo"}
+          or last_over_time(outrider:result:NomadPlanRejections{cluster="demo"}[20s])
+        )
+        and on (cluster, region) (
+          present_over_time(outrider:leader{cluster="demo"}[1h])
+          unless on (cluster, region) (
+            outrider:leader{cluster="demo"}
+            and outrider:leader{cluster="demo"} offset 1m
+          )
+        )
+      )
+
+  # Fires on the series above. It keeps firing while no server has led for a minute, for an hour at most.
   - alert: NomadPlanRejections
-    expr: outrider:plan_rejections{cluster="demo"} >= 15
+    expr: |-
+      outrider:result:NomadPlanRejections{cluster="demo"}
+      and present_over_time(outrider:result:NomadPlanRejections{cluster="demo"}[32s])
+    keep_firing_for: 20s
     labels:
       severity: warning
     annotations:
@@ -2090,12 +2381,87 @@ groups:
       or sum by (cluster, region) (nomad_nomad_job_summary_queued{cluster="demo"} > bool 0)
       or clamp_min(max by (cluster, region) (nomad_nomad_blocked_evals_total_blocked{cluster="demo"}), 0)
 
-  # Workers hold evaluations and finish none. Nomad takes an evaluation from a hung worker after a minute, and the next
-  # worker hangs on it too.
+  # 1 for each job with queued allocations, while evaluations are blocked. If jobs lack their series, one series without
+  # a job stands for them.
+  - record: outrider:job_waiting
+    expr: |-
+      group by (cluster, region, namespace, exported_job) (
+        nomad_nomad_job_summary_queued{cluster="demo"} > 0
+        or (
+          label_replace(
+            label_replace(outrider:evaluations_blocked{cluster="demo"}, "namespace", "", "", ""),
+            "exported_job", "", "", ""
+          )
+          unless on (cluster, region) (
+            nomad_nomad_job_summary_queued{cluster="demo"}
+            unless on (cluster, region) outrider_jobs_without_series{cluster="demo"} > 0
+          )
+        )
+      )
+      and on (cluster, region) outrider:evaluations_blocked{cluster="demo"} > 0
+
+  # When each job began to wait for capacity. The counts are 0 during a failover, so a short gap does not restart the
+  # wait.
+  - record: outrider:job_waiting_since_seconds
+    expr: |-
+      (
+        outrider:job_waiting_since_seconds{cluster="demo"}
+        and present_over_time(outrider:job_waiting{cluster="demo"}[1m])
+      )
+      or (
+        outrider:job_waiting_since_seconds{cluster="demo"}
+        and on (cluster, region) (
+          present_over_time(outrider:leader{cluster="demo"}[1h])
+          unless on (cluster, region) (
+            outrider:leader{cluster="demo"}
+            and outrider:leader{cluster="demo"} offset 1m
+          )
+        )
+      )
+      or timestamp(
+        outrider:job_waiting{cluster="demo"}
+        and present_over_time(outrider:job_waiting{cluster="demo"}[22s])
+      )
+
+  # The longest time that a job has been waiting for capacity.
+  - record: outrider:job_waited_seconds
+    expr: |-
+      max by (cluster, region) (
+        timestamp(
+          outrider:job_waiting{cluster="demo"}
+          and present_over_time(outrider:job_waiting{cluster="demo"}[22s])
+        ) - outrider:job_waiting_since_seconds{cluster="demo"}
+      )
+
+  # The condition of NomadEvaluationsStuck. Workers hold evaluations and finish none. Nomad takes an evaluation from a
+  # hung worker after a minute, and the next worker hangs on it too. The last operand of `or` repeats the value of a
+  # firing alert.
+  - record: outrider:result:NomadEvaluationsStuck
+    expr: |-
+      (
+        max by (cluster, region) (nomad_nomad_broker_total_unacked{cluster="demo"}) > 0
+        unless sum by (cluster, region) (increase(nomad_nomad_eval_ack_count{cluster="demo"}[2m])) > 0
+      )
+      or (
+        (
+          outrider:result:NomadEvaluationsStuck{cluster="demo"}
+          or last_over_time(outrider:result:NomadEvaluationsStuck{cluster="demo"}[20s])
+        )
+        and on (cluster, region) (
+          present_over_time(outrider:leader{cluster="demo"}[1h])
+          unless on (cluster, region) (
+            outrider:leader{cluster="demo"}
+            and outrider:leader{cluster="demo"} offset 1m
+          )
+        )
+        and present_over_time(outrider:result:NomadEvaluationsStuck{cluster="demo"}[2m] offset 1m)
+      )
+
+  # Fires on the series above. It keeps firing while no server has led for a minute, for an hour at most.
   - alert: NomadEvaluationsStuck
     expr: |-
-      max by (cluster, region) (nomad_nomad_broker_total_unacked{cluster="demo"}) > 0
-      unless sum by (cluster, region) (increase(nomad_nomad_eval_ack_count{cluster="demo"}[2m])) > 0
+      outrider:result:NomadEvaluationsStuck{cluster="demo"}
+      and present_over_time(outrider:result:NomadEvaluationsStuck{cluster="demo"}[32s])
     for: 1m
     keep_firing_for: 20s
     labels:
@@ -2109,11 +2475,33 @@ groups:
       __dashboardUid__: outrider-scheduler
       __panelId__: '108733'
 
-  # Evaluations arrive faster than the workers finish them.
+  # The condition of NomadEvaluationBacklog. Evaluations arrive faster than the workers finish them. The last operand of
+  # `or` repeats the value of a firing alert.
+  - record: outrider:result:NomadEvaluationBacklog
+    expr: |-
+      max by (cluster, region) (nomad_nomad_broker_total_ready{cluster="demo"}) > 100
+      or (
+        (
+          outrider:result:NomadEvaluationBacklog{cluster="demo"}
+          or last_over_time(outrider:result:NomadEvaluationBacklog{cluster="demo"}[20s])
+        )
+        and on (cluster, region) (
+          present_over_time(outrider:leader{cluster="demo"}[1h])
+          unless on (cluster, region) (
+            outrider:leader{cluster="demo"}
+            and outrider:leader{cluster="demo"} offset 1m
+          )
+        )
+        and present_over_time(outrider:result:NomadEvaluationBacklog{cluster="demo"}[2m] offset 3m20s)
+      )
+
+  # Fires on the series above. It keeps firing while no server has led for a minute, for an hour at most.
   - alert: NomadEvaluationBacklog
-    expr: max by (cluster, region) (nomad_nomad_broker_total_ready{cluster="demo"}) > 100
+    expr: |-
+      outrider:result:NomadEvaluationBacklog{cluster="demo"}
+      and present_over_time(outrider:result:NomadEvaluationBacklog{cluster="demo"}[32s])
     for: 3m20s
-    keep_firing_for: 10s
+    keep_firing_for: 20s
     labels:
       severity: warning
     annotations:
@@ -2125,16 +2513,39 @@ groups:
       __dashboardUid__: outrider-scheduler
       __panelId__: '710482'
 
-  # The count is 0 for a moment after a failover. The maximum over a window keeps `for` from starting again.
+  # The condition of NomadEvaluationsBlocked. One job must have waited for the whole time. A `for` would add up the
+  # waits of different jobs. The last operand of `or` repeats the value of a firing alert.
+  - record: outrider:result:NomadEvaluationsBlocked
+    expr: |-
+      (
+        max_over_time(outrider:evaluations_blocked{cluster="demo"}[1m]) > 0
+        and on (cluster, region) max_over_time(outrider:job_waited_seconds{cluster="demo"}[1m]) >= 900
+      )
+      or (
+        (
+          outrider:result:NomadEvaluationsBlocked{cluster="demo"}
+          or last_over_time(outrider:result:NomadEvaluationsBlocked{cluster="demo"}[20s])
+        )
+        and on (cluster, region) (
+          present_over_time(outrider:leader{cluster="demo"}[1h])
+          unless on (cluster, region) (
+            outrider:leader{cluster="demo"}
+            and outrider:leader{cluster="demo"} offset 1m
+          )
+        )
+      )
+
+  # Fires on the series above. It keeps firing while no server has led for a minute, for an hour at most.
   - alert: NomadEvaluationsBlocked
-    expr: max_over_time(outrider:evaluations_blocked{cluster="demo"}[1m]) > 0
-    for: 15m
-    keep_firing_for: 10s
+    expr: |-
+      outrider:result:NomadEvaluationsBlocked{cluster="demo"}
+      and present_over_time(outrider:result:NomadEvaluationsBlocked{cluster="demo"}[32s])
+    keep_firing_for: 20s
     labels:
       severity: warning
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} cannot place some jobs in region {{ $labels.region }}.
-      description: 'Run `nomad eval list -address http://server-1:4646 -region global -namespace ''*'' -status blocked` to find the jobs. `nomad job status -address http://server-1:4646 -region global` then shows why Nomad cannot place each job. Evaluations that have been blocked for longer than 15m: {{ $value }}. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster''s problems.'
+      description: 'Run `nomad eval list -address http://server-1:4646 -region global -namespace ''*'' -status blocked` to find the jobs. `nomad job status -address http://server-1:4646 -region global` then shows why Nomad cannot place each job. At least one job has waited for longer than 15m. Blocked evaluations: {{ $value }}. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster''s problems.'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadEvaluationsBlocked&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadEvaluationsBlocked.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-jobs?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}
@@ -2157,17 +2568,40 @@ groups:
         )
       )
 
-  # Outrider's agent counts failed evaluations. Nomad counts only the evaluation that follows a failed one.
-  # NomadKeyringBroken has reported the failures that a missing root key caused.
-  - alert: NomadEvaluationsFailing
+  # The condition of NomadEvaluationsFailing. Outrider's agent counts failed evaluations. Nomad counts only the
+  # evaluation that follows a failed one. NomadKeyringBroken has reported the failures that a missing root key caused.
+  # The last operand of `or` repeats the value of a firing alert.
+  - record: outrider:result:NomadEvaluationsFailing
     expr: |-
       (
-        sum by (cluster, region) (increase(outrider_evaluations_failed_total{cluster="demo"}[10m])) >= 3
-        or outrider:follow_up_evaluations{cluster="demo"} >= 3
+        (
+          sum by (cluster, region) (increase(outrider_evaluations_failed_total{cluster="demo"}[10m])) >= 3
+          or outrider:follow_up_evaluations{cluster="demo"} >= 3
+        )
+        unless on (cluster, region) present_over_time(outrider_alert{cluster="demo", alert="NomadKeyringBroken"}[10m])
       )
-      unless on (cluster, region) present_over_time(outrider_alert{cluster="demo", alert="NomadKeyringBroken"}[10m])
+      or (
+        (
+          outrider:result:NomadEvaluationsFailing{cluster="demo"}
+          or last_over_time(outrider:result:NomadEvaluationsFailing{cluster="demo"}[20s])
+        )
+        and on (cluster, region) (
+          present_over_time(outrider:leader{cluster="demo"}[1h])
+          unless on (cluster, region) (
+            outrider:leader{cluster="demo"}
+            and outrider:leader{cluster="demo"} offset 1m
+          )
+        )
+        and present_over_time(outrider:result:NomadEvaluationsFailing{cluster="demo"}[2m] offset 40s)
+      )
+
+  # Fires on the series above. It keeps firing while no server has led for a minute, for an hour at most.
+  - alert: NomadEvaluationsFailing
+    expr: |-
+      outrider:result:NomadEvaluationsFailing{cluster="demo"}
+      and present_over_time(outrider:result:NomadEvaluationsFailing{cluster="demo"}[32s])
     for: 40s
-    keep_firing_for: 10s
+    keep_firing_for: 20s
     labels:
       severity: warning
     annotations:
@@ -2201,18 +2635,35 @@ groups:
       and on (cluster, region) max_over_time(outrider:federated_members{cluster="demo"}[1d]) > 0
       and on (cluster) count by (cluster) (outrider:leader_signals{cluster="demo"} > 0) > 1
 
-  # The servers list only their own region as alive. They listed more members before, and those failed instead of
-  # leaving. Another region has a leader, so the other servers are not dead.
+  # The condition of NomadRegionCutOff. The servers list only their own region as alive. They listed more members
+  # before, and those failed instead of leaving. Another region has a leader, so the other servers are not dead. The
+  # last operand of `or` repeats the value of a firing alert.
+  - record: outrider:result:NomadRegionCutOff
+    expr: |-
+      (
+        max by (cluster, region) (
+          last_over_time(nomad_memberlist_node_instances{cluster="demo", node_state="alive"}[3m])
+        ) <= outrider:servers_up{cluster="demo"}
+        and on (cluster, region) max_over_time(outrider:federated_members{cluster="demo"}[1d]) > 0
+        and on (cluster) count by (cluster) (outrider:leader_signals{cluster="demo"} > 0) > 1
+        unless outrider:no_leader_by_metrics{cluster="demo"} == 1
+      )
+      or (
+        (
+          outrider:result:NomadRegionCutOff{cluster="demo"}
+          or last_over_time(outrider:result:NomadRegionCutOff{cluster="demo"}[20s])
+        )
+        and on (cluster) min_over_time(outrider:leader_signals{cluster="demo"}[1m]) == 0
+        and present_over_time(outrider:result:NomadRegionCutOff{cluster="demo"}[2m] offset 2m35s)
+      )
+
+  # Fires on the series above. It keeps firing while a region of the cluster has no leader.
   - alert: NomadRegionCutOff
     expr: |-
-      max by (cluster, region) (
-        last_over_time(nomad_memberlist_node_instances{cluster="demo", node_state="alive"}[3m])
-      ) <= outrider:servers_up{cluster="demo"}
-      and on (cluster, region) max_over_time(outrider:federated_members{cluster="demo"}[1d]) > 0
-      and on (cluster) count by (cluster) (outrider:leader_signals{cluster="demo"} > 0) > 1
-      unless outrider:no_leader_by_metrics{cluster="demo"} == 1
+      outrider:result:NomadRegionCutOff{cluster="demo"}
+      and present_over_time(outrider:result:NomadRegionCutOff{cluster="demo"}[32s])
     for: 2m35s
-    keep_firing_for: 10s
+    keep_firing_for: 20s
     labels:
       severity: warning
     annotations:
@@ -2236,19 +2687,42 @@ groups:
       )
       or 0 * outrider:servers_expected{cluster="demo"}
 
-  # An outage in any region of the cluster explains a stall, unless the stall had lasted for three minutes before.
-  - alert: NomadAclReplicationStalled
+  # The condition of NomadAclReplicationStalled. An outage in any region of the cluster explains a stall, unless the
+  # stall had lasted for three minutes before. The last operand of `or` repeats the value of a firing alert.
+  - record: outrider:result:NomadAclReplicationStalled
     expr: |-
-      max by (cluster, region) (outrider_acl_replication_age_seconds{cluster="demo"}) > 30
-      unless (
-        outrider:outage_in_cluster{cluster="demo"} == 1
-        unless on (cluster, region) present_over_time(
-          (
-            outrider_acl_replication_age_seconds{cluster="demo"} > 30 + 180
-            and on (cluster, region) outrider:outage_in_cluster{cluster="demo"} == 0
-          )[1h:1m]
+      (
+        max by (cluster, region) (outrider_acl_replication_age_seconds{cluster="demo"}) > 30
+        unless (
+          outrider:outage_in_cluster{cluster="demo"} == 1
+          unless on (cluster, region) present_over_time(
+            (
+              outrider_acl_replication_age_seconds{cluster="demo"} > 30 + 180
+              and on (cluster, region) outrider:outage_in_cluster{cluster="demo"} == 0
+            )[1h:1m]
+          )
         )
       )
+      or (
+        (
+          outrider:result:NomadAclReplicationStalled{cluster="demo"}
+          or last_over_time(outrider:result:NomadAclReplicationStalled{cluster="demo"}[20s])
+        )
+        and on (cluster, region) (
+          present_over_time(outrider:leader{cluster="demo"}[1h])
+          unless on (cluster, region) (
+            outrider:leader{cluster="demo"}
+            and outrider:leader{cluster="demo"} offset 1m
+          )
+        )
+        and present_over_time(outrider:result:NomadAclReplicationStalled{cluster="demo"}[2m] offset 3m)
+      )
+
+  # Fires on the series above. It keeps firing while no server has led for a minute, for an hour at most.
+  - alert: NomadAclReplicationStalled
+    expr: |-
+      outrider:result:NomadAclReplicationStalled{cluster="demo"}
+      and present_over_time(outrider:result:NomadAclReplicationStalled{cluster="demo"}[32s])
     for: 3m
     keep_firing_for: 1m
     labels:
@@ -2262,12 +2736,27 @@ groups:
       __dashboardUid__: outrider-fleet
       __panelId__: '846591'
 
-  # Nomad exports the counter for 60 s after each failure, and an agent tries again within 30 s.
-  - alert: NomadConsulSyncFailing
+  # The condition of NomadConsulSyncFailing. Nomad exports the counter for 60 s after each failure, and an agent tries
+  # again within 30 s. The last operand of `or` repeats the value of a firing alert.
+  - record: outrider:result:NomadConsulSyncFailing
     expr: |-
       count by (cluster, region) (
         max by (cluster, region, instance) (changes(nomad_client_consul_sync_failure{cluster="demo"}[1m])) > 0
       )
+      or (
+        outrider:result:NomadConsulSyncFailing{cluster="demo"}
+        and on (cluster, region) (
+          present_over_time(nomad_client_consul_sync_failure{cluster="demo"}[1h])
+          and on (cluster, region, instance) min_over_time(up{cluster="demo"}[1m]) == 0
+        )
+        and present_over_time(outrider:result:NomadConsulSyncFailing{cluster="demo"}[2m] offset 2m)
+      )
+
+  # Fires on the series above. It keeps firing while an agent is down that failed to sync within the last hour.
+  - alert: NomadConsulSyncFailing
+    expr: |-
+      outrider:result:NomadConsulSyncFailing{cluster="demo"}
+      and present_over_time(outrider:result:NomadConsulSyncFailing{cluster="demo"}[32s])
     for: 2m
     keep_firing_for: 10s
     labels:
@@ -2381,20 +2870,36 @@ groups:
         )
       )
 
-  # All servers answer and are healthy, but two of them list fewer live members than before. Federated regions share one
-  # gossip. So the lists must have lost more members than Prometheus lost servers, and be shorter than the number of
-  # servers that answer.
+  # The condition of NomadMemberFailed. All servers answer and are healthy, but two of them list fewer live members than
+  # before. Federated regions share one gossip. So the lists must have lost more members than Prometheus lost servers,
+  # and be shorter than the number of servers that answer. The last operand of `or` repeats the value of a firing alert.
+  - record: outrider:result:NomadMemberFailed
+    expr: |-
+      (
+        outrider:member_failures{cluster="demo"} > 0
+        and on (cluster, region) outrider:members_lost{cluster="demo"} > 0
+        and on (cluster, region) outrider:members_unlisted{cluster="demo"} > 0
+        and outrider:servers_up{cluster="demo"} >= outrider:servers_expected{cluster="demo"}
+        unless on (cluster, region) outrider:autopilot_healthy{cluster="demo"} == 0
+        unless on (cluster, region) outrider:failure_tolerance{cluster="demo"}
+          < outrider:servers_expected{cluster="demo"}
+            - outrider:servers_quorum{cluster="demo"}
+        unless on (cluster) outrider:region_cut_off{cluster="demo"}
+      )
+      or (
+        (
+          outrider:result:NomadMemberFailed{cluster="demo"}
+          or last_over_time(outrider:result:NomadMemberFailed{cluster="demo"}[20s])
+        )
+        and on (cluster, region) min_over_time(up{cluster="demo", role="server"}[1m]) == 0
+        and present_over_time(outrider:result:NomadMemberFailed{cluster="demo"}[2m] offset 2m30s)
+      )
+
+  # Fires on the series above. It keeps firing while a server is down.
   - alert: NomadMemberFailed
     expr: |-
-      outrider:member_failures{cluster="demo"} > 0
-      and on (cluster, region) outrider:members_lost{cluster="demo"} > 0
-      and on (cluster, region) outrider:members_unlisted{cluster="demo"} > 0
-      and outrider:servers_up{cluster="demo"} >= outrider:servers_expected{cluster="demo"}
-      unless on (cluster, region) outrider:autopilot_healthy{cluster="demo"} == 0
-      unless on (cluster, region) outrider:failure_tolerance{cluster="demo"}
-        < outrider:servers_expected{cluster="demo"}
-          - outrider:servers_quorum{cluster="demo"}
-      unless on (cluster) outrider:region_cut_off{cluster="demo"}
+      outrider:result:NomadMemberFailed{cluster="demo"}
+      and present_over_time(outrider:result:NomadMemberFailed{cluster="demo"}[32s])
     for: 2m30s
     keep_firing_for: 20s
     labels:
@@ -2418,11 +2923,27 @@ groups:
         max_over_time(nomad_memberlist_node_instances{cluster="demo", node_state="alive"}[3m])
       )
 
-  # A server exports its member count only every one to two minutes, so each count is read over a window.
+  # The condition of NomadMembersDisagree. A server exports its member count only every one to two minutes, so each
+  # count is read over a window. The last operand of `or` repeats the value of a firing alert.
+  - record: outrider:result:NomadMembersDisagree
+    expr: |-
+      outrider:member_count_spread{cluster="demo"} > 0
+      or (
+        (
+          outrider:result:NomadMembersDisagree{cluster="demo"}
+          or last_over_time(outrider:result:NomadMembersDisagree{cluster="demo"}[20s])
+        )
+        and on (cluster, region) min_over_time(up{cluster="demo", role="server"}[1m]) == 0
+        and present_over_time(outrider:result:NomadMembersDisagree{cluster="demo"}[2m] offset 10m)
+      )
+
+  # Fires on the series above. It keeps firing while a server is down.
   - alert: NomadMembersDisagree
-    expr: outrider:member_count_spread{cluster="demo"} > 0
+    expr: |-
+      outrider:result:NomadMembersDisagree{cluster="demo"}
+      and present_over_time(outrider:result:NomadMembersDisagree{cluster="demo"}[32s])
     for: 10m
-    keep_firing_for: 10s
+    keep_firing_for: 20s
     labels:
       severity: warning
     annotations:
@@ -2471,8 +2992,9 @@ groups:
           + on (cluster, region) group_left () outrider:server_certificate_lifetime_seconds{cluster="demo"}
       )
 
-  # A scrape that times out looks like a dead agent, so this alert warns earlier. Failed scrapes are left out.
-  - alert: NomadScrapeSlow
+  # The condition of NomadScrapeSlow. A scrape that times out looks like a dead agent, so this alert warns earlier.
+  # Failed scrapes are left out. The last operand of `or` repeats the value of a firing alert.
+  - record: outrider:result:NomadScrapeSlow
     expr: |-
       (
         scrape_duration_seconds{cluster="demo", role="server"} > 0.5 * 5
@@ -2482,6 +3004,17 @@ groups:
         scrape_duration_seconds{cluster="demo", role="client"} > 0.5 * 5
         unless on (cluster, region, instance) outrider:client_silent{cluster="demo"}
       )
+      or (
+        outrider:result:NomadScrapeSlow{cluster="demo"}
+        and on (cluster, region, instance) min_over_time(up{cluster="demo"}[1m]) == 0
+        and present_over_time(outrider:result:NomadScrapeSlow{cluster="demo"}[2m] offset 1m)
+      )
+
+  # Fires on the series above. It keeps firing while its target is down.
+  - alert: NomadScrapeSlow
+    expr: |-
+      outrider:result:NomadScrapeSlow{cluster="demo"}
+      and present_over_time(outrider:result:NomadScrapeSlow{cluster="demo"}[32s])
     for: 1m
     keep_firing_for: 20s
     labels:
@@ -2495,23 +3028,36 @@ groups:
       __dashboardUid__: outrider-telemetry
       __panelId__: '409389'
 
-  # The server answers, but its values do not change or have vanished. Two heap counters are read, because the first
-  # loses precision on an agent that is months old. Series are matched by instance, because an agent can drop its label
-  # `host`.
-  - alert: NomadMetricsFrozen
+  # The condition of NomadMetricsFrozen. The server answers, but its values do not change or have vanished. Two heap
+  # counters are read, because the first loses precision on an agent that is months old. Series are matched by instance,
+  # because an agent can drop its label `host`. The last operand of `or` repeats the value of a firing alert.
+  - record: outrider:result:NomadMetricsFrozen
     expr: |-
-      outrider:server_up{cluster="demo"} == 1
-      and on (cluster, region, instance) (
-        (
-          changes(nomad_runtime_malloc_count{cluster="demo", role="server"}[22s]) == 0
-          and on (cluster, region, instance) changes(nomad_runtime_heap_objects{cluster="demo", role="server"}[22s])
-            == 0
-        )
-        or (
-          present_over_time(nomad_runtime_malloc_count{cluster="demo", role="server"}[1h])
-          unless on (cluster, region, instance) nomad_runtime_malloc_count{cluster="demo", role="server"}
+      (
+        outrider:server_up{cluster="demo"} == 1
+        and on (cluster, region, instance) (
+          (
+            changes(nomad_runtime_malloc_count{cluster="demo", role="server"}[22s]) == 0
+            and on (cluster, region, instance) changes(nomad_runtime_heap_objects{cluster="demo", role="server"}[22s])
+              == 0
+          )
+          or (
+            present_over_time(nomad_runtime_malloc_count{cluster="demo", role="server"}[1h])
+            unless on (cluster, region, instance) nomad_runtime_malloc_count{cluster="demo", role="server"}
+          )
         )
       )
+      or (
+        outrider:result:NomadMetricsFrozen{cluster="demo"}
+        and on (cluster, region, instance) min_over_time(up{cluster="demo", role="server"}[1m]) == 0
+        and present_over_time(outrider:result:NomadMetricsFrozen{cluster="demo"}[2m] offset 1m20s)
+      )
+
+  # Fires on the series above. It keeps firing while its server is down.
+  - alert: NomadMetricsFrozen
+    expr: |-
+      outrider:result:NomadMetricsFrozen{cluster="demo"}
+      and present_over_time(outrider:result:NomadMetricsFrozen{cluster="demo"}[32s])
     for: 1m20s
     keep_firing_for: 10s
     labels:
@@ -2561,15 +3107,41 @@ groups:
         )
       )
 
-  # The same condition as NomadCertificateExpiring, with a shorter limit.
+  # The condition of NomadCertificateAlmostExpired. The same condition as NomadCertificateExpiring, with a shorter
+  # limit. The last operand of `or` repeats the value of a firing alert.
+  - record: outrider:result:NomadCertificateAlmostExpired
+    expr: |-
+      (
+        outrider:certificate_seconds{cluster="demo"} < 86400
+        unless (
+          outrider:certificate_seconds{cluster="demo"}
+            > 0.02 * (outrider:certificate_lifetime_seconds{cluster="demo"} < 3024000)
+          unless outrider:authority_seconds{cluster="demo"} < 86400
+        )
+      )
+      or (
+        (
+          (
+            outrider:result:NomadCertificateAlmostExpired{cluster="demo"}
+            and on (cluster, region, instance) min_over_time(up{cluster="demo"}[1m]) == 0
+          )
+          or (
+            outrider:result:NomadCertificateAlmostExpired{cluster="demo"}
+            and on (cluster, region) max by (cluster, region) (
+              min_over_time(up{cluster="demo", role="exporter"}[1m])
+            ) == 0
+            unless on (cluster, region, instance) nomad_agent_tls_cert_expiration_seconds{cluster="demo"}
+          )
+        )
+        and present_over_time(outrider:result:NomadCertificateAlmostExpired{cluster="demo"}[2m] offset 20s)
+      )
+
+  # Fires on the series above. It keeps firing while its target is down, or while only `serve` can read the certificate
+  # and is down.
   - alert: NomadCertificateAlmostExpired
     expr: |-
-      outrider:certificate_seconds{cluster="demo"} < 86400
-      unless (
-        outrider:certificate_seconds{cluster="demo"}
-          > 0.02 * (outrider:certificate_lifetime_seconds{cluster="demo"} < 3024000)
-        unless outrider:authority_seconds{cluster="demo"} < 86400
-      )
+      outrider:result:NomadCertificateAlmostExpired{cluster="demo"}
+      and present_over_time(outrider:result:NomadCertificateAlmostExpired{cluster="demo"}[32s])
     for: 20s
     keep_firing_for: 20s
     labels:
@@ -2583,15 +3155,41 @@ groups:
       __dashboardUid__: outrider-telemetry
       __panelId__: '307734'
 
-  # An agent with an expired certificate cannot connect to the other agents.
+  # The condition of NomadCertificateExpiring. An agent with an expired certificate cannot connect to the other agents.
+  # The last operand of `or` repeats the value of a firing alert.
+  - record: outrider:result:NomadCertificateExpiring
+    expr: |-
+      (
+        outrider:certificate_seconds{cluster="demo"} < 1209600
+        unless (
+          outrider:certificate_seconds{cluster="demo"}
+            > 0.04 * (outrider:certificate_lifetime_seconds{cluster="demo"} < 3024000)
+          unless outrider:authority_seconds{cluster="demo"} < 1209600
+        )
+      )
+      or (
+        (
+          (
+            outrider:result:NomadCertificateExpiring{cluster="demo"}
+            and on (cluster, region, instance) min_over_time(up{cluster="demo"}[1m]) == 0
+          )
+          or (
+            outrider:result:NomadCertificateExpiring{cluster="demo"}
+            and on (cluster, region) max by (cluster, region) (
+              min_over_time(up{cluster="demo", role="exporter"}[1m])
+            ) == 0
+            unless on (cluster, region, instance) nomad_agent_tls_cert_expiration_seconds{cluster="demo"}
+          )
+        )
+        and present_over_time(outrider:result:NomadCertificateExpiring{cluster="demo"}[2m] offset 4m)
+      )
+
+  # Fires on the series above. It keeps firing while its target is down, or while only `serve` can read the certificate
+  # and is down.
   - alert: NomadCertificateExpiring
     expr: |-
-      outrider:certificate_seconds{cluster="demo"} < 1209600
-      unless (
-        outrider:certificate_seconds{cluster="demo"}
-          > 0.04 * (outrider:certificate_lifetime_seconds{cluster="demo"} < 3024000)
-        unless outrider:authority_seconds{cluster="demo"} < 1209600
-      )
+      outrider:result:NomadCertificateExpiring{cluster="demo"}
+      and present_over_time(outrider:result:NomadCertificateExpiring{cluster="demo"}[32s])
     for: 4m
     keep_firing_for: 10s
     labels:
@@ -2605,14 +3203,25 @@ groups:
       __dashboardUid__: outrider-telemetry
       __panelId__: '307734'
 
-  # Clients are read over a short range. A plain selector decodes five minutes of samples, which is slow for thousands
-  # of clients.
-  - alert: NomadFileDescriptorsLow
+  # The condition of NomadFileDescriptorsLow. Clients are read over a short range. A plain selector decodes five minutes
+  # of samples, which is slow for thousands of clients. The last operand of `or` repeats the value of a firing alert.
+  - record: outrider:result:NomadFileDescriptorsLow
     expr: |-
       process_open_fds{cluster="demo", role="server"} / process_max_fds{cluster="demo", role="server"} > 0.8
       or last_over_time(process_open_fds{cluster="demo", role="client"}[22s])
         / last_over_time(process_max_fds{cluster="demo", role="client"}[22s])
         > 0.8
+      or (
+        outrider:result:NomadFileDescriptorsLow{cluster="demo"}
+        and on (cluster, region, instance) min_over_time(up{cluster="demo"}[1m]) == 0
+        and present_over_time(outrider:result:NomadFileDescriptorsLow{cluster="demo"}[2m] offset 1m)
+      )
+
+  # Fires on the series above. It keeps firing while its target is down.
+  - alert: NomadFileDescriptorsLow
+    expr: |-
+      outrider:result:NomadFileDescriptorsLow{cluster="demo"}
+      and present_over_time(outrider:result:NomadFileDescriptorsLow{cluster="demo"}[32s])
     for: 1m
     labels:
       severity: warning
@@ -2660,16 +3269,27 @@ groups:
       __dashboardUid__: outrider-fleet
       __panelId__: '242714'
 
-  # Without GOMEMLIMIT, Go reports a limit of 2^63 bytes, and an older Nomad reports none. Then the configured size
-  # applies.
-  - alert: NomadServerMemoryLow
+  # The condition of NomadServerMemoryLow. Without GOMEMLIMIT, Go reports a limit of 2^63 bytes, and an older Nomad
+  # reports none. Then the configured size applies. The last operand of `or` repeats the value of a firing alert.
+  - record: outrider:result:NomadServerMemoryLow
     expr: |-
       process_resident_memory_bytes{cluster="demo", role="server"}
         / (
           go_gc_gomemlimit_bytes{cluster="demo", role="server"} < 2 ^ 62
           or (up{cluster="demo", role="server"} == 1) * 8 * 2 ^ 30
         )
-      > 0.9
+        > 0.9
+      or (
+        outrider:result:NomadServerMemoryLow{cluster="demo"}
+        and on (cluster, region, instance) min_over_time(up{cluster="demo", role="server"}[1m]) == 0
+        and present_over_time(outrider:result:NomadServerMemoryLow{cluster="demo"}[2m] offset 2m)
+      )
+
+  # Fires on the series above. It keeps firing while its server is down.
+  - alert: NomadServerMemoryLow
+    expr: |-
+      outrider:result:NomadServerMemoryLow{cluster="demo"}
+      and present_over_time(outrider:result:NomadServerMemoryLow{cluster="demo"}[32s])
     for: 2m
     keep_firing_for: 1m
     labels:
@@ -2707,13 +3327,26 @@ groups:
   - record: outrider:denied_sources
     expr: sum by (cluster, region, instance) (outrider_exporter_source_denied{cluster="demo"})
 
-  # OutriderJobsUnwatched reports a token that may not read the jobs either.
-  - alert: OutriderTestJobDenied
+  # The condition of OutriderTestJobDenied. OutriderJobsUnwatched reports a token that may not read the jobs either. The
+  # last operand of `or` repeats the value of a firing alert.
+  - record: outrider:result:OutriderTestJobDenied
     expr: |-
       max by (cluster, region, namespace) (
         outrider_test_job_denied{cluster="demo"} == 1
         unless on (cluster, region, instance) outrider_jobs_blind{cluster="demo", reason="denied"}
       )
+      or (
+        outrider:result:OutriderTestJobDenied{cluster="demo"}
+        and on (cluster, region) max by (cluster, region) (min_over_time(up{cluster="demo", role="exporter"}[1m]))
+          == 0
+        and present_over_time(outrider:result:OutriderTestJobDenied{cluster="demo"}[2m] offset 1m30s)
+      )
+
+  # Fires on the series above. It keeps firing while `serve` is down.
+  - alert: OutriderTestJobDenied
+    expr: |-
+      outrider:result:OutriderTestJobDenied{cluster="demo"}
+      and present_over_time(outrider:result:OutriderTestJobDenied{cluster="demo"}[32s])
     for: 1m30s
     keep_firing_for: 1m
     labels:
@@ -2827,14 +3460,26 @@ groups:
       __dashboardUid__: outrider-telemetry
       __panelId__: '628172'
 
-  # Without its certificate or token, `serve` is blind. Prometheus usually has the same certificate.
-  - alert: OutriderCredentialExpiring
+  # The condition of OutriderCredentialExpiring. Without its certificate or token, `serve` is blind. Prometheus usually
+  # has the same certificate. The last operand of `or` repeats the value of a firing alert.
+  - record: outrider:result:OutriderCredentialExpiring
     expr: |-
       min by (cluster, region, instance, credential) (
         outrider_credential_expiration_seconds{cluster="demo"} < 1209600
         unless outrider_credential_expiration_seconds{cluster="demo"}
           > 0.04 * (outrider_credential_lifetime_seconds{cluster="demo"} < 3024000)
       )
+      or (
+        outrider:result:OutriderCredentialExpiring{cluster="demo"}
+        and on (cluster, region, instance) min_over_time(up{cluster="demo", role="exporter"}[1m]) == 0
+        and present_over_time(outrider:result:OutriderCredentialExpiring{cluster="demo"}[2m] offset 1m30s)
+      )
+
+  # Fires on the series above. It keeps firing while its `serve` is down.
+  - alert: OutriderCredentialExpiring
+    expr: |-
+      outrider:result:OutriderCredentialExpiring{cluster="demo"}
+      and present_over_time(outrider:result:OutriderCredentialExpiring{cluster="demo"}[32s])
     for: 1m30s
     keep_firing_for: 1m
     labels:
@@ -2874,9 +3519,22 @@ groups:
       __dashboardUid__: outrider-telemetry
       __panelId__: '256574'
 
-  # Without this alert, a missing history would be noticed only during the next outage.
+  # The condition of OutriderHistoryFailing. Without this alert, a missing history would be noticed only during the next
+  # outage. The last operand of `or` repeats the value of a firing alert.
+  - record: outrider:result:OutriderHistoryFailing
+    expr: |-
+      max by (cluster, region, instance, reason) (outrider_history_failing{cluster="demo"})
+      or (
+        outrider:result:OutriderHistoryFailing{cluster="demo"}
+        and on (cluster, region, instance) min_over_time(up{cluster="demo", role="exporter"}[1m]) == 0
+        and present_over_time(outrider:result:OutriderHistoryFailing{cluster="demo"}[2m] offset 3m)
+      )
+
+  # Fires on the series above. It keeps firing while its `serve` is down.
   - alert: OutriderHistoryFailing
-    expr: max by (cluster, region, instance, reason) (outrider_history_failing{cluster="demo"})
+    expr: |-
+      outrider:result:OutriderHistoryFailing{cluster="demo"}
+      and present_over_time(outrider:result:OutriderHistoryFailing{cluster="demo"}[32s])
     for: 3m
     labels:
       severity: warning
@@ -3012,7 +3670,7 @@ groups:
       ) > 0
 
   # Memory or CPU of a node pool's largest client, divided by the pool's free capacity. Absent while the pool has room
-  # to lose any one client. Recorded once a minute.
+  # to lose any one client. Recorded once a minute. The free capacity of an overbooked pool is zero or negative.
   - record: outrider:pool_shortage_ratio
     expr: |-
       (
@@ -3022,10 +3680,13 @@ groups:
             nomad_client_allocated_memory{cluster="demo"}
           )
         )
-          / sum by (cluster, region, node_pool) (
-            max by (cluster, region, node_pool, instance) (
-              nomad_client_unallocated_memory{cluster="demo", node_scheduling_eligibility="eligible"}
-            )
+          / clamp_min(
+            sum by (cluster, region, node_pool) (
+              max by (cluster, region, node_pool, instance) (
+                nomad_client_unallocated_memory{cluster="demo", node_scheduling_eligibility="eligible"}
+              )
+            ),
+            1
           )
           > 1
         or max by (cluster, region, node_pool) (
@@ -3034,10 +3695,13 @@ groups:
             nomad_client_allocated_cpu{cluster="demo"}
           )
         )
-          / sum by (cluster, region, node_pool) (
-            max by (cluster, region, node_pool, instance) (
-              nomad_client_unallocated_cpu{cluster="demo", node_scheduling_eligibility="eligible"}
-            )
+          / clamp_min(
+            sum by (cluster, region, node_pool) (
+              max by (cluster, region, node_pool, instance) (
+                nomad_client_unallocated_cpu{cluster="demo", node_scheduling_eligibility="eligible"}
+              )
+            ),
+            1
           )
           > 1
       )
@@ -3066,9 +3730,10 @@ groups:
         )
       )
 
-  # The disk must be both filling and already well used, so that a burst on an empty disk does not fire. A full disk has
-  # stopped filling. A read-only image is always full, and has no free inode or is a CD.
-  - alert: NomadClientDiskFilling
+  # The condition of NomadClientDiskFilling. The disk must be both filling and already well used, so that a burst on an
+  # empty disk does not fire. A full disk has stopped filling. A read-only image is always full, and has no free inode
+  # or is a CD. The last operand of `or` repeats the value of a firing alert.
+  - record: outrider:result:NomadClientDiskFilling
     expr: |-
       max by (cluster, region, instance, disk) (
         (
@@ -3081,6 +3746,25 @@ groups:
           unless nomad_client_host_disk_inodes_percent{cluster="demo"} == 100
         )
       )
+      or (
+        (
+          (
+            outrider:result:NomadClientDiskFilling{cluster="demo"}
+            and on (cluster, region, instance) min_over_time(up{cluster="demo"}[1m]) == 0
+          )
+          or (
+            outrider:result:NomadClientDiskFilling{cluster="demo"}
+            and on (cluster, region, instance, disk) nomad_client_host_disk_inodes_percent{cluster="demo"} == 100
+          )
+        )
+        and present_over_time(outrider:result:NomadClientDiskFilling{cluster="demo"}[2m] offset 2m)
+      )
+
+  # Fires on the series above. It keeps firing while its target is down, or while the disk has no free inode.
+  - alert: NomadClientDiskFilling
+    expr: |-
+      outrider:result:NomadClientDiskFilling{cluster="demo"}
+      and present_over_time(outrider:result:NomadClientDiskFilling{cluster="demo"}[2m22s])
     for: 2m
     keep_firing_for: 10s
     labels:
@@ -3094,8 +3778,9 @@ groups:
       __dashboardUid__: outrider-clients
       __panelId__: '230639'
 
-  # Tasks fail on a client without free memory or inodes, whatever Nomad has reserved for them.
-  - alert: NomadClientExhausted
+  # The condition of NomadClientExhausted. Tasks fail on a client without free memory or inodes, whatever Nomad has
+  # reserved for them. The last operand of `or` repeats the value of a firing alert.
+  - record: outrider:result:NomadClientExhausted
     expr: |-
       max by (cluster, region, instance) (
         100
@@ -3105,6 +3790,17 @@ groups:
           and nomad_client_host_disk_available{cluster="demo"} > 0
         )
       ) > 95
+      or (
+        outrider:result:NomadClientExhausted{cluster="demo"}
+        and on (cluster, region, instance) min_over_time(up{cluster="demo"}[1m]) == 0
+        and present_over_time(outrider:result:NomadClientExhausted{cluster="demo"}[2m] offset 2m)
+      )
+
+  # Fires on the series above. It keeps firing while its target is down.
+  - alert: NomadClientExhausted
+    expr: |-
+      outrider:result:NomadClientExhausted{cluster="demo"}
+      and present_over_time(outrider:result:NomadClientExhausted{cluster="demo"}[2m22s])
     for: 2m
     keep_firing_for: 10s
     labels:
@@ -3146,10 +3842,35 @@ groups:
   interval: 5s
   rules:
 
-  # The series exists only while the work of one client would not fit on the other clients of its node pool.
+  # The condition of NomadNoRoomForLostClient. The series exists only while the work of one client would not fit on the
+  # other clients of its node pool. The last operand of `or` repeats the value of a firing alert.
+  - record: outrider:result:NomadNoRoomForLostClient
+    expr: |-
+      outrider:pool_shortage_ratio{cluster="demo"}
+      or (
+        (
+          outrider:result:NomadNoRoomForLostClient{cluster="demo"}
+          or last_over_time(outrider:result:NomadNoRoomForLostClient{cluster="demo"}[20s])
+        )
+        and on (cluster, region) max_over_time(outrider:clients_down{cluster="demo"}[2m]) > 0
+        unless on (cluster, region, node_pool) (
+          count by (cluster, region, node_pool) (nomad_client_allocated_memory{cluster="demo"} offset 1m30s) > 1
+          unless on (cluster, region) (
+            changes(outrider:clients_down{cluster="demo"}[2m]) > 0
+            or max_over_time(outrider:evaluations_blocked{cluster="demo"}[2m]) > 0
+          )
+        )
+        and present_over_time(outrider:result:NomadNoRoomForLostClient{cluster="demo"}[2m] offset 15m)
+      )
+
+  # Fires on the series above. It keeps firing while a client is down, until the pool has two clients and no job waits
+  # for room.
   - alert: NomadNoRoomForLostClient
-    expr: outrider:pool_shortage_ratio{cluster="demo"}
+    expr: |-
+      outrider:result:NomadNoRoomForLostClient{cluster="demo"}
+      and present_over_time(outrider:result:NomadNoRoomForLostClient{cluster="demo"}[32s])
     for: 15m
+    keep_firing_for: 20s
     labels:
       severity: warning
     annotations:
@@ -3161,15 +3882,37 @@ groups:
       __dashboardUid__: outrider-clients
       __panelId__: '667112'
 
-  # NomadJobOutOfMemory reports a group in which a task has been killed already.
+  # The condition of NomadTaskMemoryFilling. NomadJobOutOfMemory reports a group in which a task has been killed
+  # already. The last operand of `or` repeats the value of a firing alert.
+  - record: outrider:result:NomadTaskMemoryFilling
+    expr: |-
+      (
+        100 * outrider:task_memory_filling_ratio{cluster="demo"} > 90
+        unless on (cluster, region, namespace, exported_job, task_group) (
+          outrider_job_oom_kills{cluster="demo"}
+          or outrider:group_oom_kills{cluster="demo"}
+        )
+      )
+      or (
+        (
+          outrider:result:NomadTaskMemoryFilling{cluster="demo"}
+          or last_over_time(outrider:result:NomadTaskMemoryFilling{cluster="demo"}[20s])
+        )
+        and on (cluster, region, namespace, exported_job, task_group) (
+          outrider:task_memory_ratio{cluster="demo"} >= 1
+          or outrider_job_oom_kills{cluster="demo"}
+          or outrider:group_oom_kills{cluster="demo"}
+        )
+        and present_over_time(outrider:result:NomadTaskMemoryFilling{cluster="demo"}[2m] offset 30m)
+      )
+
+  # Fires on the series above. It keeps firing while a task of the group is at its limit, or was lately killed there.
   - alert: NomadTaskMemoryFilling
     expr: |-
-      100 * outrider:task_memory_filling_ratio{cluster="demo"} > 90
-      unless on (cluster, region, namespace, exported_job, task_group) (
-        outrider_job_oom_kills{cluster="demo"}
-        or outrider:group_oom_kills{cluster="demo"}
-      )
+      outrider:result:NomadTaskMemoryFilling{cluster="demo"}
+      and present_over_time(outrider:result:NomadTaskMemoryFilling{cluster="demo"}[32s])
     for: 30m
+    keep_firing_for: 20s
     labels:
       severity: warning
     annotations:
@@ -3249,11 +3992,26 @@ groups:
       __dashboardUid__: outrider-telemetry
       __panelId__: '594582'
 
-  # After a failed reload, the program keeps its old configuration. It will not start with the new one.
-  - alert: OutriderConfigRejected
+  # The condition of OutriderConfigRejected. After a failed reload, the program keeps its old configuration. It will not
+  # start with the new one. The last operand of `or` repeats the value of a firing alert.
+  - record: outrider:result:OutriderConfigRejected
     expr: |-
       prometheus_config_last_reload_successful{job="prometheus"} == 0
       or alertmanager_config_last_reload_successful{job="alertmanager"} == 0
+      or (
+        outrider:result:OutriderConfigRejected{cluster="demo"}
+        and on (instance) (
+          min_over_time(up{cluster="demo", job="prometheus"}[1m]) == 0
+          or min_over_time(up{cluster="demo", job="alertmanager"}[1m]) == 0
+        )
+        and present_over_time(outrider:result:OutriderConfigRejected{cluster="demo"}[2m] offset 1m)
+      )
+
+  # Fires on the series above. It keeps firing while its target is down.
+  - alert: OutriderConfigRejected
+    expr: |-
+      outrider:result:OutriderConfigRejected{cluster="demo"}
+      and present_over_time(outrider:result:OutriderConfigRejected{cluster="demo"}[32s])
     for: 1m
     labels:
       severity: warning

@@ -219,6 +219,13 @@ CASES = (
     ),
     Case(
         alert="NomadNoRoomForLostClient",
+        name="the pool is overbooked",
+        interval=15.0,
+        series=_client("c1", 1_200, -200) | _client("c2", 900, 100),
+        fires=(fires(1_000.0, value=1_000),),
+    ),
+    Case(
+        alert="NomadNoRoomForLostClient",
         name="half of each is free",
         interval=15.0,
         series={**_client("c1", 500, 500), **_client("c2", 500, 500), **_client("c3", 500, 500)},

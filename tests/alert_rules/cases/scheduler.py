@@ -1,6 +1,6 @@
 """Cases of the alerts about evaluations, plans and schedulers."""
 
-from tests.alert_rules.case import Case, fires
+from tests.alert_rules.case import Case, fires, recorded
 from tests.alert_rules.case_series import born, flat, growing, then, up
 
 _LONG = 900.0
@@ -120,6 +120,33 @@ CASES = (
         interval=15.0,
         series={'nomad_nomad_blocked_evals_total_blocked{instance="s1"}': then((0, 5), (1, 40), (0, 60))},
         silent=(60.0, 650.0, 1_020.0),
+    ),
+    Case(
+        alert="NomadEvaluationsBlocked",
+        name="the waits of two jobs do not add up",
+        interval=15.0,
+        series={
+            'nomad_nomad_job_summary_queued{instance="s1",namespace="n",exported_job="a"}': then((1, 59), (0, 61)),
+            'nomad_nomad_job_summary_queued{instance="s1",namespace="n",exported_job="b"}': then((0, 40), (1, 80)),
+        },
+        fires=(fires(1_515.0, value=1),),
+        silent=(915.0, 1_020.0, 1_485.0),
+        recorded=(
+            recorded("outrider:job_waiting", 1_020.0, 1, exported_job="b"),
+            recorded("outrider:job_waiting_since_seconds", 1_020.0, 600, exported_job="b"),
+            recorded("outrider:job_waiting_since_seconds", 1_020.0, None, exported_job="a"),
+            recorded("outrider:job_waited_seconds", 750.0, 750),
+        ),
+    ),
+    Case(
+        alert="NomadEvaluationsBlocked",
+        name="five minutes without a leader do not restart the wait",
+        interval=15.0,
+        series={
+            'nomad_nomad_job_summary_queued{instance="s1",namespace="n",exported_job="a"}': "1x69 stale _x19 1x40",
+            'outrider:leader{instance="s1"}': "1x69 stale _x19 1x40",
+        },
+        fires=(fires(1_020.0), fires(1_320.0), fires(1_800.0)),
     ),
     *(
         Case(
