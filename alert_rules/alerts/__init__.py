@@ -6,6 +6,7 @@ from alert_rules.alerts import (
     agents,
     blindness,
     capacity,
+    catalog,
     clients,
     gossip,
     job_runs,
@@ -38,6 +39,7 @@ SPECS: tuple[AlertSpec, ...] = (
     *job_runs.ALERTS,
     *capacity.ALERTS,
     *storage.ALERTS,
+    *catalog.ALERTS,
     *monitoring.ALERTS,
     monitoring.PROMETHEUS_UNAVAILABLE,
 )

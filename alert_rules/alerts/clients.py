@@ -13,6 +13,7 @@ from alert_rules.recording.rules import UNLESS_OUT_OF_SERVICE, events
 from alert_rules.texts.causes import CAUSE, cause_or
 from alert_rules.texts.views import CLIENTS, CLUSTER, REVIEW, SCHEDULER, Also, On
 from telemetry.catalogue.metric import Unit
+from telemetry.exporting.polling import client_events
 from telemetry.judging import alerts
 from telemetry.judging.advice import RESCHEDULED
 from telemetry.nomad.source import LIST_SECONDS
@@ -218,6 +219,43 @@ CLIENT_DOWN = decided(
     fault="kill-client",
 )
 
+FLAPPING = decided(
+    alerts.CLIENT_FLAPPING,
+    group=Group.NODES,
+    onset=Onset(scrapes=1, seconds=2 * client_events.ROUND_SECONDS),
+    hold_why="The client has already failed several times.",
+    numbers=(
+        Number(
+            name="times",
+            default=alerts.CLIENT_FLAPPING.numbers["times"],
+            unit=Unit.COUNT,
+            least=2.0,
+            why="Work on a host can take two reboots.",
+        ),
+        Number(
+            name="within",
+            default=alerts.CLIENT_FLAPPING.numbers["within"],
+            unit=Unit.SECONDS,
+            least=60.0,
+            most=alerts.MEMORY_SECONDS,
+            why="Outages that are further apart rarely have one cause.",
+        ),
+        Number(
+            name="quiet",
+            default=alerts.CLIENT_FLAPPING.numbers["quiet"],
+            unit=Unit.SECONDS,
+            least=60.0,
+            most=alerts.MEMORY_SECONDS,
+            why="The alert resolves this long after the last outage. A new leader needs five minutes to notice one.",
+        ),
+    ),
+    summary="Nomad client {{ $labels.instance }} of cluster {{ $labels.cluster }} keeps going down.",
+    description=f"Check the load on this client's host, and its network. {CAUSE}",
+    dashboard=CLIENTS,
+    panels=("Client availability", "Host CPU usage"),
+    no_fault="The simulated region stalls a client three times.",
+)
+
 _INITIALIZING = 'nomad_client_allocations_running{node_status="initializing"}'
 _LISTED_DOWN = "last_over_time(outrider_verdict_client_down[15m]) == 1"
 
@@ -410,4 +448,4 @@ DRAIN_STUCK = decided(
     fault="drained-too-long",
 )
 
-ALERTS = (MANY_DOWN, CLIENT_DOWN, NOT_READY, HEARTBEATS_MISSED, HEARTBEATS_STRETCHED, DRAIN_STUCK, INELIGIBLE)
+ALERTS = (MANY_DOWN, CLIENT_DOWN, FLAPPING, NOT_READY, HEARTBEATS_MISSED, HEARTBEATS_STRETCHED, DRAIN_STUCK, INELIGIBLE)

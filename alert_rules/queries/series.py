@@ -507,6 +507,7 @@ OPEN = {
     "SERVERS": _open("servers", alerts.SERVER_DOWN),
     "STARTING": _open("starting", alerts.KEYRING_BROKEN, alerts.DRIVER_UNHEALTHY),
     "SCHEDULER": _open("broker", figures.BROKER_PAUSED),
+    "REGIONS": _open("catalog", alerts.STALE_INSTANCE),
     "EXPORTER": _open("serve", alerts.JOBS_UNWATCHED, alerts.JOBS_SKIPPED),
     "JOB_WARNINGS": _open("warn", alerts.CRASH_LOOPING),
     "JOB_HEALTH": _open("jobs", alerts.JOB_DOWN),

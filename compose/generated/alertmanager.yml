@@ -408,5 +408,5 @@ inhibit_rules:
   - exported_job
   - task_group
 time_intervals:
-- name: outrider/demo/built-cadc5b0c
+- name: outrider/demo/built-87a83c6c
   time_intervals: []

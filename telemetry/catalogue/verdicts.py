@@ -85,6 +85,7 @@ SUBJECTS = (
     "driver",
     "plugin",
     "reason",
+    "registration",
 )
 """The labels that say what a record is about. The rules rename `agent` to `instance`, and `zone` to `datacenter`."""
 

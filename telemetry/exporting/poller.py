@@ -10,8 +10,10 @@ from typing import Protocol
 
 from telemetry.exporting.polling.cause_readers import FailureReader, LossReader
 from telemetry.exporting.polling.check_readers import CatalogReader, ConsulChecksReader, NomadChecksReader
+from telemetry.exporting.polling.client_events import ClientEventsReader
 from telemetry.exporting.polling.conditions import ConditionsReader
 from telemetry.exporting.polling.credentials import CredentialsReader
+from telemetry.exporting.polling.instances import InstancesReader
 from telemetry.exporting.polling.job_reader import JobsReader
 from telemetry.exporting.polling.judges import ClusterJudge, JobsJudge
 from telemetry.exporting.polling.peers import PeerReader
@@ -97,6 +99,8 @@ class Poller:
             ("jobs", JobsReader(settings, reading)),
             ("checks", NomadChecksReader(settings, reading)),
             ("catalog", CatalogReader(settings, reading)),
+            ("stale instances", InstancesReader(settings, reading)),
+            ("events of clients", ClientEventsReader(settings, reading)),
             ("credentials", CredentialsReader(settings, reading)),
             ("conditions", ConditionsReader(settings, reading)),
             ("causes of losses", LossReader(settings, reading)),

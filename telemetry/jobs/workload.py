@@ -29,10 +29,12 @@ from telemetry.jobs.job_table import JobTable
 from telemetry.jobs.jobs import COUNTS, PROBLEM_LETTERS_MAX, JobKey, Known, text_of
 from telemetry.jobs.judged import EVERY_NAMESPACE, Judged, Recorder
 from telemetry.jobs.observations.checks import Passes
+from telemetry.jobs.offers import Offer
 from telemetry.jobs.owner import Default
 from telemetry.jobs.policies.durations import ROLLED_BACK_SECONDS, WARM_UP_SECONDS
 from telemetry.jobs.policies.page import GroupState
 from telemetry.jobs.policies.shortfall import unreadable_providers
+from telemetry.jobs.residents import Residents, residents_of, stray_services
 from telemetry.jobs.runs import StoredRuns
 from telemetry.jobs.sight import Blindness, Sight
 from telemetry.jobs.skipped import GROUPS_MAX, Skip
@@ -86,6 +88,7 @@ class Workload(JobTable):
         """The series of the last judgement."""
         self._last: Moment | None = None
         self._in_consul: Mapping[str, Mapping[str, bool]] = {}
+        self._stray_services: set[Offer] = set()
 
     # Check results.
 
@@ -164,6 +167,18 @@ class Workload(JobTable):
                 group.record_names("nomad", (entry.ServiceName for entry in own))
                 if group.observed.record_catalog(catalog, now):
                     self._restless.add(key)
+            self._stray_services |= stray_services(key, known, catalog)
+
+    def take_stray_services(self) -> set[Offer]:
+        """Return the services that had an entry without a live allocation after the last call."""
+        with self._lock:
+            found, self._stray_services = self._stray_services, set()
+            return found
+
+    def residents(self) -> Residents:
+        """Return what should be in the catalogs."""
+        with self._lock:
+            return residents_of(self._jobs)
 
     def breaks(self, since: float) -> list[tuple[float, JobKey, set[str]]]:
         """Return (time, job, clients) for each group whose latest failure was after *since*, newest first."""

@@ -33,6 +33,12 @@ SENTENCES: Mapping[Alert, tuple[str, ...]] = dict.fromkeys(alerts.BY_NAME.values
         RESCHEDULED,
         "`nomad node status {id}` shows the client's events.",
     ),
+    alerts.CLIENT_FLAPPING: (_CAUSE, RESCHEDULED, "`nomad node status {id}` shows the client's events."),
+    alerts.STALE_INSTANCE: (
+        _CAUSE,
+        "`nomad service delete -namespace {namespace} {id} {registration}` removes only this instance.",
+        "On that Consul node, `consul services deregister -id={consul_id}` removes only this instance.",
+    ),
     alerts.DRAIN_STUCK: (_CAUSE, "`nomad node status {id}` shows their status."),
     alerts.DRIVER_UNHEALTHY: (
         _CAUSE,
@@ -109,6 +115,8 @@ def advice(
         cause = values["cause"] = cause.removesuffix(".") + "."
     if has_logs:
         values["task_option"] = argument and f" -task {shell_word(argument)}"
+    if "registration" in named and not argument:  # Only Nomad's command needs the name of the service.
+        values["consul_id"] = shell_word(named["registration"])
     if has_survivor:
         values["lost"] = "NAME"
     if revert_to is not None:
@@ -128,7 +136,7 @@ def advice(
 
 def outline(alert: Alert) -> str:
     """Return every sentence of *alert* with placeholders, for the manual."""
-    names = {name: f"*{name}*" for name in (*alert.subject, "id", "version")}
+    names = {name: f"*{name}*" for name in (*alert.subject, "id", "version", "consul_id")}
     return " ".join(SENTENCES[alert]).format(**names, lost="NAME", cause="*(cause)*", task_option=" -task *task*")
 
 

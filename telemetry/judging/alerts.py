@@ -55,6 +55,14 @@ MANY_CLIENTS_DOWN = Alert(
 CLIENT_DOWN = Alert(
     "NomadClientDown", ("agent",), 25.0, has_fallback=True, role="client", is_cause=True, series=outrider.NODES
 )
+CLIENT_FLAPPING = Alert(
+    "NomadClientFlapping",
+    ("agent",),
+    0.0,
+    {"times": 3.0, "within": 3_600.0, "quiet": 480.0},
+    role="client",
+    series=outrider.NODES,
+)
 DRAIN_STUCK = Alert(
     "NomadDrainStuck", ("client",), 3_600.0, has_fallback=True, names_any_job=True, series=conditions.DRAIN_ALLOCATIONS
 )
@@ -64,6 +72,7 @@ DRIVER_UNHEALTHY = Alert(
 
 KEYRING_BROKEN = Alert("NomadKeyringBroken", ("server",), 25.0, is_critical=True, has_title=True)
 CSI_UNHEALTHY = Alert("NomadCsiUnhealthy", ("plugin",), 600.0, names_any_job=True, series=exporter.CSI_MISSING)
+STALE_INSTANCE = Alert("NomadServiceInstanceStale", ("namespace", "registration"), 90.0, series=workload.FAILURES)
 SECRETS_UNAVAILABLE = Alert(
     "NomadVaultSecretsUnavailable",
     (),

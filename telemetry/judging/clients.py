@@ -104,6 +104,11 @@ class Clients:
         """Return the state to keep. A restart after an election must not end the search for the clients that died."""
         return {node: replace(client, doubted_at=self.doubted.get(node)) for node, client in self.known.items()}
 
+    def by_subject(self, nodes: NodeCounts) -> dict[Subject, ListedClient]:
+        """Return the clients by their name in alerts. Of several with one name, the last to change counts."""
+        ordered = sorted(nodes.clients, key=lambda client: (client.status not in GONE, client.modified_index))
+        return {self._subject(client): client for client in ordered}
+
     def suspects(self) -> dict[str, list[str]]:
         """Return the ready clients of each zone with no responding server, or else those that were just lost.
 

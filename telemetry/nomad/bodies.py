@@ -135,6 +135,7 @@ class ListedClient(NamedTuple):
     unhealthy: tuple[str, ...] = ()
     """The detected drivers that are unhealthy."""
     is_eligible: bool = True
+    modified_index: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -551,10 +552,9 @@ class Node(msgspec.Struct, frozen=True, gc=False):
         detected = tuple(name for name, each in drivers.items() if each.Detected)
         unhealthy = tuple(name for name in detected if not drivers[name].Healthy)
         is_eligible = self.SchedulingEligibility != "ineligible"
-        place = self.Address, zone, self.NodePool
-        return ListedClient(
-            *self.client, *place, self.Status, self.takes_work, detected, undetected, unhealthy, is_eligible
-        )
+        where = *self.client, self.Address, zone, self.NodePool
+        state = self.Status, self.takes_work, detected, undetected, unhealthy, is_eligible
+        return ListedClient(*(where + state), modified_index=self.ModifyIndex)
 
     @property
     def client(self) -> Client:

@@ -7,12 +7,14 @@ import re
 from collections.abc import Collection
 from pathlib import Path
 from typing import Any
+from urllib.parse import quote
 
 import msgspec
 
 from telemetry.apis.nomad_api import ApiAnswer, ApiError, ApiFailure, ApiSettings, NomadApi
 from telemetry.apis.tokens import CONSUL_NAMES, TokenError, read_token, shown_path
 from telemetry.exporting.state.settings import ConsulSettings
+from telemetry.jobs.alerts.stale_instances import Instance
 from telemetry.nomad.bodies import BodyError
 
 Results = dict[str, dict[str, bool]]
@@ -38,6 +40,34 @@ class Check(msgspec.Struct, frozen=True, gc=False):
     ServiceName: str = ""
 
 
+class _Node(msgspec.Struct, frozen=True, gc=False):
+    Node: str
+    Address: str = ""
+
+
+class _Service(msgspec.Struct, frozen=True, gc=False):
+    ID: str
+    Address: str = ""
+    Port: int = 0
+
+
+class _Entry(msgspec.Struct, frozen=True):
+    Node: _Node
+    Service: _Service
+    Checks: list[Check] | None = None
+
+    @property
+    def instance(self) -> Instance:
+        return Instance(
+            id=self.Service.ID,
+            allocation=self.Service.ID[_ALLOCATION],
+            address=f"{self.Service.Address or self.Node.Address}:{self.Service.Port}",
+            consul_node=self.Node.Node,
+            gets_traffic=all(check.Status != "critical" for check in self.Checks or ()),
+        )
+
+
+_ENTRIES = msgspec.json.Decoder(list[_Entry] | None)
 _CHECKS = msgspec.json.Decoder(list[Check] | None)
 _SERVICES = msgspec.json.Decoder(dict[str, msgspec.Raw])
 
@@ -106,11 +136,25 @@ class ConsulChecks:
         # always has a check for each Consul node, and the service "consul".
         if not checks:
             raise ApiError(403, f"Consul shows no check, not even of its own nodes; {_RIGHTS}")
-        if not any(check.ServiceID for check in checks) and not self._get(api, "/v1/catalog/services", _SERVICES).value:
-            raise ApiError(403, f"Consul shows no service, not even its own; {_RIGHTS}")
+        if not any(check.ServiceID for check in checks):
+            self.services()
         results = results_of(checks) if last is None else _updated(last[1], last[2], checks)
         self._last = (_index(answer), results, checks)
         return results
+
+    def services(self) -> list[str]:
+        """Return the names of all services. Raises ApiFailure."""
+        names = self._get(self._connected(), "/v1/catalog/services", _SERVICES).value
+        if not names:
+            raise ApiError(403, f"Consul shows no service, not even its own; {_RIGHTS}")
+        return list(names)
+
+    def instances(self, service: str) -> list[Instance]:
+        """Return the instances that a Nomad has registered, also those without checks. Raises ApiFailure."""
+        entries = self._get(self._connected(), f"/v1/health/service/{quote(service, safe='')}", _ENTRIES).value
+        if not entries:
+            raise ApiError(403, f"Consul shows no instance of a service that it lists; {_RIGHTS}")
+        return [entry.instance for entry in entries if _SERVICE_ID.match(entry.Service.ID)]
 
     def in_maintenance(self) -> set[str]:
         """Return the allocations whose service or node was in maintenance mode at the last read."""

@@ -37,11 +37,11 @@ from telemetry.judging.definition import Alert
 from telemetry.judging.figures import FIGURES
 from telemetry.judging.ledger import Ledger
 from telemetry.judging.quorum import GONE
-from telemetry.judging.records import Judgement
+from telemetry.judging.records import Judgement, Subject
 from telemetry.judging.servers import Evidence, Servers
 from telemetry.metrics.registry import Sampled
 from telemetry.nomad.answers import Answer
-from telemetry.nomad.bodies import Autopilot, Client, NodeCounts, Troubles
+from telemetry.nomad.bodies import Autopilot, Client, ListedClient, NodeCounts, Troubles
 from telemetry.nomad.source import OF_EACH_SERVER, OF_THE_CLUSTER, Source
 from telemetry.shared.commands import Place
 
@@ -205,6 +205,12 @@ class Board:
         """Return the IDs of a few ready clients, with extras in case some are also servers."""
         with self._lock:
             return () if self._nodes is None else self._nodes[0].ready[: CLIENTS_ASKED + len(self._servers)]
+
+    def clients(self, now: float) -> dict[Subject, ListedClient] | None:
+        """Return the clients by their name in alerts, or None without a current node list."""
+        with self._lock:
+            nodes = self._current_nodes(now)
+        return None if nodes is None else self._client_judge.by_subject(nodes)
 
     def suspects(self) -> dict[str, list[str]]:
         """Return the IDs of the ready clients of each zone in which no server answers, while the region has a leader."""

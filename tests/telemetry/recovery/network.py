@@ -156,6 +156,8 @@ class Network:
                 return 200, [{"Namespace": "shop", "Path": each} for each in region.variables if self.may_read("shop")]
             case ["job", name, *part]:
                 return self._of_job(region.jobs.get((query["namespace"], unquote(name))), "".join(part))
+            case ["services" | "service" | "allocation" as kind, *name]:
+                return self._of_catalog(kind, unquote("".join(name)), query)
             case ["node", name, *part]:
                 return self._of_node(region.clients.get(name), "".join(part))
             case ["client", "stats"]:
@@ -172,7 +174,7 @@ class Network:
     def _is_denied(self, path, query):
         return (
             ("token" in self.denied and path not in _OPEN)
-            or ("catalog" in self.denied and path.endswith("/services"))
+            or ("catalog" in self.denied and "/service" in path)
             or any(path.startswith(PATHS.get(each, ())) for each in self.denied)
             or not self.may_read(query.get("namespace", "*"))
         )
@@ -189,12 +191,27 @@ class Network:
             self._lists[table] = version, msgspec.json.encode(items)
         return self._lists[table][1]
 
+    def _registered(self, provider):
+        running = (
+            each for each in self.region.allocations.values() if each.is_live and each.runs and each.job.is_registered
+        )
+        return [each for each in dict.fromkeys((*running, *self.region.leftovers)) if each.job.provider == provider]
+
+    def _of_catalog(self, kind, name, query):
+        if kind == "allocation":
+            if (allocation := self.region.allocations.get(name)) is None:
+                return 404, b"alloc not found"
+            return (200, allocation.body) if self.may_read(allocation.job.namespace) else (404, b"Unknown allocation")
+        entries = [_registration(each) for each in self._registered("nomad") if self.may_read(each.job.namespace)]
+        if kind == "services":
+            return 200, [{"Namespace": each["Namespace"], "Services": [each]} for each in entries]
+        return 200, [each for each in entries if (each["Namespace"], each["ServiceName"]) == (query["namespace"], name)]
+
     def _of_job(self, job, part):
         if job is None:
             return (404, b"job not found") if part in {"", "versions"} else (200, [])
         if part == "services":
-            is_listed = job.provider == "nomad" and job.is_registered
-            return 200, [_registration(each) for each in job.live() if is_listed and each.runs]
+            return 200, [_registration(each) for each in self._registered("nomad") if each.job is job]
         if part == "summary":
             return 200, job.stub()["JobSummary"]
         deployments = [each.body for each in self.region.deployments.values() if each.job is job]
@@ -211,7 +228,10 @@ class Network:
         if part == "allocations":
             own = (each for each in self.region.allocations.values() if each.client is client)
             return 200, [each.body for each in own if self.may_read(each.job.namespace)]
-        return (200, _node(client) | {"HTTPAddr": _address(client)}) if client else (404, b"node not found")
+        if client is None:
+            return 404, b"node not found"
+        events = [{"Message": "Node heartbeat missed", "Timestamp": at} for at in client.missed_at[-4:]]
+        return 200, _node(client) | {"HTTPAddr": _address(client), "Events": events}
 
     def _own_view(self, server):
         region, index = self.region, str(self.region.index)
@@ -253,6 +273,10 @@ class Network:
             self._consul = self._consul[0] + 1, checks
         headers["X-Consul-Index"] = str(self._consul[0])
         services = {"consul": []} | {each["ServiceName"]: each.get("ServiceTags") for each in checks[1:]}
+        instances = [_consul_instance(each) for each in self._registered("consul")]
+        services = {each["Service"]["Service"]: [] for each in instances} | services
+        if path.startswith("/v1/health/service/"):
+            return [each for each in instances if each["Service"]["Service"] == unquote(path.rpartition("/")[2])]
         return {"/v1/health/state/any": checks, "/v1/health/state/warning": [], "/v1/catalog/services": services}[path]
 
 
@@ -342,7 +366,13 @@ def _tags(allocation):
 
 
 def _registration(allocation):
-    return {"AllocID": allocation.id, "ServiceName": allocation.job.name, "Tags": _tags(allocation)}
+    place = {name: allocation.body[name] for name in ("Namespace", "JobID", "NodeID")}
+    place |= {
+        "ID": f"_nomad-task-{allocation.id}-group-g-{allocation.job.name}-http",
+        "Address": "192.0.2.9",
+        "Port": 80,
+    }
+    return place | {"AllocID": allocation.id, "ServiceName": allocation.job.name, "Tags": _tags(allocation)}
 
 
 def _checks(allocation):
@@ -362,6 +392,16 @@ def _consul_check(allocation):
         "ServiceID": f"_nomad-task-{allocation.id}-group-g-{allocation.job.name}-http",
         "ServiceName": allocation.job.service or allocation.job.name,
         "ServiceTags": _tags(allocation),
+    }
+
+
+def _consul_instance(allocation):
+    check = _consul_check(allocation)
+    is_well = allocation.client.is_up and allocation.job.passes(allocation)
+    return {
+        "Node": {"Node": check["Node"], "Address": "192.0.2.9"},
+        "Service": {"ID": check["ServiceID"], "Service": check["ServiceName"], "Port": 80},
+        "Checks": [check | {"Status": "passing" if is_well else "critical"}],
     }
 
 

@@ -51,6 +51,7 @@ class Client:
     draining_since: float | None = None
     drivers: dict[str, bool] = field(default_factory=lambda: {"docker": True})
     modified: int = 0
+    missed_at: list[datetime] = field(default_factory=list)
 
     @property
     def takes_work(self):
@@ -72,6 +73,8 @@ class Region:
         self.clients, self.jobs, self.allocations, self.deployments = {}, {}, {}, {}
         self.plugins = {}
         """Whether each CSI plugin is healthy."""
+        self.leftovers = []
+        """The allocations that stay in their catalog, whatever becomes of them."""
         self.is_broker_paused = False
         self.streams = []
         self.announces_collection = random.random() < 0.5
@@ -195,6 +198,11 @@ class Region:
             each.resume()
         self.change(client, status="ready")
 
+    def stall_client(self, client):
+        """Let an idle client miss its heartbeat, and return before any list shows that."""
+        client.missed_at.append(self.moment())
+        self.change(client)
+
     def _miss_heartbeat(self, client):
         if client.is_up or client.status != "ready":
             return
@@ -205,6 +213,7 @@ class Region:
         client.status = "disconnected" if any(each.job.disconnects for each in allocations) else "down"
         for each in allocations:
             each.lose()
+        client.missed_at.append(self.moment())
         self.change(client, status_at=self.now)
 
     # Loss of data.
