@@ -196,10 +196,10 @@ def _latched(rule: AlertRule, settings: RuleSettings) -> AlertRule:
     latch = Latch(
         name=name,
         kept=kept,
-        read=current(series, format_duration(age_seconds)),
+        read=current(series, format_duration(age_seconds)) if settings.backend.is_plain_prometheus else None,
         why=f"The condition of {rule.alert}. {rule.why} The last operand of `or` repeats the value of a firing alert.",
     )
-    return replace(rule, latch=latch, why=f"Fires on the series above. {unknown.in_words(spec.unknown_while)}")
+    return replace(rule, latch=latch, why=f"Its condition is recorded above. {unknown.in_words(spec.unknown_while)}")
 
 
 def _slowed(spec: AlertSpec, rule: AlertRule, recording: Sequence[RecordingRule], settings: RuleSettings) -> AlertRule:
@@ -229,8 +229,6 @@ def _slowed(spec: AlertSpec, rule: AlertRule, recording: Sequence[RecordingRule]
         lag = _lag_seconds(rule.expr, recording, interval)
         hold += lag  # Inputs can disagree until the slowest input has caught up.
         lag += interval * bool(parts)
-        if spec.unknown_while:
-            lag += _interval_seconds(spec.group, settings)
     is_fixed = spec.special.hold_is_stated or settings.choices.get(spec.alert, Choice()).hold_seconds is not None
     hold = rule.hold_seconds if is_fixed else max(rule.hold_seconds, hold)
     return replace(rule, onset=rule.onset.plus(seconds=lag), hold_seconds=hold)

@@ -1,7 +1,7 @@
 """Alerts about Prometheus and Alertmanager, and the dead-man's switch for the case that neither works."""
 
 from alert_rules.choices.settings import WATCHDOG, Severity
-from alert_rules.model import budget, unknown
+from alert_rules.model import budget
 from alert_rules.model.groups import Group
 from alert_rules.model.rule_types import Part
 from alert_rules.model.spec import AlertSpec, Context, Number, Special, decided
@@ -77,7 +77,6 @@ CONFIG_REJECTED = AlertSpec(
     hold_seconds=60.0,
     hold_why="Somebody may be correcting the mistake.",
     unit=Unit.BOOLEAN,
-    unknown_while=(unknown.MONITOR_DOWN,),
     severity=Severity.WARNING,
     summary="{{ $labels.instance }} rejected its new configuration and is still using the old one.",
     description="""

@@ -198,7 +198,7 @@ BLOCKED = AlertSpec(
     hold_seconds=900.0,
     hold_why="Long enough for an autoscaler to add clients.",
     keep_firing_seconds=KEPT_SECONDS,
-    special=Special(hold_is_stated=True),
+    special=Special(waits_for_other_groups=False, hold_is_stated=True),
     unknown_while=(unknown.NO_STEADY_LEADER,),
     severity=Severity.WARNING,
     summary="Nomad cluster {{ $labels.cluster }} cannot place some jobs in region {{ $labels.region }}.",

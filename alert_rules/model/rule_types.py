@@ -69,8 +69,8 @@ class Latch:
     name: str
     kept: str
     """PromQL for the earlier results that still count."""
-    read: str
-    """The expression of the alerting rule."""
+    read: str | None
+    """The expression of the alerting rule. None repeats the recording rule, for a ruler whose series lag or linger."""
     why: str
 
 
@@ -136,6 +136,8 @@ class AlertRule:
             )
         # The rule's `labels` are not available when Prometheus expands the annotations.
         labels = query.shape.labels
+        if self.latch and "$labels.cluster" not in self.summary:
+            raise RuleError(f"{self.alert}: `unknown_while` needs an alert about a cluster, to select its result")
         for text in (self.summary, self.description):
             for label in _LABEL_IN_TEMPLATE.findall(text):
                 if label not in labels:
@@ -174,7 +176,7 @@ class AlertRule:
         if self.latch is None:
             return parts, shortened(whole)
         result = Part(self.latch.name, f"({shortened(whole)}) or ({self.latch.kept})", self.latch.why)
-        return [*parts, result], parse(self.latch.read)
+        return [*parts, result], parse(self.latch.read or result.expr)
 
     def promised_seconds(self, times: Times) -> float:
         """Return the maximum time from the fault to the notification, excluding the duration that the summary states."""

@@ -38,10 +38,6 @@ ITS_SERVE_DOWN = Unknown("its `serve` is down", "and on (cluster, region, instan
 SERVE_DOWN = Unknown(
     "`serve` is down", _in_region('max by (cluster, region) (min_over_time(up{role="exporter"}[1m])) == 0')
 )
-MONITOR_DOWN = Unknown(
-    "its target is down",
-    "and on (instance) (" + _down('up{job="prometheus"}') + " or " + _down('up{job="alertmanager"}') + ")",
-)
 NO_STEADY_LEADER = Unknown(
     "no server has led for a minute, for an hour at most",
     _in_region(

@@ -86,6 +86,13 @@ The fall-back of NomadManyClientsDown waits until the leader has missed the hear
 - For each drain request of the last six minutes, the rule counts one lost client fewer.
 - The page ends when the leader has enough clients again, or after a day.
 
+## When things get worse
+
+A dead agent exports no metrics, and Prometheus takes that for a recovery. So most alerts on metrics record their condition
+as `outrider:result:ALERT`, and that rule repeats its last value while a worse fault hides the evidence. Such an alert
+resolves about a minute after the agent is back and healthy, or is no longer a target. [Alerts](alerts.md) names these
+faults for each alert.
+
 ## Inhibition
 
 One fault sends one notification. For example, NomadQuorumLost inhibits NomadServerDown in the same region.

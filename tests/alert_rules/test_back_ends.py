@@ -96,10 +96,16 @@ def test_no_range_of_scraped_samples_runs_empty_in_a_gap(text):
 
 
 def shapes(text):
-    """Return each rule without its times."""
+    """Return each rule without its times. An alert that only reads its recorded result has that rule's expression."""
+    recorded = {rule.get("record"): rule["expr"] for group in groups(text) for rule in group["rules"]}
+
+    def expression(rule):
+        result = f"outrider:result:{rule.get('alert')}"
+        return recorded[result] if rule["expr"].startswith(result) else rule["expr"]
+
     return {
         rule.get("alert") or rule["record"]: re.sub(
-            r"\s+|(\d+(\.\d+)?(ms|[smhd])?)+", "", rule["expr"] + str(rule.get("annotations"))
+            r"\s+|(\d+(\.\d+)?(ms|[smhd])?)+", "", expression(rule) + str(rule.get("annotations"))
         )
         for group in groups(text)
         for rule in group["rules"]
@@ -167,7 +173,8 @@ def test_a_threshold_reads_only_scraped_series(name):
     """Grafana writes no staleness markers. One slow evaluation would stay in a recorded series for longer than `for`."""
     rule = rules(GRAFANA).alert(name)
 
-    assert "outrider:" not in str(rule.named()[1])
+    _, expression = rule.named()
+    assert "outrider:" not in str(expression.left if rule.latch else expression)
     assert rule.hold_seconds > max((seconds for _, _, seconds in ranges(pp.parse(rule.expr))), default=0)
 
 

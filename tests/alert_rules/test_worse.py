@@ -31,6 +31,7 @@ MAY_RESOLVE = {
         "OutriderRulesFailing",
         "OutriderNotificationsFailing",
     },
+    "Its target belongs to no cluster, and another alert reports its death.": {"OutriderConfigRejected"},
     "The task has died with its client.": {"NomadTaskMemoryFilling"},
     "It fires while its target is down, and yields to an outage of the servers.": {"OutriderDiscoveryStale"},
 }
@@ -62,8 +63,7 @@ def targets_of(case):
     names -= set(re.findall(r'instance="(.*?)"', " ".join(given)))
     for name in names:
         role = "server" if re.fullmatch(r"s\d", name) else "client" if re.fullmatch(r"c\d", name) else "exporter"
-        kind = 'job="prometheus"' if case.is_of_watchers else f'role="{role}"'
-        given.add(f'up{{{kind},instance="{name}"}}')
+        given.add(f'up{{role="{role}",instance="{name}"}}')
     return given
 
 
@@ -89,7 +89,11 @@ def dying(case, at):
 def firing_case(alert):
     """Return a case of *alert* whose evidence is still there when it fires."""
     firing = (case for case in cases() if case.alert == alert and case.is_firing and not case.table)
-    return next(case for case in firing if "unmarked" not in case.name)
+    return max(firing, key=_has_samples_when_it_fires)
+
+
+def _has_samples_when_it_fires(case):
+    return any(len(list(samples(text))) * case.interval > case.fires[0].at for text in case.series.values())
 
 
 @pytest.mark.parametrize("alert", MUST_LAST)

@@ -996,7 +996,7 @@ groups:
         and present_over_time(outrider:result:NomadClientNotReady{cluster="demo"}[2m] offset 2m)
       )
 
-  # Fires on the series above. It keeps firing while its target is down.
+  # Its condition is recorded above. It keeps firing while its target is down.
   - alert: NomadClientNotReady
     expr: |-
       outrider:result:NomadClientNotReady{cluster="demo"}
@@ -1086,7 +1086,7 @@ groups:
         and present_over_time(outrider:result:NomadHeartbeatsStretched{cluster="demo"}[2m] offset 10m)
       )
 
-  # Fires on the series above. It keeps firing while no server has led for a minute, for an hour at most.
+  # Its condition is recorded above. It keeps firing while no server has led for a minute, for an hour at most.
   - alert: NomadHeartbeatsStretched
     expr: |-
       outrider:result:NomadHeartbeatsStretched{cluster="demo"}
@@ -1707,7 +1707,7 @@ groups:
         and present_over_time(outrider:result:NomadLeaseLost{cluster="demo"}[2m] offset 1m)
       )
 
-  # Fires on the series above. It keeps firing while no server has led for a minute, for an hour at most.
+  # Its condition is recorded above. It keeps firing while no server has led for a minute, for an hour at most.
   - alert: NomadLeaseLost
     expr: |-
       outrider:result:NomadLeaseLost{cluster="demo"}
@@ -1745,7 +1745,7 @@ groups:
         and present_over_time(outrider:result:NomadLeaderFlapping{cluster="demo"}[2m] offset 1m30s)
       )
 
-  # Fires on the series above. It keeps firing while no server has led for a minute, for an hour at most.
+  # Its condition is recorded above. It keeps firing while no server has led for a minute, for an hour at most.
   - alert: NomadLeaderFlapping
     expr: |-
       outrider:result:NomadLeaderFlapping{cluster="demo"}
@@ -1847,7 +1847,7 @@ groups:
         and present_over_time(outrider:result:NomadRaftSaturated{cluster="demo"}[2m] offset 2m)
       )
 
-  # Fires on the series above. It keeps firing while its server is down.
+  # Its condition is recorded above. It keeps firing while its server is down.
   - alert: NomadRaftSaturated
     expr: |-
       outrider:result:NomadRaftSaturated{cluster="demo"}
@@ -1888,7 +1888,7 @@ groups:
         and present_over_time(outrider:result:NomadCommitSlow{cluster="demo"}[2m] offset 2m)
       )
 
-  # Fires on the series above. It keeps firing while no server has led for a minute, for an hour at most.
+  # Its condition is recorded above. It keeps firing while no server has led for a minute, for an hour at most.
   - alert: NomadCommitSlow
     expr: |-
       outrider:result:NomadCommitSlow{cluster="demo"}
@@ -1947,7 +1947,7 @@ groups:
         and present_over_time(outrider:result:NomadRaftLogGrowing{cluster="demo"}[2m] offset 1m)
       )
 
-  # Fires on the series above. It keeps firing while its server is down.
+  # Its condition is recorded above. It keeps firing while its server is down.
   - alert: NomadRaftLogGrowing
     expr: |-
       outrider:result:NomadRaftLogGrowing{cluster="demo"}
@@ -1996,8 +1996,8 @@ groups:
         and present_over_time(outrider:result:NomadFollowersSlow{cluster="demo"}[2m] offset 2m30s)
       )
 
-  # Fires on the series above. It keeps firing while no server has led for a minute, for an hour at most, or while a
-  # follower does not answer at all.
+  # Its condition is recorded above. It keeps firing while no server has led for a minute, for an hour at most, or while
+  # a follower does not answer at all.
   - alert: NomadFollowersSlow
     expr: |-
       outrider:result:NomadFollowersSlow{cluster="demo"}
@@ -2035,7 +2035,7 @@ groups:
         and present_over_time(outrider:result:NomadFollowerLagging{cluster="demo"}[2m] offset 2m30s)
       )
 
-  # Fires on the series above. It keeps firing while its server is down.
+  # Its condition is recorded above. It keeps firing while its server is down.
   - alert: NomadFollowerLagging
     expr: |-
       outrider:result:NomadFollowerLagging{cluster="demo"}
@@ -2081,7 +2081,7 @@ groups:
         and present_over_time(outrider:result:NomadNoSchedulerWorkers{cluster="demo"}[2m] offset 1m)
       )
 
-  # Fires on the series above. It keeps firing while no server has led for a minute, for an hour at most.
+  # Its condition is recorded above. It keeps firing while no server has led for a minute, for an hour at most.
   - alert: NomadNoSchedulerWorkers
     expr: |-
       outrider:result:NomadNoSchedulerWorkers{cluster="demo"}
@@ -2129,8 +2129,8 @@ groups:
         and present_over_time(outrider:result:NomadTestJobFailing{cluster="demo"}[2m] offset 2m30s)
       )
 
-  # Fires on the series above. It keeps firing while `serve` is down, or while no server has led for a minute, for an
-  # hour at most.
+  # Its condition is recorded above. It keeps firing while `serve` is down, or while no server has led for a minute, for
+  # an hour at most.
   - alert: NomadTestJobFailing
     expr: |-
       outrider:result:NomadTestJobFailing{cluster="demo"}
@@ -2248,7 +2248,7 @@ groups:
         and present_over_time(outrider:result:NomadSchedulingSlow{cluster="demo"}[2m] offset 2m)
       )
 
-  # Fires on the series above. It keeps firing while no server has led for a minute, for an hour at most.
+  # Its condition is recorded above. It keeps firing while no server has led for a minute, for an hour at most.
   - alert: NomadSchedulingSlow
     expr: |-
       outrider:result:NomadSchedulingSlow{cluster="demo"}
@@ -2286,7 +2286,7 @@ groups:
         and present_over_time(outrider:result:NomadPlanQueueBacklog{cluster="demo"}[2m] offset 3m10s)
       )
 
-  # Fires on the series above. It keeps firing while no server has led for a minute, for an hour at most.
+  # Its condition is recorded above. It keeps firing while no server has led for a minute, for an hour at most.
   - alert: NomadPlanQueueBacklog
     expr: |-
       outrider:result:NomadPlanQueueBacklog{cluster="demo"}
@@ -2339,7 +2339,7 @@ groups:
         )
       )
 
-  # Fires on the series above. It keeps firing while no server has led for a minute, for an hour at most.
+  # Its condition is recorded above. It keeps firing while no server has led for a minute, for an hour at most.
   - alert: NomadPlanRejections
     expr: |-
       outrider:result:NomadPlanRejections{cluster="demo"}
@@ -2457,7 +2457,7 @@ groups:
         and present_over_time(outrider:result:NomadEvaluationsStuck{cluster="demo"}[2m] offset 1m)
       )
 
-  # Fires on the series above. It keeps firing while no server has led for a minute, for an hour at most.
+  # Its condition is recorded above. It keeps firing while no server has led for a minute, for an hour at most.
   - alert: NomadEvaluationsStuck
     expr: |-
       outrider:result:NomadEvaluationsStuck{cluster="demo"}
@@ -2495,7 +2495,7 @@ groups:
         and present_over_time(outrider:result:NomadEvaluationBacklog{cluster="demo"}[2m] offset 3m20s)
       )
 
-  # Fires on the series above. It keeps firing while no server has led for a minute, for an hour at most.
+  # Its condition is recorded above. It keeps firing while no server has led for a minute, for an hour at most.
   - alert: NomadEvaluationBacklog
     expr: |-
       outrider:result:NomadEvaluationBacklog{cluster="demo"}
@@ -2535,7 +2535,7 @@ groups:
         )
       )
 
-  # Fires on the series above. It keeps firing while no server has led for a minute, for an hour at most.
+  # Its condition is recorded above. It keeps firing while no server has led for a minute, for an hour at most.
   - alert: NomadEvaluationsBlocked
     expr: |-
       outrider:result:NomadEvaluationsBlocked{cluster="demo"}
@@ -2595,7 +2595,7 @@ groups:
         and present_over_time(outrider:result:NomadEvaluationsFailing{cluster="demo"}[2m] offset 40s)
       )
 
-  # Fires on the series above. It keeps firing while no server has led for a minute, for an hour at most.
+  # Its condition is recorded above. It keeps firing while no server has led for a minute, for an hour at most.
   - alert: NomadEvaluationsFailing
     expr: |-
       outrider:result:NomadEvaluationsFailing{cluster="demo"}
@@ -2657,7 +2657,7 @@ groups:
         and present_over_time(outrider:result:NomadRegionCutOff{cluster="demo"}[2m] offset 2m35s)
       )
 
-  # Fires on the series above. It keeps firing while a region of the cluster has no leader.
+  # Its condition is recorded above. It keeps firing while a region of the cluster has no leader.
   - alert: NomadRegionCutOff
     expr: |-
       outrider:result:NomadRegionCutOff{cluster="demo"}
@@ -2718,7 +2718,7 @@ groups:
         and present_over_time(outrider:result:NomadAclReplicationStalled{cluster="demo"}[2m] offset 3m)
       )
 
-  # Fires on the series above. It keeps firing while no server has led for a minute, for an hour at most.
+  # Its condition is recorded above. It keeps firing while no server has led for a minute, for an hour at most.
   - alert: NomadAclReplicationStalled
     expr: |-
       outrider:result:NomadAclReplicationStalled{cluster="demo"}
@@ -2752,7 +2752,7 @@ groups:
         and present_over_time(outrider:result:NomadConsulSyncFailing{cluster="demo"}[2m] offset 2m)
       )
 
-  # Fires on the series above. It keeps firing while an agent is down that failed to sync within the last hour.
+  # Its condition is recorded above. It keeps firing while an agent is down that failed to sync within the last hour.
   - alert: NomadConsulSyncFailing
     expr: |-
       outrider:result:NomadConsulSyncFailing{cluster="demo"}
@@ -2895,7 +2895,7 @@ groups:
         and present_over_time(outrider:result:NomadMemberFailed{cluster="demo"}[2m] offset 2m30s)
       )
 
-  # Fires on the series above. It keeps firing while a server is down.
+  # Its condition is recorded above. It keeps firing while a server is down.
   - alert: NomadMemberFailed
     expr: |-
       outrider:result:NomadMemberFailed{cluster="demo"}
@@ -2937,7 +2937,7 @@ groups:
         and present_over_time(outrider:result:NomadMembersDisagree{cluster="demo"}[2m] offset 10m)
       )
 
-  # Fires on the series above. It keeps firing while a server is down.
+  # Its condition is recorded above. It keeps firing while a server is down.
   - alert: NomadMembersDisagree
     expr: |-
       outrider:result:NomadMembersDisagree{cluster="demo"}
@@ -3010,7 +3010,7 @@ groups:
         and present_over_time(outrider:result:NomadScrapeSlow{cluster="demo"}[2m] offset 1m)
       )
 
-  # Fires on the series above. It keeps firing while its target is down.
+  # Its condition is recorded above. It keeps firing while its target is down.
   - alert: NomadScrapeSlow
     expr: |-
       outrider:result:NomadScrapeSlow{cluster="demo"}
@@ -3053,7 +3053,7 @@ groups:
         and present_over_time(outrider:result:NomadMetricsFrozen{cluster="demo"}[2m] offset 1m20s)
       )
 
-  # Fires on the series above. It keeps firing while its server is down.
+  # Its condition is recorded above. It keeps firing while its server is down.
   - alert: NomadMetricsFrozen
     expr: |-
       outrider:result:NomadMetricsFrozen{cluster="demo"}
@@ -3136,8 +3136,8 @@ groups:
         and present_over_time(outrider:result:NomadCertificateAlmostExpired{cluster="demo"}[2m] offset 20s)
       )
 
-  # Fires on the series above. It keeps firing while its target is down, or while only `serve` can read the certificate
-  # and is down.
+  # Its condition is recorded above. It keeps firing while its target is down, or while only `serve` can read the
+  # certificate and is down.
   - alert: NomadCertificateAlmostExpired
     expr: |-
       outrider:result:NomadCertificateAlmostExpired{cluster="demo"}
@@ -3184,8 +3184,8 @@ groups:
         and present_over_time(outrider:result:NomadCertificateExpiring{cluster="demo"}[2m] offset 4m)
       )
 
-  # Fires on the series above. It keeps firing while its target is down, or while only `serve` can read the certificate
-  # and is down.
+  # Its condition is recorded above. It keeps firing while its target is down, or while only `serve` can read the
+  # certificate and is down.
   - alert: NomadCertificateExpiring
     expr: |-
       outrider:result:NomadCertificateExpiring{cluster="demo"}
@@ -3217,7 +3217,7 @@ groups:
         and present_over_time(outrider:result:NomadFileDescriptorsLow{cluster="demo"}[2m] offset 1m)
       )
 
-  # Fires on the series above. It keeps firing while its target is down.
+  # Its condition is recorded above. It keeps firing while its target is down.
   - alert: NomadFileDescriptorsLow
     expr: |-
       outrider:result:NomadFileDescriptorsLow{cluster="demo"}
@@ -3285,7 +3285,7 @@ groups:
         and present_over_time(outrider:result:NomadServerMemoryLow{cluster="demo"}[2m] offset 2m)
       )
 
-  # Fires on the series above. It keeps firing while its server is down.
+  # Its condition is recorded above. It keeps firing while its server is down.
   - alert: NomadServerMemoryLow
     expr: |-
       outrider:result:NomadServerMemoryLow{cluster="demo"}
@@ -3342,7 +3342,7 @@ groups:
         and present_over_time(outrider:result:OutriderTestJobDenied{cluster="demo"}[2m] offset 1m30s)
       )
 
-  # Fires on the series above. It keeps firing while `serve` is down.
+  # Its condition is recorded above. It keeps firing while `serve` is down.
   - alert: OutriderTestJobDenied
     expr: |-
       outrider:result:OutriderTestJobDenied{cluster="demo"}
@@ -3475,7 +3475,7 @@ groups:
         and present_over_time(outrider:result:OutriderCredentialExpiring{cluster="demo"}[2m] offset 1m30s)
       )
 
-  # Fires on the series above. It keeps firing while its `serve` is down.
+  # Its condition is recorded above. It keeps firing while its `serve` is down.
   - alert: OutriderCredentialExpiring
     expr: |-
       outrider:result:OutriderCredentialExpiring{cluster="demo"}
@@ -3530,7 +3530,7 @@ groups:
         and present_over_time(outrider:result:OutriderHistoryFailing{cluster="demo"}[2m] offset 3m)
       )
 
-  # Fires on the series above. It keeps firing while its `serve` is down.
+  # Its condition is recorded above. It keeps firing while its `serve` is down.
   - alert: OutriderHistoryFailing
     expr: |-
       outrider:result:OutriderHistoryFailing{cluster="demo"}
@@ -3760,7 +3760,7 @@ groups:
         and present_over_time(outrider:result:NomadClientDiskFilling{cluster="demo"}[2m] offset 2m)
       )
 
-  # Fires on the series above. It keeps firing while its target is down, or while the disk has no free inode.
+  # Its condition is recorded above. It keeps firing while its target is down, or while the disk has no free inode.
   - alert: NomadClientDiskFilling
     expr: |-
       outrider:result:NomadClientDiskFilling{cluster="demo"}
@@ -3796,7 +3796,7 @@ groups:
         and present_over_time(outrider:result:NomadClientExhausted{cluster="demo"}[2m] offset 2m)
       )
 
-  # Fires on the series above. It keeps firing while its target is down.
+  # Its condition is recorded above. It keeps firing while its target is down.
   - alert: NomadClientExhausted
     expr: |-
       outrider:result:NomadClientExhausted{cluster="demo"}
@@ -3863,8 +3863,8 @@ groups:
         and present_over_time(outrider:result:NomadNoRoomForLostClient{cluster="demo"}[2m] offset 15m)
       )
 
-  # Fires on the series above. It keeps firing while a client is down, until the pool has two clients and no job waits
-  # for room.
+  # Its condition is recorded above. It keeps firing while a client is down, until the pool has two clients and no job
+  # waits for room.
   - alert: NomadNoRoomForLostClient
     expr: |-
       outrider:result:NomadNoRoomForLostClient{cluster="demo"}
@@ -3906,7 +3906,8 @@ groups:
         and present_over_time(outrider:result:NomadTaskMemoryFilling{cluster="demo"}[2m] offset 30m)
       )
 
-  # Fires on the series above. It keeps firing while a task of the group is at its limit, or was lately killed there.
+  # Its condition is recorded above. It keeps firing while a task of the group is at its limit, or was lately killed
+  # there.
   - alert: NomadTaskMemoryFilling
     expr: |-
       outrider:result:NomadTaskMemoryFilling{cluster="demo"}
@@ -3992,26 +3993,11 @@ groups:
       __dashboardUid__: outrider-telemetry
       __panelId__: '594582'
 
-  # The condition of OutriderConfigRejected. After a failed reload, the program keeps its old configuration. It will not
-  # start with the new one. The last operand of `or` repeats the value of a firing alert.
-  - record: outrider:result:OutriderConfigRejected
+  # After a failed reload, the program keeps its old configuration. It will not start with the new one.
+  - alert: OutriderConfigRejected
     expr: |-
       prometheus_config_last_reload_successful{job="prometheus"} == 0
       or alertmanager_config_last_reload_successful{job="alertmanager"} == 0
-      or (
-        outrider:result:OutriderConfigRejected{cluster="demo"}
-        and on (instance) (
-          min_over_time(up{cluster="demo", job="prometheus"}[1m]) == 0
-          or min_over_time(up{cluster="demo", job="alertmanager"}[1m]) == 0
-        )
-        and present_over_time(outrider:result:OutriderConfigRejected{cluster="demo"}[2m] offset 1m)
-      )
-
-  # Fires on the series above. It keeps firing while its target is down.
-  - alert: OutriderConfigRejected
-    expr: |-
-      outrider:result:OutriderConfigRejected{cluster="demo"}
-      and present_over_time(outrider:result:OutriderConfigRejected{cluster="demo"}[32s])
     for: 1m
     labels:
       severity: warning

@@ -127,8 +127,10 @@ class InstancesReader:
         for offer in self._stale.due(provider, SERVICE_READS[provider]):
             try:
                 self._stale.read(offer, instances_of(offer))
-            except ApiError:
-                self._stale.read(offer, None)  # A refused service must not keep the others from being read.
+            except ApiFailure as error:
+                self._stale.read(offer, None)  # One unreadable service must not keep the others from being read.
+                if not isinstance(error, ApiError):
+                    raise
 
     def _read_allocations(self, api: NomadApi) -> None:
         for instance in self._stale.doubtful()[:ALLOCATION_READS]:

@@ -122,7 +122,7 @@ _MEMORY = (
         alert="NomadTaskMemoryFilling",
         name="it was killed already, of which only its client tells",
         interval=_FIVE_MINUTES,
-        series={_HELD: "0.8+0.005x39", f'nomad_client_allocs_oom_killed{{instance="c1",{_GROUP}}}': "_x26 1 stale"},
+        series={_HELD: "0.8+0.005x39", f'nomad_client_allocs_oom_killed{{instance="c1",{_GROUP}}}': "_x25 1 stale"},
         silent=(8_400.0, 10_800.0),
     ),
     Case(

@@ -7,6 +7,7 @@ from compose.inspection.check.silent import silent_alerts
 from telemetry.judging.figures import FIGURES
 from tests.compose.check.world import healthy, target, with_body, with_prometheus
 
+OF_READS = {"NomadClientFlapping", "NomadServiceInstanceStale"}
 OF_JOBS = {spec.alert for spec in SPECS if spec.special.is_owned} - {"NomadJobOutOfMemory"}
 OF_THE_EXPORTER = {
     "OutriderHistoryFailing",
@@ -38,7 +39,7 @@ def running(version, *, has_exporter):
     ("version", "has_exporter", "expected"),
     [
         ("1.11.3", True, set()),
-        ("1.11.3", False, {"NomadDrainStuck", "NomadCsiUnhealthy", *OF_JOBS, *OF_THE_EXPORTER}),
+        ("1.11.3", False, {"NomadDrainStuck", "NomadCsiUnhealthy", *OF_READS, *OF_JOBS, *OF_THE_EXPORTER}),
         ("1.9.7", True, set()),
         (
             "1.9.7",
@@ -46,6 +47,7 @@ def running(version, *, has_exporter):
             {
                 "NomadDrainStuck",
                 "NomadCsiUnhealthy",
+                *OF_READS,
                 "NomadCertificateExpiring",
                 "NomadCertificateAlmostExpired",
                 *OF_JOBS,
