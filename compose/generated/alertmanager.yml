@@ -408,5 +408,5 @@ inhibit_rules:
   - exported_job
   - task_group
 time_intervals:
-- name: outrider/demo/built-87a83c6c
+- name: outrider/demo/built-9f4be495
   time_intervals: []
