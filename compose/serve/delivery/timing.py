@@ -12,7 +12,7 @@ from alert_rules.alertmanager.routes import TEAM
 from alert_rules.alerts import inhibitions
 from alert_rules.messages import Messages
 from compose.serve.delivery.entries import Entry
-from telemetry.judging.alerts import BY_NAME
+from telemetry.judging.alerts import BY_NAME, JOB_DOWN
 from telemetry.judging.records import RecordKey, Subject
 
 FIRST_MESSAGE_SECONDS = 1.5
@@ -101,6 +101,8 @@ def _may_end(entry: Entry, situation: Situation) -> bool:
         return False
     if record.key in situation.open:
         return False  # A "resolved" must not arrive during the subject's next outage.
+    if entry.incident and record.alert == JOB_DOWN.name and record.job in situation.down_jobs:
+        return False  # An incident lists jobs, so a job stays in it while another of its groups is down.
     if _is_within(entry.announced_at or 0.0, NOTIFIED_SECONDS, situation.now):
         return False
     wait = situation.outlasting_seconds.get(record.alert, 0.0)

@@ -226,6 +226,14 @@ def test_an_incident_is_open_while_its_culprit_is_down(world):
     assert {"/db", "/a b"} == set(world.up("db").wait(20).got()[2:])
 
 
+def test_a_job_stays_in_its_incident_while_another_of_its_groups_is_down(world):
+    world.down("a", "b", origin=LOST).wait(100)
+    world.findings[JOB_DOWN]["other group"] = Finding(("default", "a", "other"), "It failed.")
+
+    assert ["a b/", "a/"] == world.wait(5).up("a").wait(400).got()
+    assert {"/a", "/a b"} == set(world.up("other group", "b").wait(20).got()[2:])
+
+
 def test_a_job_that_an_update_called_over_is_announced_again_within_a_minute(world):
     world.down("a", origin=LOST).wait(5).down("b", origin=LOST).up("a").wait(50)
 
