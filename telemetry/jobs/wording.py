@@ -129,7 +129,7 @@ def _endings(allocation: ObservedAllocation, down_since: float) -> Iterator[_End
         if has_failed and allocation.ran:
             # The main tasks end a moment after the sidecar that failed their allocation.
             at = max(at, allocation.ran[-1].end)
-        yield _Ending(at, f"Task {failure.task} failed: {failure.reason}.")
+        yield _Ending(at, f"Task {failure.task} failed: {faults.reason_of(failure)}.")
     for restart in faults.restarts:
         if restart.is_of_main_task:
             yield _Ending(restart.at, f"Task {restart.task} was {restart.reason}.")

@@ -363,6 +363,16 @@ class Clients:
             return Ending.RECOVERED
         return Ending.REPLACED if known.replaced_by else None if node in self.signs.missing else Ending.REMOVED
 
+    def _state_of(self, client: ListedClient) -> str:
+        if client.status == "ready":
+            return "No server reaches the client."
+        state = f"Nomad lists the client as {client.status}."
+        if any(visit.answers for visit in self._visits([client.node_id])):
+            return (
+                f"{state} Its agent still ran then, so its log shows whether the servers are unreachable or refuse it."
+            )
+        return state
+
     def _single(self, alone: list[ListedClient], now: float) -> list[Finding]:
         warned = self._ledger.open(alerts.CLIENT_DOWN)
         clients = [each for each in self.missing if self._subject(each) in warned]
@@ -371,9 +381,7 @@ class Clients:
         return [
             Finding(
                 self._subject(each),
-                "No server reaches the client."
-                if each.status == "ready"
-                else f"Nomad lists the client as {each.status}.",
+                self._state_of(each),
                 each.node_id,
                 origin=self.signs.lost.get(each.node_id),
                 age_seconds=self._age(each, now),

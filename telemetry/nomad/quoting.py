@@ -4,6 +4,8 @@ A message can have a URL with a password, a rendered value, or an ID. Everything
 word, is left out.
 """
 
+import errno
+import os
 import re
 from collections.abc import Collection
 
@@ -15,6 +17,33 @@ _QUOTED = re.compile(r""""(?:[^"\\]|\\.)*"?|`[^`]*`?|(?<!\w)'[^']*'?|\[[^\]]*\]|
 _WORD = re.compile(r"[A-Za-z][a-z]{0,15}(?:-[a-z]{1,10}|'t)?|[A-Z]{2,5}|[345]\d\d|x509|i/o")
 _BEFORE_SECRET = re.compile(r"(?i)pass\w*|token|secret|key|bearer|basic|credentials?|value")
 _GAPS = re.compile(r"\.\.\.(?:[:,]? \.\.\.)+")
+
+SCRIPT_FAILED = "script failed"
+_ROOT_ERRORS = (
+    *(os.strerror(code) for code in errno.errorcode),
+    SCRIPT_FAILED,
+    "certificate has expired",
+    "certificate signed by unknown authority",
+    "checksums did not match",
+    "context deadline exceeded",
+    "executable file not found",
+    "failed to find plugin",
+    "i/o timeout",
+    "no cluster leader",
+    "no such host",
+    "port is already allocated",
+    "pull rate limit",
+    "unknown user",
+)
+_ROOT_ERROR = re.compile(
+    "|".join(map(re.escape, sorted(_ROOT_ERRORS, key=len, reverse=True))) + r"|response code: [45]\d\d", re.IGNORECASE
+)
+
+
+def root_error(message: str) -> str:
+    """Return the last well-known error in *message*, or "". It comes from a fixed list, so it reveals no value."""
+    found: list[str] = _ROOT_ERROR.findall(message[-_READ_MAX:])
+    return found[-1].lower() if found else ""
 
 
 def plain_words(message: str, names: Collection[str] = ()) -> str:

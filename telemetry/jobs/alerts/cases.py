@@ -142,7 +142,11 @@ class GroupCase(JobCase):
     def failure(self) -> str:
         """A sentence about the last failure, if there was one."""
         streak = self.failures.worst_streak
-        return f"Last failure of task {streak.last.task}: {streak.last.reason}." if streak else ""
+        if not streak:
+            return ""
+        last = streak.last
+        reasons = (each.faults.reason_of(last) for each in self.timeline.allocations if last in each.faults.failures)
+        return f"Last failure of task {last.task}: {next(reasons, last.reason)}."
 
     @property
     def unplaced(self) -> str:

@@ -4,6 +4,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import NamedTuple
 
 from telemetry.jobs.alerts.origins import origin_of
+from telemetry.jobs.alerts.symptoms import symptom_of
 from telemetry.jobs.groups import Group, GroupKey
 from telemetry.jobs.jobs import JobKey, Known
 from telemetry.jobs.offers import WHOLE_JOB, Offer, Stop, needs_of, offers_of
@@ -41,8 +42,11 @@ def upstream_causes(
     upstream = {}
     for key, group in failing.items():
         candidates = (providers[offer] for offer in needs[key] if offer in providers)
+        others = (provider for provider in candidates if provider.key[:2] != key[:2])
         suspects = [
-            provider for provider in candidates if provider.key[:2] != key[:2] and _could_break(provider, group)
+            provider
+            for provider in others
+            if _could_break(provider, group) and not _fail_alike(failing.get(provider.key), group)
         ]
         if own_causes[key] is None and suspects:
             upstream[key] = min(suspects).key
@@ -108,6 +112,13 @@ def _has_other_fault(group: Group, offer: Offer) -> bool:
 def _could_break(provider: _Provider, user: Group) -> bool:
     """Return whether *provider* stopped serving shortly before *user*, or at the same time."""
     return -provider.tolerance <= user.verdict.since - provider.at <= JOIN_SECONDS
+
+
+def _fail_alike(provider: Group | None, user: Group) -> bool:
+    """Return whether Nomad gives both groups the same message. Then neither has broken the other."""
+    theirs = symptom_of(provider) if provider else None
+    own = symptom_of(user)
+    return theirs is not None and own is not None and theirs.key == own.key
 
 
 def _roots(upstream: Mapping[GroupKey, GroupKey]) -> Iterator[tuple[GroupKey, GroupKey]]:

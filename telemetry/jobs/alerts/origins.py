@@ -11,6 +11,7 @@ from telemetry.jobs.spans import OPEN
 from telemetry.jobs.timeline.model import ObservedAllocation, Timeline
 from telemetry.judging.causes import Cause, CauseKind, JobKey, Signs, named_clients
 from telemetry.judging.incidents import CAUSE_SECONDS
+from telemetry.nomad.quoting import SCRIPT_FAILED
 
 
 class Break(NamedTuple):
@@ -60,7 +61,7 @@ def origin_of(job: JobKey, group: Group, signs: Signs) -> Cause | None:
     if cause is not None:
         return cause._replace(since=broken.at)
     variable = signs.variables.get(job)
-    if variable and could_break(variable.since, broken.at):
+    if variable and could_break(variable.since, broken.at) and not _has_own_error(broken):
         return variable
     return reboot if reboot and reboot.since - broken.at <= SHUTDOWN_SECONDS else docker
 
@@ -87,6 +88,11 @@ def _docker_restart(timeline: Timeline, broken: Break, signs: Signs) -> Cause | 
         if stopped_at is not None and is_broken_by_docker(stopped_at, broken.at):
             return Cause(CauseKind.DOCKER_RESTART, allocation.client, stopped_at)
     return None
+
+
+def _has_own_error(broken: Break) -> bool:
+    """Return whether Nomad states an error that a changed variable only brings to light, such as a denied read."""
+    return any(allocation.faults.root_error not in {"", SCRIPT_FAILED} for allocation in broken.allocations)
 
 
 def could_break(changed_at: float, broken_at: float) -> bool:

@@ -16,7 +16,7 @@ def shared_symptoms(troubled: Mapping[JobKey, Known], signs: Signs) -> dict[Grou
     symptoms = {}
     for job, known in troubled.items():
         for name, group in known.groups.items():
-            if (symptom := _symptom_of(group)) and origin_of(job, group, signs) is None:
+            if (symptom := symptom_of(group)) and origin_of(job, group, signs) is None:
                 symptoms[*job, name] = symptom
     waves = defaultdict[str, list[list[GroupKey]]](list)
     for key, symptom in sorted(symptoms.items(), key=lambda each: each[1].since):
@@ -28,7 +28,8 @@ def shared_symptoms(troubled: Mapping[JobKey, Known], signs: Signs) -> dict[Grou
     return {key: symptoms[key] for wave in shared for key in wave}
 
 
-def _symptom_of(group: Group) -> Cause | None:
+def symptom_of(group: Group) -> Cause | None:
+    """Return what Nomad says about the group's present failure."""
     timeline = group.timeline
     reported = [allocation.faults.symptom for allocation in timeline.allocations if allocation.faults.symptom]
     blocked = timeline.blocked if group.verdict.state.is_outage else None

@@ -11,6 +11,7 @@ from telemetry.jobs.spans import OPEN, Span, union
 from telemetry.judging.causes import Cause, cause_in, symptom_in
 from telemetry.nomad.diagnosis import BY_TEMPLATE, Failure, Kind, diagnose
 from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, Role, TaskState, seconds_of
+from telemetry.nomad.quoting import root_error
 
 EVENTS_KEPT = 10
 HISTORY_MAX = 30
@@ -44,6 +45,13 @@ class Faults(NamedTuple):
     """The last cause in its events that other jobs can share."""
     symptom: Cause | None = None
     """What Nomad says about its last failure."""
+    root_error: str = ""
+    """The well-known error behind the last of *failures*, such as "permission denied"."""
+
+    def reason_of(self, failure: Failure) -> str:
+        """Return the reason of *failure*, with its root error if that is known."""
+        is_known = self.root_error and self.failures[-1] == failure
+        return f"{failure.reason} ({self.root_error})" if is_known else failure.reason
 
 
 NO_FAULTS = Faults()
@@ -66,10 +74,14 @@ def faults_after(known: Faults, allocation: Allocation, roles: Mapping[str, Role
     origin = known.origin
     ended_by = ""
     last = next((fault for fault in reversed(diagnosed) if fault.task), None)
+    error = known.root_error
     for fault in diagnosed:
-        if fault.counted_at:
-            # Keep the first diagnosis, because Nomad drops the causing event before the restart event.
-            failures.setdefault((fault.counted_at, fault.task), Failure(fault.counted_at, fault.task, fault.reason))
+        key = fault.counted_at, fault.task
+        # Keep the first diagnosis, because Nomad drops the causing event before the restart event.
+        if fault.counted_at and key not in failures:
+            failures[key] = Failure(fault.counted_at, fault.task, fault.reason)
+            if key == max(failures):
+                error = root_error(fault.message)
         if fault.kind is Kind.RESTART:
             restarts.add(Restart(fault.at, fault.task, fault.reason, is_of_main_task=fault.task not in roles))
         if not fault.task:
@@ -81,6 +93,7 @@ def faults_after(known: Faults, allocation: Allocation, roles: Mapping[str, Role
         ended_by=ended_by,
         origin=origin,
         symptom=symptom_in(last) if last else known.symptom,
+        root_error=error,
     )
 
 

@@ -185,7 +185,7 @@ def test_a_wave_of_bad_versions_says_so():
     ("message", "reason", "cause"),
     [
         ("`r.example:5000/a:2`: API error (404): manifest for r.example:5000/a:2 not found: manifest unknown", "image r.example:5000/a:2 does not exist", None),
-        ('`a:2`: failed to resolve reference "docker.io/library/a:2": docker.io/library/a:2: not found', "image a:2 does not exist", None),
+        ('`a:2`: failed to resolve reference "docker.io/library/a:2": docker.io/library/a:2: not found', "image a:2 was not found", None),
         ("`r.example/a:2`: 503 Service Unavailable", "driver failure", CauseKind.REGISTRY),
         ("`r.example/a:2`: pull access denied, repository does not exist or may require 'docker login'", "driver failure", CauseKind.REGISTRY),
         ("`me:secret@r.example/a:2`: manifest unknown", "driver failure", CauseKind.REGISTRY),

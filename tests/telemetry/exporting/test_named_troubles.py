@@ -9,6 +9,7 @@ from hypothesis import strategies as st
 from telemetry.jobs.blindness import Access, judge_blindness
 from telemetry.jobs.sight import Sight
 from telemetry.judging.alerts import JOBS_UNWATCHED
+from telemetry.judging.causes import Cause, CauseKind
 from telemetry.nomad import job_bodies as bodies
 from telemetry.nomad.quoting import LETTERS_MAX, plain_words
 from telemetry.nomad.templates import Template
@@ -189,7 +190,41 @@ def test_the_message_of_one_job_is_not_quoted():
         region.until(at)
         report(region, job, at, "failed", ("Setup Failure", CNI))
 
-    assert [False, False] == ["plugin" in page.cause for page in region.until(340).values()]
+    assert [False, False] == ["pre-run hook" in page.cause for page in region.until(340).values()]
+
+
+@pytest.mark.parametrize(
+    ("message", "reason", "is_variable_blamed"),
+    [
+        (
+            "Template failed: nomad.var.block(db): Unexpected response code: 403 (Permission denied)",
+            " (permission denied)",
+            False,
+        ),
+        ("Template failed: error rendering: read /hunter2/c: is a directory", " (is a directory)", False),
+        ("Template script failed, task is being killed", " (script failed)", True),
+        ("Template failed: cannot parse hunter2", "", True),
+    ],
+)
+def test_one_job_gets_the_root_error_which_outranks_a_changed_variable(message, reason, is_variable_blamed):
+    region = Region({"a": ""})
+    region.until(100)
+    region.signs.variables = {("default", "a"): Cause(CauseKind.VARIABLE, "db", START + 99, namespace="default")}
+    report(region, "a", 100, "failed", ("Killing", message))
+
+    cause = region.until(140)["a"].cause
+
+    assert f"template error{reason}." in cause
+    assert (is_variable_blamed, False) == ("was changed" in cause, "hunter2" in cause)
+
+
+def test_a_database_is_not_blamed_if_its_dependants_fail_with_its_message():
+    region = with_database({"Env": {"DB": "mysql.service.consul"}})
+    region.until(100)
+    for job in "dab":
+        report(region, job, 100, "failed", ("Setup Failure", "rpc error: Permission denied"))
+
+    assert dict.fromkeys("dab", 'Nomad reports "rpc error: Permission denied": 3 jobs') == titles(region.until(140))
 
 
 @given(

@@ -224,6 +224,16 @@ def test_the_page_waits_up_to_3_s_to_learn_whether_the_lost_clients_still_run(re
     assert (title and f"{title}: at least 2 jobs") == region.wait(3).ledger.open(MANY_CLIENTS_DOWN)[()].about
 
 
+@pytest.mark.parametrize("answers", [True, False])
+def test_the_warning_points_to_the_log_of_an_agent_that_still_runs(region, answers):
+    region.listed("a", "down").wait()
+    region.clients.signs.visits = {"a": Visit(region.now, answers=answers)}
+
+    [record] = region.wait(60).ledger.open(CLIENT_DOWN).values()
+
+    assert answers == ("refuse it" in record.cause)
+
+
 TEN = " ".join(f"c{number}" for number in range(10))
 
 

@@ -280,7 +280,7 @@ def test_a_client_that_dies_after_it_confirmed_the_stop_leaves_the_grace(past):
     job = past.job()
     [old] = job.live()
     past.region.change(old.client, is_eligible=False)
-    job.submit(waits_for="nomad.var.block(shop)")
+    job.submit(waits_for="nomad.service(db)")
     past.region.kill_client(old.client)
     past.run(100)
 
