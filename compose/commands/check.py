@@ -200,6 +200,8 @@ def _notes(facts: Facts, silent: Sequence[Silent], file: Path, settings: Setting
             yield f"the routes of the Alertmanager at {alertmanager.url} were not checked: {alertmanager.error}"
     if not facts.prometheus:
         yield "Prometheus was not checked; pass its URL with --prometheus"
+    if not facts.prometheus and settings is None:
+        yield "these checks are for an installation with Prometheus; `outrider serve --notify` needs no metrics"
     if not facts.agents:
         yield (
             f"{file} lists no agent, and no agent of your clusters was found in Prometheus. Pass the address of a"

@@ -166,7 +166,9 @@ def _of_cluster(covered: Covered, request: Request, settings: "Settings | None",
         raise _NoReport(f"the job history is disabled; set serve.history.enabled in {request.path}")
     if source is None:
         in_settings = f"add `serve` to {request.path}" if settings else "-f with a file that has `serve`"
-        raise _NoReport(f"the address of `outrider serve` is unknown; add --history URL, or {in_settings}")
+        raise _NoReport(
+            f"the address of `outrider serve` is unknown; add --history URL (by default http://127.0.0.1:4650), or {in_settings}"
+        )
     # An outrider.yaml that happens to be in the directory must not decide where the token goes.
     if covered.has_personal_token and not source.is_named:
         raise _NoReport(f"add `-f {request.path}`. With `-f`, Outrider sends your token to {source.url}")

@@ -8,6 +8,7 @@ from functools import partial
 from importlib.metadata import version
 from pathlib import Path
 from typing import Any
+from urllib.parse import urlsplit
 
 import click
 from click.core import ParameterSource
@@ -25,7 +26,7 @@ from compose.serve.process import Process, given_api, listening, start_log, with
 from compose.serve.server import Server
 from compose.serve.service import Service
 from compose.serve.state import default_folder
-from compose.settings.serve import DEFAULT_ADDRESS
+from compose.settings.serve import DEFAULT_ADDRESS, is_loopback
 from compose.settings.yaml_reader import SettingsError
 from telemetry.cli.credentials import taken_credentials, with_credentials
 from telemetry.cli.dashes import DashedCommand
@@ -188,6 +189,8 @@ def _serve_standalone(given: _Given) -> None:
     plans.remember()
     if plan.standalone and plan.standalone.services:
         log.info("notifying %s", ", ".join(service.name for service in plan.standalone.services))
+        if is_loopback(urlsplit(plan.settings.rules.links.serve_url).hostname or ""):
+            log.info("the links in notifications open only on this machine; to change that, add --listen HOST:4650")
     _run(Process(reload, is_due), server, plan, folder)
 
 

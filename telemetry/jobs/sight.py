@@ -34,6 +34,8 @@ class Blindness(Enum):
                 return "give `serve` a valid token with the policy of policy.hcl"
             case Blindness.CLOCK:
                 return "the servers' time was set back; wait until it has passed its former value"
+            case Blindness.UNREACHABLE:
+                return "check that Nomad runs, and that `serve` can reach it"
             case _:
                 return "the log of `serve` has the error"
 

@@ -60,9 +60,11 @@ def test_an_alert_without_a_subject_label_says_how_to_find_the_subject(spec):
     assert "$labels.region" in spec.summary or subjects_of(spec)
 
 
-@pytest.mark.parametrize(
-    "spec", [spec for spec in SPECS if "$labels.exported_job" in spec.summary], ids=lambda spec: spec.alert
-)
+# `why` reads no variables, and would only say that the job of NomadJobCannotRestart is healthy.
+EXPLAINED = [spec for spec in SPECS if "$labels.exported_job" in spec.summary and spec.alert != "NomadJobCannotRestart"]
+
+
+@pytest.mark.parametrize("spec", EXPLAINED, ids=lambda spec: spec.alert)
 def test_an_alert_about_a_job_names_outrider_why(spec):
     """It is the first command, with the job's names quoted."""
     commands = re.findall(r"`([^`]*)`", outline(spec.judged) if spec.judged else description_of(spec))

@@ -99,7 +99,7 @@ def _of_second_read(
     pause(max(0.0, began + SETTLE_SECONDS - clock.monotonic()))
     while True:
         seconds = clock.monotonic() - began
-        verdict = of_servers(first.again(), servers, seconds)
+        verdict = of_servers(first.again(), servers, min(seconds, SLOW_SECONDS))
         if verdict.code is Code.YES or is_hopeless or seconds >= SLOW_SECONDS:
             return verdict
         pause(SETTLE_SECONDS)

@@ -14,7 +14,7 @@ from compose.install.standalone.finding import find_servers
 from compose.install.standalone.roster import Roster, merged, read_roster
 from compose.settings.yaml_reader import SettingsError
 from telemetry.apis.nomad_api import ApiFailure, ApiSettings
-from telemetry.nomad.refusals import READING_TOKEN, explained
+from telemetry.nomad.refusals import explained
 from telemetry.shared.clock import Clock
 
 log = logging.getLogger("outrider.serve")
@@ -95,4 +95,5 @@ class ServerFinder:
 
 
 def _reason(api: ApiSettings, error: ApiFailure | ConfigureError) -> str:
-    return explained(api.address, error, api, READING_TOKEN) if isinstance(error, ApiFailure) else str(error)
+    needed = "the read-only token of docs/start/standalone.md"
+    return explained(api.address, error, api, needed) if isinstance(error, ApiFailure) else str(error)

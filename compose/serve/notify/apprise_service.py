@@ -57,7 +57,7 @@ _STATUS = re.compile(r"error=([345]\d\d)")
 _OF_CONTENT = {HTTPStatus.BAD_REQUEST, HTTPStatus.REQUEST_ENTITY_TOO_LARGE, HTTPStatus.UNPROCESSABLE_ENTITY}
 _REASONS = {
     "certificate": "its TLS certificate is not accepted",
-    "ssl": "TLS fails",
+    "ssl": "TLS fails (for plain HTTP, drop the last s of the scheme, as in ntfy://)",
     "timed out": "it does not answer in time",
     "resolve": "its host name is not found",
     "connection": "it cannot be reached",
@@ -154,8 +154,8 @@ class AppriseService:
             plugin = None
         if plugin is None:
             raise ValueError(
-                "is not a URL that Apprise can use; write one such as ntfys://HOST/TOPIC, or jsons://HOST/PATH for a"
-                " webhook"
+                "is not a URL that Apprise can use. It must begin with the name of the service, as in"
+                " ntfys://HOST/TOPIC, or jsons://HOST/PATH for a webhook"
             )
         return plugin
 

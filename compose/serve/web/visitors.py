@@ -24,7 +24,7 @@ SESSION_SECONDS = 12 * 3_600
 SESSIONS_MAX = 1_000
 _READ_JOB = "/v1/job/-/allocations"
 _READ_NODES = "/v1/nodes"
-UNVERIFIED = "No Nomad server can verify your rights now, so jobs and clients are hidden."
+UNVERIFIED = "No Nomad server can verify your rights now, so jobs and clients are hidden until Nomad is back."
 _REMEMBERED = (
     "No Nomad server can verify your rights now. You see only what Nomad has let your token read in the last"
     f" {duration(KEPT_SECONDS)}."

@@ -18,7 +18,8 @@ def seen(facts, check):
 
 
 @pytest.mark.parametrize(
-    ("matcher", "expected"), [('rack="7"', ["NomadClientDown"]), ('instance="c1"', []), ('rack="8"', [])]
+    ("matcher", "expected"),
+    [('rack="7"', ["NomadClientDown", "NomadClientFlapping"]), ('instance="c1"', []), ('rack="8"', [])],
 )
 def test_a_route_on_a_label_that_the_alert_lacks(matcher, expected):
     routing = Routing(

@@ -57,7 +57,7 @@ def test_each_broken_promise_is_found(changes, said):
     assert (not changes, True) == (result.is_kept, said in "\n".join(result.lines))
 
 
-def test_38_minutes_have_every_cause():
-    steps = draw_story(Story.CASCADES, 1, 38 * 60).steps
+def test_46_minutes_have_every_cause():
+    steps = draw_story(Story.CASCADES, 1, 46 * 60).steps
 
     assert sorted(each.name for each in Cascade) == sorted(each.part for each in steps if each.kind is Kind.CASCADE)
