@@ -194,7 +194,8 @@ services:
     <<: *agent
     entrypoint: [sh, -ec, "cat after-up.txt; exec sleep infinity"]
     working_dir: /etc/outrider
-    environment: {NOMAD_ADDR: "http://server-1:4646"}
+    # `serve.url` in the settings is the address for a browser on the host.
+    environment: {NOMAD_ADDR: "http://server-1:4646", OUTRIDER_HISTORY: "http://exporter:4650"}
     # Some versions of `docker compose up --wait` fail on a running service whose check is disabled.
     healthcheck: {test: [CMD, test, -r, /etc/outrider/outrider.yaml], interval: 5s}
     volumes: ["agents:/etc/outrider:ro"]
