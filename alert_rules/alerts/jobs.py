@@ -112,7 +112,8 @@ OUT_OF_MEMORY = decided(
     group=Group.JOB_WARNINGS,
     fallback=Fallback(condition="outrider:group_oom_kills", why="Nomad counts the kills itself.", onset=_TOLD),
     onset=_TOLD,
-    hold_why="The kernel has killed a task already.",
+    hold_why="The kernel has killed a task already. If that interrupts the whole group, the promised time counts from"
+    " when the group has served again for 30 s.",
     summary=group_summary("ran out of memory"),
     description=f"""
     {cause_or("In the last hour, the kernel killed a task that reached its memory limit. " + LOOK)} Raise `memory` in the

@@ -5,13 +5,13 @@ from alert_rules.promised import AFTER_MARKED_SECONDS, PROMISES
 _TEXT = f"""\
 ## Promises
 
-With `outrider serve`, direct delivery, three or more servers and the default settings. [The relay](../operate/delivery.md#the-relay) is slower,
-and has more limits.
+These times hold with `outrider serve`, direct delivery, three or more servers and the default settings.
+[Other set-ups](#other-set-ups) are slower.
 
 | page | you are paged when | within | it ends when |
 |---|---|---|---|
-| NomadQuorumLost | Most servers are gone and there is no leader, or nothing answers at all. | {{NomadQuorumLost:g}} s. If nothing answers, Prometheus pages within {PROMISES["NomadQuorumLost"].seconds:g} s. | There is a leader. |
-| NomadNoLeader | Most servers run, but elect no leader. | {{NomadNoLeader:g}} s | There is a leader. |
+| NomadQuorumLost | Most servers are dead or hang, and there is no leader. Or nothing answers at all. | {{NomadQuorumLost:g}} s. If nothing answers, Prometheus pages within {PROMISES["NomadQuorumLost"].seconds:g} s. | There is a leader. |
+| NomadNoLeader | Most servers answer, but elect no leader. | {{NomadNoLeader:g}} s | There is a leader. |
 | NomadTwoLeaders | Two servers lead at once. | {{NomadTwoLeaders:g}} s | Only one leads. |
 | NomadZoneDown | All servers and clients of a datacenter are gone. | {{NomadZoneDown:g}} s | One is back. |
 | NomadManyClientsDown | One outage took down at least two clients, and at least 20 % of all clients. Drained and replaced clients do not count. | {AFTER_MARKED_SECONDS:g} s after Nomad marks them | Enough are back, replaced or made ineligible. |
@@ -22,16 +22,32 @@ and has more limits.
 
 A group serves while one allocation [that users can reach](../jobs/judging.md) runs all its main tasks, and each service passes its checks on some allocation.
 Checks that never passed are ignored. When a deployment or drain replaces a healthy group, the 30 s start at the replacement's first failure or
-`healthy_deadline`.
+`healthy_deadline`. After [a reboot](../on-call/incidents.md#reboots), they start 90 s after the boot.
 
 Each page names what broke, and keeps its team and severity. It stays open while Outrider restarts or cannot see, and
 [expires](../on-call/ends.md) after a day of that. "Resolved" arrives within 100 s. A shared [incident](../on-call/incidents.md) pages once, and its updates can
 take five minutes.
 
+### Other set-ups
+
+`outrider alert list` prints the times for your settings. With the default settings, in seconds:
+
+| servers | `delivery` | NomadQuorumLost | NomadNoLeader | NomadJobDown |
+|---|---|---|---|---|
+| 3 or more | `direct` | 20 | 38 | 50 |
+| 3 or more | `relay` | 27 | 38 | 60 |
+| 1 or 2 | `direct` | 29 | 39 | 50 |
+| 1 or 2 | `relay` | 39 | 49 | 60 |
+
+- One or two servers lose their quorum at every restart, so `serve` waits 25 s for a leader.
+- A `serve` that has seen no leader since its start waits two minutes, because the servers may be booting. Prometheus can page sooner.
+- With [`serve --notify`](../start/standalone.md), a region in which nothing answers pages after about 30 s.
+- [The relay](../operate/delivery.md#the-relay) also has more limits.
+
 ### Limits
 
-1. **A page needs a running Alertmanager.** Only the dead man's switch reports a dead one. Pages about jobs also need `serve`,
-   its token and a leader, and resume 15 s after all are back. An outage that has ended by then is not sent.
+1. **A page needs a running Alertmanager,** unless you use `serve --notify`. Only the dead man's switch reports a dead one.
+   Pages about jobs also need `serve`, its token and a leader, and resume 15 s after all are back. An outage that has ended by then is not sent.
 2. **The alerts of Prometheus are less reliable than those of `serve`.** They can resolve after 3 minutes without Prometheus, or in
    the minute after a restart of Alertmanager. They are slower on [other stacks](../operate/back-ends.md).
 3. **Outrider knows what Nomad reports.** Nomad marks a lost client after 10 to 30 s, later with over 500 clients, and
@@ -51,6 +67,9 @@ take five minutes.
 9. **Without `serve`,** jobs and the keyring are not watched. A client that is replaced without a drain counts as lost.
    For 6 minutes after an election, so does a client that Prometheus cannot scrape. On other stacks, a quorum loss of less than a minute can go unreported.
    If Prometheus cannot scrape any server, NomadQuorumLost fires even if the region is healthy.
+10. **An outage delays the warnings about its group,** even if it is too short to page. Their times count from when the group
+    has served again for 30 s. So if a group's only task runs out of memory and restarts after 15 s, NomadJobOutOfMemory
+    takes about a minute. If the group stays down, NomadJobDown pages instead.
 """
 
 

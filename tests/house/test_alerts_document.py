@@ -1,10 +1,14 @@
 """The page of alerts is what the rules say."""
 
+from dataclasses import replace
 from pathlib import Path
 
-from alert_rules.choices.settings import SHIPPED_DIRECT
+import pytest
+
+from alert_rules.choices.settings import SHIPPED_DIRECT, Delivery, ExpectedRegion
 from alert_rules.output import rules_page
 from alert_rules.output.alerts_page import document
+from alert_rules.rule_set import reliable_seconds, rule_set
 
 PAGE = Path(__file__).parents[2] / "docs/reference/alerts.md"
 
@@ -17,3 +21,16 @@ def test_the_page_of_alerts_is_current():
 def test_the_page_of_the_rule_file_is_current():
     """`make generated` writes docs/reference/rules.md."""
     assert rules_page.PAGE.read_text(encoding="utf-8") == rules_page.document(SHIPPED_DIRECT)
+
+
+@pytest.mark.parametrize("delivery", Delivery)
+@pytest.mark.parametrize(("servers", "row"), [(1, "1 or 2"), (2, "1 or 2"), (3, "3 or more"), (5, "3 or more")])
+def test_the_times_of_other_set_ups_are_those_that_alert_list_prints(servers, row, delivery):
+    region = ExpectedRegion(name="global", expected_servers=servers)
+    settings = replace(SHIPPED_DIRECT, regions=(region,), delivery=delivery, has_serve=True)
+    rules = rule_set(settings)
+    alerts = ("NomadQuorumLost", "NomadNoLeader", "NomadJobDown")
+
+    times = " | ".join(f"{reliable_seconds(rules.alert(alert), settings):g}" for alert in alerts)
+
+    assert f"| {row} | `{delivery.value}` | {times} |" in PAGE.read_text(encoding="utf-8")

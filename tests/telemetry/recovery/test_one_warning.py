@@ -1,4 +1,4 @@
-"""A fault stays one warning when Nomad collects its evidence."""
+"""One fault is one warning, also if it interrupts the group or Nomad collects its evidence."""
 
 from tests.telemetry.recovery.jobs import Job
 from tests.telemetry.recovery.world import World
@@ -23,3 +23,20 @@ def test_the_collected_allocation_of_a_failed_deployment_is_no_new_fault():
         world.run(200)
 
         assert world.records({"alert": "NomadJobAllocationsMissing"})
+
+
+def test_a_kill_of_the_only_task_warns_once_the_group_has_served_again_for_30_seconds():
+    """Limit 10 of the promises. Until then, the outage could still become a page."""
+    world = World(1)
+    with world.network.installed():
+        world.first.start()
+        job = Job(world.region, "web").submit()
+        world.run(90)
+        job.live()[0].crash(delay=15, is_oom=True)
+        world.run(40)
+
+        assert not world.records({})
+
+        world.run(10)
+
+        assert ["NomadJobOutOfMemory"] == [each.alert for each in world.records({})]
