@@ -52,6 +52,8 @@ nav:
       - Rules: reference/rules.md
       - Metrics: reference/metrics.md
       - Checks: reference/checks.md
+      - serve: reference/serve.md
+      - Special cases: reference/special-cases.md
       - Measurements: reference/measurements.md
       - Scoreboard: reference/scoreboard.md
   - The agent:

@@ -1,4 +1,4 @@
-"""The HTTP server of `outrider serve`. docs/operate/serve.md lists its paths."""
+"""The HTTP server of `outrider serve`. docs/reference/serve.md lists its paths."""
 
 import ssl
 from contextlib import suppress

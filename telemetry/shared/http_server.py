@@ -1,4 +1,4 @@
-"""The HTTP server of the suite's services. docs/operate/secure.md states its limits.
+"""The HTTP server of the suite's services. docs/reference/serve.md states its limits.
 
 Tornado reads requests and writes responses on one event loop, so a slow client holds no thread. Only a complete
 request gets a thread, from its `Lane`.

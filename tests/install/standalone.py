@@ -77,7 +77,7 @@ class Machine:
         self.processes["nomad"] = psutil.Popen(command, stdout=subprocess.DEVNULL)
 
     def start_serve(self):
-        command = readme_commands("One command")[-1].replace(
+        command = readme_commands("Watch a real Nomad")[-1].replace(
             "ntfys://ntfy.example.com", f"ntfy://127.0.0.1:{PHONE_PORT}"
         )
         home = self.folder / "home"
