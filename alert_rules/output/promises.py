@@ -39,7 +39,8 @@ take five minutes.
 | 1 or 2 | `direct` | 29 | 39 | 50 |
 | 1 or 2 | `relay` | 39 | 49 | 60 |
 
-- One or two servers lose their quorum at every restart, so `serve` waits 25 s for a leader.
+- One or two servers lose their quorum at every restart, so `serve` waits 25 s for a leader. If nothing answers in such a region, as
+  when its only machine is switched off, Prometheus pages within 65 s.
 - A `serve` that has seen no leader since its start waits two minutes, because the servers may be booting. Prometheus can page sooner.
 - With [`serve --notify`](../start/standalone.md), a region in which nothing answers pages after about 30 s.
 - [The relay](../operate/delivery.md#the-relay) also has more limits.
