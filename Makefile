@@ -5,6 +5,9 @@ BIN := .venv/bin
 LOCKS := compose/requirements
 RUNS := .venv/runs
 TESTS := .venv/tests
+LOWEST := .venv/lowest
+LOWEST_TESTS := tests/compose/lowest_versions.py tests/integration/test_both_pages.py tests/integration/test_standalone.py \
+	tests/telemetry/apis tests/agent/http/test_http_server.py
 VERSION := 1.11.3
 # The modules that write a reference page. They run in one process, because their imports take longer than their work.
 PAGES := telemetry.render agent.config.telemetry_page alert_rules.output.alerts_page alert_rules.output.rules_page \
@@ -43,6 +46,9 @@ test: lint programs ## Run lint, the fast tests and one end-to-end test, in five
 test-slow: $(TESTS) programs ## Run the other tests of CI: real agents, Prometheus, Alertmanager, Nomad, and simulations.
 	@$(BIN)/pytest -rs -m "slow and not proof" $(if $(filter tests%,$(ARGS)),,$(WORKERS)) $(ARGS)
 
+test-lowest: lowest-venv programs ## Run the main job on the lowest versions that pyproject.toml allows. Other tests: ARGS=tests/agent
+	@$(LOWEST)/bin/python -m pytest -rs -m "not proof" $(or $(ARGS),$(LOWEST_TESTS))
+
 gate: $(TESTS) ## Run the proofs that a release needs, in two hours at most. A part: ONLY=faults
 	@$(BIN)/python -m tests.gate $(ONLY)
 
@@ -70,8 +76,8 @@ release-surface: $(TESTS) ## Record a release for the compatibility tests: FROM=
 	@$(BIN)/python -m tests.releases.surface $(FROM)
 	@$(BIN)/python -m tests.releases.stored_by_serve $(FROM)
 
-lock: $(TESTS) ## Update the lock files to the newest allowed versions.
-	@compose/make-locks $(BIN) $(LOCKS)
+lock: $(TESTS) ## Update the lock files to the newest allowed versions. To follow only a change of pyproject.toml: KEEP=1
+	@compose/make-locks $(BIN) $(LOCKS) $(if $(KEEP),,--upgrade)
 
 include tests/proofs.mk
 
@@ -88,6 +94,14 @@ $(RUNS): $(LOCKS)/agent.lock $(LOCKS)/build.lock pyproject.toml
 $(TESTS): $(LOCKS)/dev.lock $(LOCKS)/build.lock pyproject.toml
 	@compose/make-venv "$(PYTHON)" .venv dev
 	@touch $(RUNS) $@
+
+lowest-venv: $(LOWEST)/ready
+
+# pytest and its plugins come from .venv, which Python searches after the lowest versions.
+$(LOWEST)/ready: $(LOCKS)/lowest.lock $(TESTS)
+	@compose/make-venv $(BIN)/python $(LOWEST) lowest
+	@packages=$$(cd $(LOWEST) && echo lib/python*/site-packages) && echo "$$PWD/.venv/$$packages" >$(LOWEST)/$$packages/tests.pth
+	@touch $@
 
 # Unpack Prometheus and Alertmanager into .outrider/tools, unless they are there.
 tools: $(RUNS)

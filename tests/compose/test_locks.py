@@ -3,6 +3,9 @@ import tomllib
 from pathlib import Path
 
 import pytest
+from packaging.requirements import Requirement
+from packaging.utils import canonicalize_name
+from packaging.version import Version
 
 ROOT = Path(__file__).parents[2]
 LOCKS = ROOT / "compose" / "requirements"
@@ -19,11 +22,24 @@ def locked(name: str) -> set[str]:
     return set(re.findall(r"^([a-z0-9-]+)==", text, re.MULTILINE))
 
 
+def lower_bounds() -> dict[str, Version]:
+    """Return the lowest allowed version of each runtime dependency."""
+    extras = PROJECT["project"]["optional-dependencies"]
+    bounds = {}
+    for text in (*PROJECT["project"]["dependencies"], *extras["agent"], *extras["preview"]):
+        requirement = Requirement(text)
+        lowest = [each.version for each in requirement.specifier if each.operator in {">=", "=="}]
+        assert lowest, f"pyproject.toml: give {text} a lower bound with >="
+        bounds[canonicalize_name(requirement.name)] = Version(lowest[0])
+    return bounds
+
+
 BASE = names(PROJECT["project"]["dependencies"])
 EXTRAS = {name: names(wanted) for name, wanted in PROJECT["project"]["optional-dependencies"].items()}
 WANTED = {
     "agent": BASE | EXTRAS["agent"],
     "dev": BASE | EXTRAS["agent"] | EXTRAS["preview"] | EXTRAS["dev"],
+    "lowest": BASE | EXTRAS["agent"] | EXTRAS["preview"],
     "build": names(PROJECT["build-system"]["requires"]),
 }
 
@@ -58,3 +74,13 @@ def test_the_agent_is_locked_as_it_is_tested():
         versions[name] = set(re.findall(r"^([a-z0-9-]+==\S+)", text, re.MULTILINE))
 
     assert set() == versions["agent"] - versions["dev"]
+
+
+def test_the_lowest_lock_has_exactly_the_lower_bounds():
+    text = (LOCKS / "lowest.lock").read_text(encoding="utf-8")
+    bounds = lower_bounds()
+
+    pins = re.findall(r"^([a-z0-9-]+)==(\S+)", text, re.MULTILINE)
+    direct = {(name, Version(version)) for name, version in pins if name in bounds}
+
+    assert set(bounds.items()) == direct, "run `make lock KEEP=1`, and raise any bound that it cannot reach"
