@@ -5,6 +5,8 @@ import sys
 import tarfile
 from pathlib import Path
 
+LAST_RELEASE = "2e06d74f"
+
 
 def unpack(archive: Path, folder: Path) -> None:
     """Unpack the tar file *archive* into *folder*; raises ValueError for a member that would land outside."""

@@ -11,11 +11,11 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from alert_rules.alertmanager.configuration import inhibit_rules, receiver_entries, time_intervals
+from alert_rules.alertmanager.name_lists import name_lists
 from alert_rules.alertmanager.routes import label, route_of
 from alert_rules.alertmanager.templates import TEMPLATES_FILE
 from alert_rules.choices.settings import PREFIX, WATCHDOG, RuleSettings, Severity
 from alert_rules.queries.matchers import equal, one_of
-from telemetry.judging.alerts import PROMETHEUS_UNAVAILABLE
 
 MARK_LABEL = "outrider_merged_by"
 """A label that no alert has: `!=` with it is always true."""
@@ -96,17 +96,13 @@ def routed_clusters(settings: RuleSettings) -> list[str]:
 
 
 def parent_routes(settings: RuleSettings, alerts: list[str], scope: list[str]) -> Iterator[dict[str, Any]]:
-    """Yield the top-level routes for those *alerts* that match *scope*. Skip empty routes.
-
-    A route's matchers are part of its groups' keys. So the alert that only direct delivery has gets its own route, or
-    else a change of `delivery` would repeat every open page.
-    """
-    only_direct = {PROMETHEUS_UNAVAILABLE.name}.intersection(alerts)
-    usual = set(alerts) - only_direct
-    for taken, ours in (*_told_apart(settings, sorted(usual)), *_told_apart(settings, sorted(only_direct))):
-        if taken:
-            route = route_of(settings, prefix_of(settings))
-            yield {"receiver": route.pop("receiver"), "matchers": [one_of("alertname", taken), *scope, *ours], **route}
+    """Yield the top-level routes for those *alerts* that match *scope*. Skip empty routes."""
+    for names in name_lists(sorted(alerts)):
+        for taken, ours in _told_apart(settings, names):
+            if taken:
+                route = route_of(settings, prefix_of(settings))
+                matchers = [one_of("alertname", taken), *scope, *ours]
+                yield {"receiver": route.pop("receiver"), "matchers": matchers, **route}
 
 
 def _parents(settings: RuleSettings, alerts: Mapping[str, bool]) -> Iterator[dict[str, Any]]:

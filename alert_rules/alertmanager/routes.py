@@ -7,6 +7,7 @@ are grouped by job. A shared incident is one group, but teams get a page for eac
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from alert_rules.alertmanager.name_lists import name_lists
 from alert_rules.choices.receivers import Existing, Opsgenie, PagerDuty, Raw, Webhook
 from alert_rules.choices.settings import NOBODY, WATCHDOG, Receiver, RuleSettings, Severity
 from alert_rules.queries.dialect import ABOUT, AUDIENCE, FOR_OPERATORS, FOR_TEAM, INCIDENT, TOGETHER
@@ -148,10 +149,10 @@ def _routes(settings: RuleSettings, receiver: Receiver, prefix: str) -> Iterator
         if _keys_incidents(receiver):
             route["group_by"] = ["alertname", *equal_labels(settings), INCIDENT]
         # group_wait gives an inhibiting alert time to arrive. No alert inhibits these pages, so they skip it.
-        urgent = (each.name for each in judging.BY_NAME.values() if each.skips_group_wait)
-        at_once = {"matchers": [one_of("alertname", urgent)], "group_wait": "0s"}
+        urgent = [each.name for each in judging.BY_NAME.values() if each.skips_group_wait]
+        at_once = [{"matchers": [one_of("alertname", names)], "group_wait": "0s"} for names in name_lists(urgent)]
         others = {"matchers": [equal("severity", Severity.CRITICAL.value)]}
-        pages = (each | {"group_interval": _interval(settings)} for each in (at_once, others))
+        pages = (each | {"group_interval": _interval(settings)} for each in (*at_once, others))
         children = [*_job_routes(settings, receiver), *pages]
         if mute:
             for each in (route, *children):  # A route inherits its receiver, but no mute times.

@@ -58,6 +58,12 @@ class Routing:
             waiting += route.get("routes") or ()
         return False
 
+    def conditions_to(self, receiver: str) -> Iterator[Condition]:
+        """Yield the matchers of the top-level routes that have *receiver*."""
+        for route in self.route.get("routes") or ():
+            if route.get("receiver") == receiver:
+                yield from _conditions(route)
+
     def enters(self, receiver: str, labels: Mapping[str, str]) -> bool:
         """Return whether an alert with *labels* matches a top-level route that has *receiver*."""
         routes = (each for each in self.route.get("routes") or () if each.get("receiver") == receiver)

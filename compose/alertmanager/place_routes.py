@@ -8,14 +8,15 @@ treat it alike everywhere, or if it has `clusters` or `teams`.
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from alert_rules.alertmanager.fragment import routed_clusters
-from alert_rules.alertmanager.routes import equal_labels, place_labels
+from alert_rules.alertmanager.fragment import prefix_of, routed_clusters
+from alert_rules.alertmanager.routes import equal_labels, label, place_labels
 from alert_rules.choices.receivers import Existing
-from alert_rules.choices.settings import NOTIFYING, ExpectedRegion, Receiver, RuleSettings, Severity
-from alert_rules.queries.matchers import one_of
+from alert_rules.choices.settings import NOBODY, NOTIFYING, ExpectedRegion, Receiver, RuleSettings, Severity
+from alert_rules.queries.matchers import equal, one_of
 from compose.alertmanager.notified import Routing
 from compose.alertmanager.recipients import Recipients, probe
 from compose.settings.file import Settings
+from telemetry.scrape.lookup import escape_regex
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,22 +27,41 @@ class Scope:
     rules: RuleSettings
 
 
-def scopes(settings: Settings, theirs: Routing) -> Iterator[Scope]:
+def scopes(settings: Settings, existing: Routing) -> Iterator[Scope]:
     """Yield a scope for each cluster, after those of its regions that notify other receivers.
 
-    Clusters never share a route. A route's matchers are part of Alertmanager's group key, by which a pager knows its
-    open incidents, so another cluster must not change them.
+    *existing* has the operator's routes, and ours from an earlier merge.
     """
     rules = settings.rules
-    has_cluster_label = bool(place_labels(rules.label_names, rules.cluster, ""))
-    for cluster in routed_clusters(rules) if has_cluster_label else [""]:
-        regions = [each for each in rules.regions if cluster in {"", each.cluster or rules.cluster}]
+    theirs = existing.without_ours()
+    for clusters in _clusters_by_route(rules, existing):
+        regions = [each for each in rules.regions if (each.cluster or rules.cluster) in clusters]
         whole = _narrowed(settings, theirs, regions) if regions else rules
         for region in regions:
             own = _narrowed(settings, theirs, [region])
             if own.receivers != whole.receivers:
-                yield Scope(_matchers(rules, cluster, region.name), own)
-        yield Scope(_matchers(rules, cluster, ""), whole)
+                yield Scope(_region_matchers(rules, region), own)
+        yield Scope(_cluster_matchers(rules, clusters), whole)
+
+
+def _clusters_by_route(rules: RuleSettings, existing: Routing) -> list[list[str]]:
+    """Return the clusters of each route.
+
+    A route's matchers are part of Alertmanager's group key, by which a pager knows its open incidents. So a new cluster
+    gets its own route, and clusters that already share a route keep it. Release 0.4.0 wrote one route for all.
+    """
+    clusters = routed_clusters(rules)
+    cluster_label = label(rules, "cluster")
+    if not cluster_label:
+        return [clusters]
+    by_pattern = {escape_regex(name): name for name in clusters}
+    for condition in existing.conditions_to(prefix_of(rules) + NOBODY):
+        patterns = condition.value.split("|")
+        if condition.name == cluster_label and condition.sign == "=~" and by_pattern.keys() >= set(patterns):
+            shared = [by_pattern[each] for each in patterns]
+            others = [[name] for name in clusters if name not in shared]
+            return [shared, *others]
+    return [[name] for name in clusters]
 
 
 def overruled(settings: Settings, theirs: Routing, in_effect: Sequence[Recipients]) -> Iterator[str]:
@@ -59,8 +79,14 @@ def overruled(settings: Settings, theirs: Routing, in_effect: Sequence[Recipient
             )
 
 
-def _matchers(rules: RuleSettings, cluster: str, region: str) -> list[str]:
-    return [one_of(name, [value]) for name, value in place_labels(rules.label_names, cluster, region).items()]
+def _cluster_matchers(rules: RuleSettings, clusters: Sequence[str]) -> list[str]:
+    name = label(rules, "cluster")
+    return [one_of(name, clusters)] if name else []
+
+
+def _region_matchers(rules: RuleSettings, region: ExpectedRegion) -> list[str]:
+    labels = place_labels(rules.label_names, region.cluster or rules.cluster, region.name)
+    return [equal(name, value) for name, value in labels.items()]
 
 
 def _narrowed(settings: Settings, theirs: Routing, regions: Sequence[ExpectedRegion]) -> RuleSettings:

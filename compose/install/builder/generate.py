@@ -164,20 +164,20 @@ def merged_alertmanager(settings: Settings, existing: Path, *, to_teams: bool = 
     check_configuration(top, wanted, str(existing))
     parts["templates"] = [templates := templates_name(existing)]
     if rules.receivers:
-        theirs = notified.routing_in(text, existing).without_ours()
-        parts["routes"] = list(_merged_routes(settings, node_at(top, "route"), theirs, to_teams=to_teams))
+        routing = notified.routing_in(text, existing)
+        parts["routes"] = list(_merged_routes(settings, node_at(top, "route"), routing, to_teams=to_teams))
     merged = merge(text, parts, prefix=prefix_of(rules), mark=mark_of(rules), file=str(existing), wanted=wanted)
     return {MERGED_FILE: merged, f"{Path(MERGED_FILE).parent}/{templates}": merged_templates(settings, existing)}
 
 
 def _merged_routes(
-    settings: Settings, root: yaml.Node | None, theirs: notified.Routing, *, to_teams: bool
+    settings: Settings, root: yaml.Node | None, routing: notified.Routing, *, to_teams: bool
 ) -> Iterator[dict[str, Any]]:
     """Yield our top-level routes with the operator's choice of receivers, quiet hours and team routes."""
     alerts = _routed_alerts(settings)
     with_cluster = [name for name, has_cluster in alerts.items() if has_cluster]
     others = [name for name, has_cluster in alerts.items() if not has_cluster]
-    for scope in scopes(settings, theirs):
+    for scope in scopes(settings, routing):
         for route in parent_routes(scope.rules, with_cluster, scope.matchers):
             children = [with_quiet_hours(each, root, scope.rules) for each in route["routes"]]
             if to_teams:
