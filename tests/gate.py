@@ -35,7 +35,8 @@ _HEAD = """\
 
 The last result of [`make gate`](../contributing/tests.md#the-gate), which writes this page. Each fault ran once. "51/66 s" means
 that the notification came 51 s after the fault, and was due after 66 s. "limit" marks a wrong result that a
-[known limit](alerts.md#limits) predicts.
+[known limit](alerts.md#limits) predicts. Each version is what the program itself reported. A step that names no Nomad
+ran Outrider's agent or a simulation.
 """
 
 
@@ -132,13 +133,20 @@ def run(step, seed, minutes):
         result.details += f"; {last}" * (said == "Error")
     if code is None:
         result.details = f"stopped after {minutes:.0f} minutes"
+    output = log.read_text("utf-8", "replace")
+    if versions := dict.fromkeys(re.findall(r"^ran: (.*)", output, re.MULTILINE)):
+        result.details = f"{', '.join(versions)}; {result.details}"
+    for limit in re.findall(r"^limit: (.*)", output, re.MULTILINE):
+        is_summary = _brief(f"{LIMIT}: {limit}") == last
+        if not is_summary:
+            result.faults.append(("known limit", LIMIT, limit))
     outcomes = {said, *(outcome for _, outcome, _ in result.faults)}
     if code == 0 and FAILED not in outcomes:
         result.outcome = LIMIT if LIMIT in outcomes else OK
     else:
         result.outcome = CANNOT_RUN if said == CANNOT_RUN else FAILED
     result.details += f"; seed {seed}" * ("{seed}" in step.command)
-    skips = re.findall(r"^SKIPPED \S+ \S+ (.*)", log.read_text("utf-8", "replace"), re.MULTILINE)
+    skips = re.findall(r"^SKIPPED \S+ \S+ (.*)", output, re.MULTILINE)
     result.faults += [("a test", "skipped", why) for why in skips]
     (out / "result.json").write_bytes(msgspec.json.encode(result))
     return result
@@ -189,7 +197,8 @@ def _fault(run):
             told.append(f"{received_text(line)} {line.trace.received_at[0]:.0f}{due}")
         else:
             told.append(f"no {expected_text(line)}")
-    details = "; ".join(filter(None, [", ".join(told) or "no notification", _brief(run.note)]))
+    note = run.note if run.verdict is Grade.LIMIT else _brief(run.note)
+    details = "; ".join(filter(None, [", ".join(told) or "no notification", note]))
     if run.verdict in {Grade.OK, Grade.LIMIT}:
         return run.fault, run.verdict.value, details
     return run.fault, FAILED, f"{run.verdict.value}: {details}"

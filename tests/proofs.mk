@@ -28,6 +28,10 @@ needs-npm:
 needs-vault:
 	@command -v $(or $(VAULT),vault) >/dev/null || { echo "cannot run: it needs vault on PATH, or VAULT=/path/to/vault"; exit 1; }
 
+# The table of `make gate` shows each line that begins with "ran: ".
+nomad-version:
+	@program=$$(compose/fetch-nomad $(VERSION)) && "$$program" version | sed -n 's/^Nomad v\([^ ]*\).*/ran: Nomad \1/p'
+
 # --- Rules and notifications
 
 long-tests: $(TESTS) programs ## The tests marked `proof`: more faults, intervals and dashboards than CI tries.
@@ -55,13 +59,13 @@ runbooks: $(TESTS) tools nomad ## The commands of every runbook during its fault
 why-proof: $(TESTS) tools needs-root ## The causes that `outrider why` names for random failures. SEED="7 8"
 	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/python -m tests.compose.why.proof $(or $(SEED),1) --nomad "$$program"
 
-quorum-proof: $(TESTS) tools needs-firewall ## `ok-to-stop` in 100 broken states, rolling restarts, and recovery plans. AGENTS=nomad SEED=7
+quorum-proof: $(TESTS) tools needs-firewall nomad-version ## `ok-to-stop` in 100 broken states, rolling restarts, and recovery plans. AGENTS=nomad SEED=7
 	@program=$$(compose/fetch-nomad $(VERSION)) && for agent in $(AGENTS); do \
 		$(BIN)/python -m tests.integration.quorum.prove $$([ $$agent = outrider ] || echo --nomad "$$program") --seed $(SEED) $(ARGS) || exit 1; done
 
 # The states have the seeds SEED, SEED + 1 and so on. STATES=1 replays one of them.
 stop-proof: STATES := 40
-stop-proof: $(TESTS) needs-firewall ## `ok-to-stop` for a client, which is then switched off while its jobs get requests. SEED=7 STATES=1 ARGS="--lanes 2"
+stop-proof: $(TESTS) needs-firewall nomad-version ## `ok-to-stop` for a client, which is then switched off while its jobs get requests. SEED=7 STATES=1 ARGS="--lanes 2"
 	@nomad=$$(compose/fetch-nomad $(VERSION)) && consul=$$(compose/fetch-nomad 1.7.3 consul) && \
 		$(BIN)/python -m tests.integration.stops.prove "$$nomad" "$$consul" --seed $(SEED) --states $(STATES) $(ARGS)
 
@@ -74,7 +78,7 @@ drill-nomad: tools ## The same on a real Nomad. VERSION=1.11.3 ONLY=kill-leader
 	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/outrider drill $(ONLY) --nomad "$$program" $(ARGS)
 
 drill-random: MINUTES := 35
-drill-random: newer-tools ## Random jobs, operations and faults on a real Nomad, against the promises. SEED=7 MINUTES=10
+drill-random: newer-tools nomad-version ## Random jobs, operations and faults on a real Nomad, against the promises. SEED=7 MINUTES=10
 	@compose/fetch-nomad 1.7.3 consul >/dev/null || true
 	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/outrider drill --random $(SEED) --minutes $(MINUTES) --nomad "$$program" --tools .outrider/stacks $(ARGS)
 
@@ -105,17 +109,17 @@ dashboards-grafana: $(TESTS) tools needs-npm ## Every panel through Grafana's ow
 
 # --- Installations
 
-install-standalone: $(TESTS) needs-firewall ## The README's `serve --notify`, from a wheel and as an ordinary user: 50 jobs, a dead job and two reboots.
+install-standalone: $(TESTS) needs-firewall nomad-version ## The README's `serve --notify`, from a wheel and as an ordinary user: 50 jobs, a dead job and two reboots.
 	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/python -m tests.install.standalone "$$program"
 
-install-existing: $(TESTS) tools ## The README's steps for an existing Prometheus, with ACLs and TLS. ARGS="--source wheel --scrapes-nomad"
+install-existing: $(TESTS) tools nomad-version ## The README's steps for an existing Prometheus, with ACLs and TLS. ARGS="--source wheel --scrapes-nomad"
 	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/python -m tests.install.existing "$$program" $(ARGS)
 
-install-clusters: $(TESTS) tools needs-firewall ## Production and staging in five commands. Printed commands, pasted into the wrong shell, change nothing there.
+install-clusters: $(TESTS) tools needs-firewall nomad-version ## Production and staging in five commands. Printed commands, pasted into the wrong shell, change nothing there.
 	@program=$$(compose/fetch-nomad $(VERSION)) && unshare --net --pid --mount-proc --kill-child bash -c '"$$@"; exit' clusters \
 		$(BIN)/python -m tests.install.clusters "$$program"
 
-install-deploy: $(TESTS) tools $(if $(filter docker,$(DRIVERS)),needs-docker) needs-root ## The README's `outrider deploy`: pages without a quorum, updates, job files. DRIVERS=exec AGENTS=nomad
+install-deploy: $(TESTS) tools $(if $(filter docker,$(DRIVERS)),needs-docker) needs-root nomad-version ## The README's `outrider deploy`: pages without a quorum, updates, job files. DRIVERS=exec AGENTS=nomad
 	@program=$$(compose/fetch-nomad $(VERSION)) && for driver in $(DRIVERS); do for agent in $(AGENTS); do \
 		$(BIN)/python -m tests.install.deployed --driver $$driver $$([ $$agent = outrider ] || echo --nomad "$$program") $(ARGS) || exit 1; done; done
 
@@ -123,6 +127,10 @@ year: $(TESTS) tools needs-root ## Changes, rotations, drains and an upgrade, wh
 	@program=$$(compose/fetch-nomad $(VERSION)) && for kind in $(or $(ONLY),deploy existing); do \
 		unshare --net --pid --mount-proc --kill-child bash -c '"$$@"; exit' year \
 		$(BIN)/python -m tests.install.year "$$program" $$kind --seed $(SEED) $(ARGS) || exit 1; done
+
+install-upgrade: $(TESTS) tools needs-root nomad-version ## The changelog's upgrade steps neither resolve nor repeat an open page or warning.
+	@program=$$(compose/fetch-nomad $(VERSION)) && unshare --net --pid --mount-proc --kill-child bash -c '"$$@"; exit' upgrade \
+		$(BIN)/python -m tests.install.upgraded "$$program"
 
 compose-up: $(TESTS) needs-docker ## `docker compose up`: a lost quorum pages and resolves, and the commands of docs/start/try.md work.
 	@$(BIN)/pytest -rs -m proof tests/compose/test_compose_up.py $(ARGS)

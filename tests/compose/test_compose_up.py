@@ -19,8 +19,9 @@ from compose.settings.file import load_settings
 from dashboards.render import DASHBOARDS, TAG
 from telemetry.shared.clock import SystemClock
 from tests.compose.try_page import CONTAINERS, Shell
-from tests.figures import record
+from tests.figures import FIGURES, record
 from tests.harness.ports import free_ports
+from tests.harness.versions import versions_line
 
 pytestmark = [pytest.mark.proof, pytest.mark.timeout(900)]
 
@@ -158,6 +159,8 @@ def containers(tmp_path_factory):
     try:
         containers.run("up", "--detach", "--build", "--wait", timeout=600)
         containers.wait_targets()
+        ports = containers.ports
+        FIGURES.append(versions_line(f"127.0.0.1:{ports['prometheus']}", f"127.0.0.1:{ports['alertmanager']}"))
         yield containers
     finally:
         containers.run("down", "--volumes", "--timeout", "2")

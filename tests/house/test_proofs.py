@@ -56,6 +56,16 @@ def test_a_failure_stops_no_other_step_and_reaches_the_scoreboard(run, monkeypat
     assert "a write was lost" in gate.PAGE.read_text()
 
 
+def test_the_scoreboard_names_each_limit_and_the_versions_that_ran(run):
+    limit = "late page of shop, because " + "Nomad still reported the tasks of a lost client as running " * 2 + "(71 s)"
+    lines = ["ran: Nomad 1.2", "ran: Prometheus 3.4, Alertmanager 0.5", f"limit: {limit}", "limit: known limits: 1"]
+
+    code, _, rows = run(recipes={"random": "; ".join(f'echo "{line}"' for line in lines)})
+
+    assert 0 == code
+    assert [("limit", "Nomad 1.2, Prometheus 3.4, Alertmanager 0.5; known limits: 1"), ("limit", limit)] == rows
+
+
 @pytest.mark.parametrize(("name", "code"), [("good,known", 0), ("bad", 1), ("lunar", 1), ("godo", 2)])
 def test_a_part_has_its_own_exit_code_and_leaves_the_scoreboard_alone(run, name, code):
     assert (code, False) == (run(name)[0], gate.PAGE.exists())

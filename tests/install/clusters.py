@@ -27,6 +27,7 @@ from compose.lab.local.processes import ProcessTable
 from telemetry.shared.clock import SystemClock
 from tests import tools
 from tests.harness.monitoring import run_alertmanager, run_prometheus
+from tests.harness.versions import versions_line
 from tests.install.existing import PROMETHEUS
 from tests.install.regions import start_cluster, until
 from tests.install.stage import readme_commands
@@ -254,6 +255,7 @@ def running_company(nomad):
 def main(nomad):
     with running_company(nomad) as company:
         install(company)
+        print(versions_line("127.0.0.1:9090", "127.0.0.1:9093"))
         prove_a_bad_version(company)
         prove_the_runbooks(company)
         prove_a_lost_quorum(company)

@@ -25,6 +25,7 @@ from compose.settings.file import load_settings
 from telemetry.apis.nomad_api import ApiFailure, NomadApi
 from telemetry.shared.nomad_version import is_older
 from tests import tools
+from tests.harness.versions import versions_line
 from tests.harness.waiting import wait_until
 from tests.install import stage
 from tests.integration import paging
@@ -356,6 +357,9 @@ def prove(folder, chosen):
             print(f"installing took {installed - began:.0f} s, and deploying {time.monotonic() - installed:.0f} s")
             operator.run(check, must_succeed=False)
             stage.prove_clean(operator, check, expected={"dead-mans-switch"})
+            settings = load_settings(operator.folder / "outrider.yaml")
+            description = settings.description
+            print(versions_line(description.prometheus, description.alertmanager, settings.login.headers()))
             operator.env["NOMAD_ADDR"] = address
             if "pages" in chosen.parts:
                 paging.prove_dead_job_pages(cluster)

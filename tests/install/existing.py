@@ -11,6 +11,7 @@ from pathlib import Path
 from compose.lab.drill.observe import RecordTail
 from compose.lab.local.settings import LocalRole
 from compose.lab.local.tls import api_of
+from tests.harness.versions import versions_line
 from tests.harness.waiting import wait_until
 from tests.install.stage import (
     Operator,
@@ -102,6 +103,7 @@ def main(nomad, *, scrapes_nomad, source):
     with tempfile.TemporaryDirectory() as scratch, secured_cluster(Path(scratch, "cluster"), nomad) as cluster:
         settings, etc = cluster.settings, Path(scratch, "etc")
         forget_outrider(cluster, etc, scrapes_nomad=scrapes_nomad)
+        print(versions_line(f"127.0.0.1:{settings.prometheus_port}", f"127.0.0.1:{settings.alertmanager_port}"))
         examples = {
             "10.0.0.1:9090": f"127.0.0.1:{settings.prometheus_port}",
             "10.0.0.1:9093": f"127.0.0.1:{settings.alertmanager_port}",

@@ -67,14 +67,15 @@ client {{
 
 
 class Premises:
-    """The processes in *folder*. *operator* has the NOMAD_* variables."""
+    """The processes in *folder*. *operator* has the NOMAD_* variables. *old* is the commit of the old release."""
 
-    def __init__(self, folder, nomad, driver="exec"):
+    def __init__(self, folder, nomad, driver="exec", old=RELEASE):
+        self._old = old
         self.driver, self.interrupted = driver, []
         self.folder, self.table = folder, ProcessTable(folder, SystemClock(), time.sleep)
         self.authority, self.release, self._nomad = Authority(folder / "tls"), "old", nomad
         self.record, self.file = folder / "record", folder / "outrider.yaml"
-        self._chroot, files = installed(folder / "opt"), self.renew("cli", "cli")
+        self._chroot, files = installed(folder / "opt", old), self.renew("cli", "cli")
         self.operator = {
             "NOMAD_ADDR": f"https://{HOSTS['s3']}:4646",
             "NOMAD_TOKEN": str(uuid.uuid4()),
@@ -86,7 +87,7 @@ class Premises:
     def open(self, *clients):
         subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
         if self.driver == "docker":
-            start_engine(self.table, self.folder, RELEASE)
+            start_engine(self.table, self.folder, self._old)
         receiver = ExitStack()
         atexit.register(receiver.close)  # Later, its thread is gone, and closing would wait for ever.
         receiver.enter_context(slow_receiver(self.record, HOOK_SECONDS, 9095, self.interrupted.append))
@@ -159,14 +160,15 @@ class Premises:
         return wait_until(look, seconds, what)[1]
 
 
-def installed(opt):
+def installed(opt, old):
     """Install both releases and the programs in *opt*, and return the smallest `chroot_env` that runs them."""
     (opt / "old").mkdir(parents=True)
-    archive = subprocess.check_output(["git", "archive", RELEASE, *PACKAGES], cwd=tools.ROOT)
+    archive = subprocess.check_output(["git", "archive", old, *PACKAGES], cwd=tools.ROOT)
     subprocess.run(["tar", "-x", "-C", opt / "old"], input=archive, check=True)
     for name in PACKAGES:
         shutil.copytree(tools.ROOT / name, opt / "new" / name)
     copy_distribution("outrider", opt / "lib")
+    copy_distribution("httptools", opt / "lib")  # for release 0.4.0
     python = Path(sys.executable).resolve()
     for release in ("old", "new"):
         paths = [str(opt / release), str(opt / "lib")]

@@ -184,6 +184,8 @@ class Limit:
     """A known limit of the product: the wrong notifications that it causes, and its *number* in the manual."""
 
     number: int
+    what: str
+    """The part of the limit that this fault meets."""
     arrives: tuple[Arrival, ...]
     only_on_nomad: bool = False
     only_without_serve: bool = False

@@ -171,7 +171,13 @@ WATCHING_FAULTS = (
         action=CutScrapes(ALL_SERVERS),
         arrives=on(SIZES, MISSING),
         # A real Nomad's clients do not export whether they reach a server. So without `serve`, this looks like kill-all.
-        limit=Limit(number=9, arrives=(LOST,), only_on_nomad=True, only_without_serve=True),
+        limit=Limit(
+            number=9,
+            what="without `serve`, servers that Prometheus cannot scrape look dead",
+            arrives=(LOST,),
+            only_on_nomad=True,
+            only_without_serve=True,
+        ),
     ),
     Fault(
         name="scrapes-cut-exported",
@@ -222,6 +228,7 @@ WATCHING_FAULTS = (
         arrives=on(_SMALL, one("NomadQuorumLost", needs_seconds=_ALERTMANAGER_SECONDS)),
         limit=Limit(
             number=2,
+            what="a restarted Alertmanager waits for Prometheus to resend its alerts",
             arrives=(one("NomadQuorumLost", needs_seconds=_ALERTMANAGER_SECONDS + _RESEND_SECONDS),),
             only_through_prometheus=True,
         ),

@@ -292,7 +292,12 @@ CUT = (
         action=OneWay(leader_sends=True),
         arrives=_one_lost(UNHEALTHY),
         # A follower of a real Nomad opens no Raft connection, so the former leader looks like a healthy voter.
-        limit=Limit(number=3, arrives=NOTHING, only_on_nomad=True),
+        limit=Limit(
+            number=3,
+            what="a follower that accepts connections but cannot open any counts as healthy",
+            arrives=NOTHING,
+            only_on_nomad=True,
+        ),
     ),
     Fault(
         name="unplug-leader",

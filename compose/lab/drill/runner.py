@@ -190,7 +190,8 @@ class FaultRunner:
             if (limit := fault.limit) and judgement.verdict is not Grade.OK:
                 predicted = judge(view.expected(limit.arrives), observed, side_effects)
                 if predicted.verdict is Grade.OK:
-                    judgement, remark = limited(judgement), f"limit {limit.number} of the promises"
+                    judgement = limited(judgement)
+                    remark = f"limit {limit.number} of the promises: {limit.what}"
             runs.append(self._run(view, fault, number, began, observed, judgement, remark))
         return runs
 

@@ -165,11 +165,13 @@ def test_a_fault_is_healed_once_all_has_arrived_and_ends_when_all_is_over():
     ("alert", "verdict"), [("NomadMetricsMissing", Grade.OK), (LOST, Grade.LIMIT), ("NomadNoLeader", Grade.MISSING)]
 )
 def test_a_known_limit_is_never_ok_and_excuses_only_what_it_predicts(alert, verdict):
-    made = replace(fault(one("NomadMetricsMissing")), limit=Limit(number=10, arrives=(one(LOST),)))
+    made = replace(
+        fault(one("NomadMetricsMissing")), limit=Limit(number=10, what="servers look dead", arrives=(one(LOST),))
+    )
 
     ran, _ = run(made, replace(PAGE, alert=alert, over=200.0, told_over=210.0))
 
-    assert (verdict, verdict is Grade.LIMIT) == (ran.verdict, "limit 10" in ran.note)
+    assert (verdict, verdict is Grade.LIMIT) == (ran.verdict, ran.note == "limit 10 of the promises: servers look dead")
 
 
 def test_what_does_not_arrive_is_waited_for_beyond_its_promise():

@@ -12,6 +12,7 @@ import msgspec
 
 from alert_rules.choices.settings import Delivery, RuleSettings
 from alert_rules.rule_set import rule_set
+from compose.lab.drill.drill import versions_of
 from compose.lab.drill.pause import Pause, Stopped
 from compose.lab.drill.randomized import jobspec, lasting
 from compose.lab.drill.randomized.consul import find_consul
@@ -32,6 +33,7 @@ from compose.lab.drill.randomized.story_steps import StorySteps, small_disks
 from compose.lab.drill.randomized.warning_judge import DEPLOYMENT_FAILED, still_open
 from compose.lab.drill.randomized.witness import Witness
 from compose.lab.local.cluster import LocalError
+from compose.lab.local.settings import LOOPBACK
 from compose.tools import Tool, find_tool, has_start_delay
 from telemetry.apis.nomad_api import ApiFailure
 from telemetry.shared.clock import Clock
@@ -119,6 +121,7 @@ class RandomDrill:
                 resources.enter_context(phone.running())
                 self._steps.add({Kind.RECEIVER_REFUSES: lambda _: phone.refusing()})
             self._stage.open()
+            self._note_versions()
             if self._settings.story is Story.CASCADES:
                 resources.enter_context(small_disks(self._stage.local.directory))
             if stand_ins := self._settings.stand_ins:
@@ -211,6 +214,15 @@ class RandomDrill:
         thread.start()
         self._threads.append(thread)
         return thread
+
+    def _note_versions(self) -> None:
+        if self._settings.is_standalone or self._stage.stacks:
+            return
+        local = self._stage.local
+        versions = versions_of(
+            f"http://{LOOPBACK}:{local.prometheus_port}", f"http://{LOOPBACK}:{local.alertmanager_port}"
+        )
+        self._notes.append(f"ran: Prometheus {versions.prometheus}, Alertmanager {versions.alertmanager}")
 
     def _start_steps(self) -> None:
         for step in self._plan.steps:
