@@ -1,4 +1,4 @@
-# Tests every change. A tag vVERSION also builds the wheel and the image, and attaches both to the run.
+# Tests every change. A tag vVERSION also publishes the wheel and the image: see docs/contributing/releases.md.
 name: CI
 
 on:
@@ -39,7 +39,7 @@ jobs:
           init-shell: none
       - run: .ci/run
 
-  build:
+  wheel:
     if: github.ref_type == 'tag'
     needs: test
     runs-on: ubuntu-24.04
@@ -60,14 +60,70 @@ jobs:
             echo "::error::The tag is $GITHUB_REF_NAME, but the wheel is $found. Change the version in pyproject.toml."
             exit 1
           fi
-      - name: Build the image
-        run: |
-          version=${GITHUB_REF_NAME#v}
-          docker build --tag "outrider:$version" --file compose/Dockerfile .
-          docker run --rm "outrider:$version" --version
-          docker save --output "dist/outrider-$version-image.tar" "outrider:$version"
       - uses: actions/upload-artifact@v4
         with:
-          name: outrider-${{ github.ref_name }}
-          path: dist/
+          name: wheel
+          path: dist/*.whl
           if-no-files-found: error
+
+  image:
+    needs: wheel
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    permissions:
+      contents: read
+      packages: write
+    env:
+      REGISTRY: ${{ vars.IMAGE_REGISTRY }}
+    steps:
+      - name: Name the image after the repository
+        run: |
+          if [ -z "$REGISTRY" ]; then
+            echo "::error::The repository variable IMAGE_REGISTRY is not set. Set it to the host of GitHub's container" \
+              "registry under Settings > Secrets and variables > Actions > Variables, and run this job again."
+            exit 1
+          fi
+          echo "IMAGE=$REGISTRY/${GITHUB_REPOSITORY,,}:${GITHUB_REF_NAME#v}" >>"$GITHUB_ENV"
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: docker/setup-qemu-action@v3
+        with:
+          platforms: arm64
+      - uses: docker/setup-buildx-action@v3
+      - name: Build and start the image for each platform
+        run: |
+          for platform in linux/amd64 linux/arm64; do
+            docker buildx build --platform "$platform" --tag outrider:trial --file compose/Dockerfile --load .
+            docker run --rm --platform "$platform" outrider:trial serve --help
+          done
+      - name: Push the image
+        env:
+          TOKEN: ${{ github.token }}
+        run: |
+          printenv TOKEN | docker login "$REGISTRY" --username "$GITHUB_ACTOR" --password-stdin
+          docker buildx build --platform linux/amd64,linux/arm64 --tag "$IMAGE" --file compose/Dockerfile --push \
+            --label "org.opencontainers.image.source=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" .
+
+  # The only job that may write to the repository. It runs none of the repository's code.
+  release:
+    needs: image
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/download-artifact@v4
+        with:
+          name: wheel
+      - name: Attach the wheel to the release
+        env:
+          GH_TOKEN: ${{ github.token }}
+          GH_REPO: ${{ github.repository }}
+        run: |
+          if gh release view "$GITHUB_REF_NAME" >/dev/null; then
+            gh release upload "$GITHUB_REF_NAME" ./*.whl --clobber
+          else
+            changelog=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/CHANGELOG.md
+            gh release create "$GITHUB_REF_NAME" ./*.whl --verify-tag --notes "See the [changelog]($changelog)."
+          fi
