@@ -151,7 +151,7 @@ def _routes(settings: RuleSettings, receiver: Receiver, prefix: str) -> Iterator
         # group_wait gives an inhibiting alert time to arrive. No alert inhibits these pages, so they skip it.
         urgent = [each.name for each in judging.BY_NAME.values() if each.skips_group_wait]
         at_once = [{"matchers": [one_of("alertname", names)], "group_wait": "0s"} for names in name_lists(urgent)]
-        others = {"matchers": [equal("severity", Severity.CRITICAL.value)]}
+        others: dict[str, Any] = {"matchers": [equal("severity", Severity.CRITICAL.value)]}
         pages = (each | {"group_interval": _interval(settings)} for each in (*at_once, others))
         children = [*_job_routes(settings, receiver), *pages]
         if mute:

@@ -408,5 +408,5 @@ inhibit_rules:
   - exported_job
   - task_group
 time_intervals:
-- name: outrider/demo/built-9f4be495
+- name: outrider/demo/built-cef4ce3d
   time_intervals: []

@@ -143,7 +143,7 @@ def test_our_alerts_go_to_our_receivers_alone(amtool, name, tmp_path):
     settings, _ = SET_UPS[name]
     config = tmp_path / "after.yml"
     config.write_text(merged(THEIRS, settings))
-    ours = yaml.safe_load(config.read_text())["route"]["routes"][:4]
+    ours = yaml.safe_load(config.read_text())["route"]["routes"][:5]
     named = [name for route in ours for name in re.findall(r"\w+", route["matchers"][0].removeprefix("alertname"))]
 
     assert sorted(alerts(settings)) == sorted(named)
@@ -214,8 +214,8 @@ def test_without_the_label_of_a_cluster_nothing_passes_on_to_the_operator():
     one = yaml.safe_load(merged(THEIRS, unlabelled))["route"]["routes"]
     two = yaml.safe_load(merged(merged(THEIRS, unlabelled), replace(unlabelled, cluster="eu")))["route"]["routes"]
 
-    assert [False] * 4 == ["continue" in route for route in one[:4]]
-    assert [True] * 4 + [False] * 4 == ["continue" in route for route in two[:8]]
+    assert [False] * 5 == ["continue" in route for route in one[:5]]
+    assert [True] * 5 + [False] * 5 == ["continue" in route for route in two[:10]]
 
 
 def test_what_is_shared_by_an_anchor_stays_shared():

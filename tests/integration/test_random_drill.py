@@ -1,5 +1,7 @@
 """A few minutes of the random drill on a real Nomad."""
 
+import re
+
 import msgspec
 import psutil
 import pytest
@@ -33,6 +35,7 @@ def test_three_random_minutes_keep_the_promises(tmp_path, prometheus_tools):
     )
 
     assert 0 == result.exit_code, result.output
+    assert re.search(r"^ran: Prometheus \d\S+, Alertmanager \d", result.output, re.MULTILINE), result.output
     assert [] == tasks_below(tmp_path)
     assert [] == [each for each in psutil.process_iter(["cmdline"]) if f"{tmp_path}/" in str(each.info["cmdline"])]
     judgement = judge(msgspec.json.decode((tmp_path / f"random-{SEED}/record.json").read_bytes(), type=Record))
