@@ -121,7 +121,6 @@ class RandomDrill:
                 resources.enter_context(phone.running())
                 self._steps.add({Kind.RECEIVER_REFUSES: lambda _: phone.refusing()})
             self._stage.open()
-            self._note_versions()
             if self._settings.story is Story.CASCADES:
                 resources.enter_context(small_disks(self._stage.local.directory))
             if stand_ins := self._settings.stand_ins:
@@ -129,6 +128,7 @@ class RandomDrill:
             self._zero, self._began = self._clock.monotonic(), self._clock.wall()
             self._spawn(self._prober.run)
             self._break_then_watch()
+            self._note_versions()
             self._spawn(self._start_steps)
             end = self._watched + self._seconds
             with suppress(Stopped):
