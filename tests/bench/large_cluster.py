@@ -19,8 +19,8 @@ import msgspec
 from tests.telemetry.exporting.fake_nomad import GOLDEN, FakeNomad
 
 ALLOCATIONS_EACH, JOBS_OF_A_NODE, JOBS_OF_A_CHECK = 4, 4, 10
-CHECKS, LISTS, FAILS = range(3)
-"""Places in the shared numbers: reads of checks, reads of whole lists, and whether the first job's check fails."""
+CHECKS, LISTS, REQUESTS, FAILS = range(4)
+"""Places in the shared numbers: reads of checks, reads of whole lists, requests to Nomad, and whether a check fails."""
 FIRST_INDEX = 1_000_000
 GROUP = "app"
 _CHECK = {"Name": "alive", "Type": "http", "Path": "/health", "Interval": 10**10, "OnUpdate": "require_healthy"}
@@ -39,6 +39,13 @@ def _id(number):
     return str(uuid.UUID(int=number))
 
 
+def _registrations(job):
+    first = int(job[4:]) * ALLOCATIONS_EACH
+    common = {"Namespace": "default", "JobID": job, "ServiceName": job, "NodeID": _id(0)}
+    ids = map(_id, range(first, first + ALLOCATIONS_EACH))
+    return msgspec.json.encode([common | {"ID": each, "AllocID": each} for each in ids])
+
+
 class LargeNomad(FakeNomad):
     """The server. *provider* runs the checks: "nomad" or "consul"."""
 
@@ -46,9 +53,10 @@ class LargeNomad(FakeNomad):
         super().__init__("s1", leads=True)
         self.events = []
         self.index = FIRST_INDEX + jobs * ALLOCATIONS_EACH
-        self.checks_read = self.lists_read = 0
+        self.checks_read = self.lists_read = self.answered = 0
         self.fails = False
         names = list(map(_name, range(jobs)))
+        self.services = [{"ServiceName": name} for name in names[::JOBS_OF_A_CHECK] if provider == "nomad"]
         node = self.lists["/v1/nodes"][0]
         self.lists["/v1/nodes"] = [node | {"ID": _id(at), "Name": f"c{at}"} for at in range(jobs // JOBS_OF_A_NODE)]
         job, stub, allocation = _recorded("job-web"), _recorded("jobs", "ID"), _recorded("allocations", "JobID")
@@ -99,7 +107,12 @@ class LargeNomad(FakeNomad):
 
     def answer(self, path, query):
         """Return status, headers and body."""
+        self.answered += 1
         match path.split("/")[2:]:
+            case ["services"]:
+                return 200, {}, msgspec.json.encode([{"Namespace": "default", "Services": self.services}])
+            case ["service", job]:
+                return 200, {}, _registrations(job)
             case ["client", "allocation", allocation, "checks"]:
                 self.checks_read += 1
                 job = _name(uuid.UUID(allocation).int // ALLOCATIONS_EACH)
@@ -114,8 +127,7 @@ class LargeNomad(FakeNomad):
             case ["allocations" | "jobs" | "deployments" | "nodes"]:
                 return self._list(path, query)
             case ["job", job, "services"]:
-                first = int(job[4:]) * ALLOCATIONS_EACH
-                return 200, {}, json.dumps([{"AllocID": _id(first + at)} for at in range(ALLOCATIONS_EACH)]).encode()
+                return 200, {}, _registrations(job)
             case ["job", job, "versions"]:
                 return 200, {}, json.dumps({"Versions": [self.jobs[unquote(job)]]}).encode()
             case ["job", _, "evaluations"] | ["job", "-", "allocations"]:
@@ -184,7 +196,7 @@ def serve(provider, jobs, addresses, counts):
         time.sleep(1.0)
         nomad.tick()
         nomad.fails = counts[FAILS]
-        counts[:FAILS] = [nomad.checks_read + consul.checks_read, nomad.lists_read]
+        counts[:FAILS] = [nomad.checks_read + consul.checks_read, nomad.lists_read, nomad.answered]
         for server in (nomad, consul):
             server.seen.clear()
             server.requests.clear()

@@ -29,7 +29,7 @@ from compose.tools import TOOLS_FOLDER
 from telemetry.history.store import Store
 from telemetry.shared.clock import SystemClock
 from tests.bench.figures import figure, progress, sized
-from tests.bench.large_cluster import ALLOCATIONS_EACH, CHECKS, FAILS, LISTS, serve
+from tests.bench.large_cluster import ALLOCATIONS_EACH, CHECKS, FAILS, LISTS, REQUESTS, serve
 from tests.bench.servers import real_nomad
 from tests.harness.ports import free_ports
 from tests.harness.waiting import wait_until
@@ -57,6 +57,7 @@ def measure(jobs: int, process: subprocess.Popen, port: int, counts) -> dict[tup
     progress("measuring until the next comparison, for up to ten minutes")
     watched = psutil.Process(process.pid)
     used, since, checks = sum(watched.cpu_times()[:2]), time.monotonic(), counts[CHECKS]
+    asked = counts[REQUESTS]
     if sized(full=False, tiny=True):
         process.send_signal(signal.SIGHUP)  # Otherwise the next comparison is at least 30 s away.
     body, scrapes = _until_compared(port, counts)
@@ -73,6 +74,7 @@ def measure(jobs: int, process: subprocess.Popen, port: int, counts) -> dict[tup
         ("start", "s"): start,
         ("cpu", "%"): 100 * (sum(watched.cpu_times()[:2]) - used) / seconds,
         ("checks_read", "/s"): (counts[CHECKS] - checks) / seconds,
+        ("requests", "/s"): (counts[REQUESTS] - asked) / seconds,
         ("scrape_median", "ms"): sorted(scrapes)[len(scrapes) // 2] * 1e3,
         ("scrape_worst", "ms"): max(scrapes) * 1e3,
         ("resident_peak", "MB"): int(peak[1]) * 1024 / 1e6,
@@ -124,7 +126,7 @@ def run(provider: str, jobs: int, commit: str = "") -> dict[tuple[str, str], flo
     """Return the figures of a cluster whose checks *provider* runs, with the code of *commit* or today's."""
     progress(f"reading {jobs} jobs with checks in {provider}")
     context = multiprocessing.get_context("spawn")
-    addresses, counts = context.Queue(), context.Array("q", 3)
+    addresses, counts = context.Queue(), context.Array("q", 4)
     with contextlib.ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         cluster = context.Process(target=serve, args=(provider, jobs, addresses, counts), daemon=True)
