@@ -361,8 +361,8 @@ def notes(settings: Settings) -> Iterator[str]:
             page = reliable_seconds(rule_set(settings.rules).alert("NomadQuorumLost"), settings.rules)
             yield (
                 f"{where} expects only {expected} server{'s' if expected > 1 else ''}, so every server restart is an"
-                f" outage. If an outage occurs, you are paged within {round(page)} s. Use three servers to tolerate one"
-                " server failure."
+                f" outage. If an outage occurs, you are paged within {round(page)} s, or later if no agent answers at all."
+                " Use three servers to tolerate one server failure."
             )
         elif expected % 2 == 0 or expected > _MOST:
             yield (
