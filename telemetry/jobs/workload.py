@@ -330,7 +330,8 @@ class Workload(JobTable):
     ) -> None:
         now = moment.now
         cases = [JobCase(key, job, moment) for key, job in troubled.items() if job.owner.alerts]
-        is_warm = now - self._first_judged_at >= self._warm_up_seconds
+        # A page that waits for the boot times must not look like a recovery.
+        is_warm = now - self._first_judged_at >= self._warm_up_seconds and not moment.signs.awaits_boot_times(now)
         lost_groups = vanished_findings(self._vanished.values(), now)
         down = judge_pages(cases, register, moment, self.ledger, is_complete=is_warm, lost=lost_groups)
         lost_schedules = vanished_schedules(self._stored_runs.values(), now)

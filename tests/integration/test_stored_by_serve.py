@@ -45,6 +45,9 @@ def restarted(release, program, folder, failing=()):
         nomad.events = []
         nomad.lists |= recorded["lists"]
         nomad.answers = {path: (status, body.encode()) for path, (status, body) in recorded["answers"].items()}
+        # No release asked for the uptime, so no recording has it.
+        host = {"Timestamp": int(recorded["at"] * 1e9), "Uptime": 86_400}
+        nomad.answers["/v1/client/stats"] = 200, json.dumps(host).encode()
         nomad.answers |= dict.fromkeys(failing, (500, b"No cluster leader"))
         with watching(command, program, nomad.target.address, folder) as watcher:
             yield SimpleNamespace(

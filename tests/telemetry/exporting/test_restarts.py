@@ -5,6 +5,7 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
+from telemetry.catalogue.workload import NAMESPACE_SEEN
 from telemetry.exporting.polling.cause_readers import FailureReader
 from telemetry.jobs.sight import Sight
 from telemetry.jobs.workload import Workload
@@ -178,3 +179,15 @@ def test_docker_is_not_blamed_if_a_container_survives_or_the_others_crash(codes)
         machine.exit(job, code)
 
     assert "Docker" not in machine.wait(31).pages()["a"].cause
+
+
+@pytest.mark.parametrize("is_waiting", [True, False])
+def test_no_namespace_counts_as_fully_seen_while_pages_wait_for_the_boot_times(is_waiting):
+    """The rules would resolve a page that has no record here."""
+    machine = Machine().wait(60)
+    workload, now = machine.life.workload, START + machine.now
+    machine.signs.boots_asked_at = now if is_waiting else None
+
+    workload.judge(now, sight=Sight(lost=None, confirmed_at=now, watched=frozenset({"default"})), signs=machine.signs)
+
+    assert is_waiting != any(sample[0] is NAMESPACE_SEEN for sample in workload._pages)
