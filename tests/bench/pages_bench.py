@@ -104,7 +104,7 @@ def main() -> None:
         progress("writing the history")
         write_history(RegionState(folder, "c", "global").history_file)
         context = multiprocessing.get_context("spawn")
-        addresses, counts = context.Queue(), context.Array("q", 3)
+        addresses, counts = context.Queue(), context.Array("q", 4)
         nomad = context.Process(target=serve, args=("nomad", JOBS, addresses, counts), daemon=True)
         nomad.start()
         stack.callback(nomad.kill)

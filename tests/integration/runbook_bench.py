@@ -14,6 +14,7 @@ from pathlib import Path
 import requests
 import yaml
 
+from alert_rules.choices.settings import Choice
 from alert_rules.model.rule_types import plain
 from alert_rules.rule_set import rule_set
 from compose.install.builder.generate import build
@@ -359,6 +360,8 @@ class Bench:
     def conditions(self):
         """Return the condition of each alert without its `for`, as Prometheus here has to be asked."""
         settings = self.loaded().rules
+        held = (rule.alert for rule in rule_set(settings).alerts if rule.is_hold_in_expr)
+        settings = replace(settings, choices={**settings.choices, **dict.fromkeys(held, Choice(hold_seconds=0.0))})
         return {
             rule.alert: settings.dialect.expression(plain(rule.condition or rule.expr))
             + f' or {ALERT_PENDING.name}{{alert="{rule.alert}"}}'

@@ -36,6 +36,7 @@ alertmanager_version: "{version}"
 group_wait: 3s
 group_interval: 3s
 servers: [{{name: server-1, address: "127.0.0.1:4646"}}]
+expected_servers: 3
 links: {{runbooks: "https://wiki.example.com/runbooks", dashboard: "https://grafana.example.com/d/outrider"}}
 receivers:
   - {{name: webhook, webhook: {{url: "{http}/webhook", token_file: "{secrets}/token"}}}}
