@@ -18,6 +18,7 @@ from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, NomadApi
 from telemetry.apis.tokens import can_be_sent
 from telemetry.history.records import History
 from telemetry.history.store import StoreError
+from telemetry.judging.alerts import CANNOT_RESTART
 from telemetry.judging.causes import sentence
 from telemetry.nomad.reader import Reader, stderr_of
 from telemetry.nomad.refusals import is_refusal
@@ -26,6 +27,8 @@ from telemetry.shared.http_server import PLAIN
 REQUESTS_MAX = 8
 """The limit on concurrent requests. Requests that wait for Nomad or the disk must leave connections for Prometheus."""
 HIDDEN_CULPRIT = "A job failed that your token may not read."
+_DO_NOT_RESTART = "Do not restart or update this job: a variable that it needs is gone. NomadJobCannotRestart names it."
+"""Without the path, because the variable can be in a namespace that the caller may not read."""
 _PROBES_MAX = 3
 
 
@@ -102,6 +105,8 @@ def _history(service: Service, query: Mapping[str, str], token: str) -> History:
     if workload is None:
         return history
     history.groups.extend(workload.stored_of((namespace, job)))
+    if any(record.job == (namespace, job) for record in workload.ledger.open(CANNOT_RESTART).values()):
+        history.notes.append(_DO_NOT_RESTART)
     culprit = workload.culprit((namespace, job))
     if culprit is None:
         return history

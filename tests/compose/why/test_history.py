@@ -20,7 +20,9 @@ from telemetry.apis.nomad_api import ApiSettings
 from telemetry.history.keeper import SLOW_SECONDS, Trouble
 from telemetry.history.records import KEPT_SECONDS
 from telemetry.history.store import FORMAT, ROWS_EACH_MAX, Store, StoreError
+from telemetry.judging.alerts import CANNOT_RESTART
 from telemetry.judging.causes import Cause, CauseKind
+from telemetry.judging.records import Record
 from telemetry.shared.clock import ManualClock
 from tests.compose.why.bodies import NOW, allocation, crash, event, unplaced
 from tests.harness.waiting import wait_until
@@ -144,6 +146,19 @@ def test_a_culprit_is_named_only_to_a_caller_who_may_read_it(serving, namespace)
     watched.exporter.board.workload.culprit = lambda _: Cause(CauseKind.CLIENTS, "c1", through=(namespace, "db"))
 
     assert (HIDDEN_CULPRIT if namespace == "hidden" else culprit) == serving.get().json()["culprit"]
+
+
+@pytest.mark.parametrize(("job", "is_noted"), [("web", True), ("other", False)])
+def test_a_job_that_would_fail_to_restart_is_not_just_healthy(serving, job, is_noted):
+    serving.start()
+    serving.until(FAILED.ID)
+    [watched] = serving.server.service.regions.values()
+    ledger = watched.exporter.board.workload.ledger
+    record = Record(alert=CANNOT_RESTART.name, subject=("prod", job, "g"), opened_at=1.0, number=1)
+    really_open = ledger.open
+    ledger.open = lambda alert: {record.subject: record} if alert is CANNOT_RESTART else really_open(alert)
+
+    assert is_noted == any("Do not restart" in note for note in serving.get().json()["notes"])
 
 
 @pytest.mark.parametrize(
