@@ -117,19 +117,12 @@ def _after_yes(about_servers: Verdict, about_jobs: Verdict) -> Verdict:
 
 
 def fragile_clients(found: Survey, servers: Collection[str], nodes: Sequence[Node]) -> set[str]:
-    """Return the IDs of the clients that run in the same agent as one of the *servers*, on Nomad with ACLs.
+    """Return the IDs of the clients that run in the same agent as one of the *servers* of a real Nomad.
 
     Such a client registers its services again while its server starts. Nomad 1.11 sometimes answers "Permission denied",
-    and the client then fails the allocation.
+    even without ACLs, and the client then fails the allocation.
     """
-    names = set()
-    for name in servers:
-        server = found.found[name]
-        is_nomad = not server.member.tag(RAFT_TAG)
-        acl = server.reply.config.get("ACL") if server.reply else None
-        is_without_acls = isinstance(acl, dict) and acl.get("Enabled") is False
-        if is_nomad and not is_without_acls:
-            names.add(name)
+    names = {name for name in servers if not found.found[name].member.tag(RAFT_TAG)}
     return {node.ID for node in nodes if node.Name in names}
 
 

@@ -21,7 +21,7 @@ from telemetry.nomad.check_results import CheckResult
 from telemetry.nomad.job_bodies import Allocation, Deployment, Job, JobVersions, Registration, TaskGroup
 from telemetry.nomad.refusals import is_refusal
 
-_RESTART_FAILS = "With ACLs, restarting an agent that is also a server can fail its allocations that use Nomad services"
+_RESTART_FAILS = "Restarting an agent that is also a server can fail its allocations that use Nomad services"
 
 
 class Outcome(NamedTuple):

@@ -61,9 +61,9 @@ def test_a_missing_acl_route_is_accepted_only_if_acls_are_disabled(config, code)
 
 
 @pytest.mark.parametrize(
-    ("has_acls", "tags", "ids"), [(True, {}, {"2"}), (False, {}, set()), (True, {"raft": "127.0.0.1:1"}, set())]
+    ("has_acls", "tags", "ids"), [(True, {}, {"2"}), (False, {}, {"2"}), (True, {"raft": "127.0.0.1:1"}, set())]
 )
-def test_only_the_client_of_a_nomad_server_with_acls_is_fragile(has_acls, tags, ids):
+def test_only_the_client_of_a_nomad_server_is_fragile(has_acls, tags, ids):
     nodes = typed([CLIENT, CLIENT | {"ID": "2", "Name": "s1"}], list[Node])
     with RegionWithoutAclRoutes({"ACL": {"Enabled": has_acls}}) as region:
         (server,) = region.servers
