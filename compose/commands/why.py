@@ -120,11 +120,12 @@ def why_command(*, job: str | None, file: Path | None, cluster: str, as_json: bo
     if history is not None:
         history = replace(history, cluster=cluster, allows_http=options["history_over_http"])
     reader = Gatherer(nomad, history, SystemClock().wall, ConsulRead(consul_of(destination)).health)
+    flags = _source_flags(file, options)
     try:
         if job is None:
-            answer = _of_cluster(reader, destination.settings, place, cluster, options, _source_flags(file, options))
+            answer = _of_cluster(reader, destination.settings, place, cluster, options, flags)
         else:
-            answer = explain(reader.evidence(namespace, job), place, reader.stderr)
+            answer = explain(reader.evidence(namespace, job), place, reader.stderr, flags)
     except CannotExplain as error:
         fail("\n".join((f"Error: {error}", *map(printable, (f"Asked {place}.", *notes)))), COULD_NOT_LOOK)
     answer = replace(answer, notes=(*answer.notes, *notes))

@@ -117,7 +117,7 @@ def _history(service: Service, query: Mapping[str, str], token: str) -> History:
         if not is_refusal(error):
             raise
         return msgspec.structs.replace(history, culprit=HIDDEN_CULPRIT)
-    return msgspec.structs.replace(history, culprit=sentence(culprit))
+    return msgspec.structs.replace(history, culprit=sentence(culprit), needed_job=culprit.job or culprit.through)
 
 
 def _region(service: Service, query: Mapping[str, str], token: str) -> Key:

@@ -55,6 +55,8 @@ class Evidence:
     """The state that `serve` keeps for the job's groups."""
     culprit: str = ""
     """The cause outside the job that `serve` names, as sentences."""
+    needed_job: tuple[str, str] | None = None
+    """The namespace and name of the failing job through which *culprit* reaches this one."""
     notes: tuple[str, ...] = ()
 
     @property

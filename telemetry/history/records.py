@@ -32,6 +32,8 @@ class History(msgspec.Struct, frozen=True, kw_only=True):
     notes: list[str]
     culprit: str = ""
     """The present cause of the job's failure, if it lies outside the job and its events do not show it."""
+    needed_job: tuple[str, str] | None = None
+    """The namespace and name of the failing job through which *culprit* reaches this one."""
     groups: list[StoredGroup] = []
     """What `outrider serve` knows about the job's groups and Nomad has forgotten, such as when a check began to fail."""
 

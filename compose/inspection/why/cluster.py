@@ -12,7 +12,7 @@ from compose.alertmanager.firing import AlertSources, Firing
 from compose.inspection.servers.survey import survey
 from compose.inspection.why.answer import Answer, moment
 from compose.inspection.why.gather import CannotExplain, Gatherer, cannot_read
-from compose.inspection.why.job import explain
+from compose.inspection.why.job import explain, why_about
 from telemetry.apis.nomad_api import ApiFailure
 from telemetry.judging.incidents import CAUSE_SECONDS
 from telemetry.judging.quorum import GONE, Quorum
@@ -84,7 +84,8 @@ def explain_cluster(reader: Gatherer, sources: AlertSources, place: Place, flags
         ordered = _newest_first([each for each in alerts or () if each.name.startswith(_OURS)])
         keys = list(dict.fromkeys((*(each.job for each in ordered if each.job), *_suspects(stubs or []))))
         chosen = keys[:JOBS_MAX] if leader is not None else []
-        jobs = dict(zip(chosen, threads.map(lambda key: _job(reader, key, place, notes), chosen), strict=True))
+        answers = threads.map(lambda key: _job(reader, key, place, flags, notes), chosen)
+        jobs = dict(zip(chosen, answers, strict=True))
     if leader == "" and any(is_refusal(each.error) for each in surveyed.result().replies if each.error):
         notes.append(RESTARTED)
     seen = [*_of_servers(leader, surveyed.result().quorum(), place, flags), *_of_clients(nodes or [], place)]
@@ -97,6 +98,8 @@ def explain_cluster(reader: Gatherer, sources: AlertSources, place: Place, flags
         notes.append(_NOT_WATCHED)
     elif alerts is None:
         notes.append(f"{_NOT_WATCHED} To include alerts, add --alertmanager URL or --prometheus URL.")
+    if len(keys) > 1 and alerts is None and not reader.has_history:
+        notes.append("To see whether one job broke the others, add --history with the URL of `outrider serve`.")
     is_whole = leader is not None and (alerts is not None or None not in (members, nodes, stubs))
     answer = _answer(problems, region, reader.now(), is_whole=is_whole and len(keys) == len(chosen))
     changed = answer.changed or tuple(_submitted(stubs or [], reader.now()))
@@ -154,12 +157,14 @@ def _suspects(stubs: Sequence[JobStub]) -> Iterator[_Key]:
     yield from (each[2:] for each in sorted(found))
 
 
-def _job(reader: Gatherer, key: _Key, place: Place, notes: list[str]) -> Answer | None:
+def _job(reader: Gatherer, key: _Key, place: Place, flags: Sequence[str], notes: list[str]) -> Answer | None:
     try:
-        return explain(reader.evidence(*key), place, reader.stderr)
+        answer = explain(reader.evidence(*key), place, reader.stderr, flags)
     except CannotExplain as error:
         notes.append(f"Cannot explain job {key[0]}/{key[1]}: {error}")
         return None
+    this_command = why_about(place, flags)
+    return replace(answer, next=tuple(step for step in answer.next if step != this_command))
 
 
 def _of_servers(leader: str | None, quorum: Quorum, place: Place, flags: Sequence[str]) -> Iterator[Problem]:
@@ -217,7 +222,7 @@ def _ranked(
     """Return all problems, the most likely cause of the others first."""
 
     def of_job(key: _Key, answer: Answer, since: float = 0.0) -> Problem:
-        why = command(place, "outrider why", "-namespace", key[0], *flags, "--", key[1])
+        why = why_about(place, flags, key)
         text = f"{key[0]}/{key[1]:.100}: {answer.cause}"
         return Problem(kind=answer.kind, text=text, next=(*answer.next, why), since=since, answer=answer)
 
@@ -235,7 +240,7 @@ def _ranked(
             text = f"{alert.incident[1]}." + (f" Jobs: {_some(['/'.join(key) for key in keys])}." if keys else "")
             steps = (
                 details.next
-                if details and alert.job
+                if details and details.next and alert.job
                 else (command(place, "outrider runbook", *_file_option(flags), alert.name),)
             )
             since = min(each.since for each in own)
@@ -250,7 +255,7 @@ def _ranked(
             runbook = (command(place, "outrider runbook", *_file_option(flags), alert.name),)
             firing[alert.name] = Problem(kind=alert.name, text=text, next=runbook, since=alert.since)
     silent = (key for key in troubled if all(key != each.job for each in alerts))
-    others = sorted((of_job(key, troubled[key], troubled[key].since) for key in silent), key=lambda each: -each.since)
+    others = likeliest_first([of_job(key, troubled[key], troubled[key].since) for key in silent])
     leaderless = [each for each in seen if each.kind == "no leader"]
     if leaderless:
         # The servers' own answers are newer than the alert's text.
@@ -261,6 +266,15 @@ def _ranked(
         # was lost.
         return [others[0], *seen, *others[1:]]
     return [*firing.values(), *seen, *others]
+
+
+def likeliest_first(jobs: Sequence[Problem]) -> list[Problem]:
+    """Return the newest failures first. Among jobs that failed together, the earliest may have broken the others."""
+    newest = max((job.since for job in jobs), default=0.0)
+    together = [job for job in jobs if newest - job.since <= CAUSE_SECONDS]
+    together.sort(key=lambda job: (job.kind == Kind.OUTSIDE.value, job.since))
+    older = [job for job in jobs if newest - job.since > CAUSE_SECONDS]
+    return [*together, *sorted(older, key=lambda job: -job.since)]
 
 
 def _answer(problems: list[Problem], region: str, now: float, *, is_whole: bool) -> Answer:

@@ -76,6 +76,11 @@ class Gatherer:
             else "add --history URL"
         )
 
+    @property
+    def has_history(self) -> bool:
+        """Whether `outrider serve` is asked, too."""
+        return self._history is not None
+
     def evidence(self, namespace: str, name: str) -> Evidence:
         """Return everything about a job. Raises CannotExplain."""
         try:
@@ -171,6 +176,7 @@ class Gatherer:
             evaluations=(*kept_evaluations, *evidence.evaluations),
             remembered=tuple(history.groups),
             culprit=history.culprit,
+            needed_job=history.needed_job,
             logs={(log.allocation, log.task): log.text for log in history.logs},
         )
 

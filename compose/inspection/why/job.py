@@ -1,6 +1,6 @@
 """Explains one job from the evidence about it. Pure."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 
 from compose.inspection.why.answer import Answer, clock_time, moment, span
@@ -32,8 +32,10 @@ ReadStderr = Callable[[Allocation, str], tuple[str, str]]
 """Returns the end of a task's stderr, or else a note about why there is none."""
 
 
-def explain(evidence: Evidence, place: Place, read_stderr: ReadStderr | None = None) -> Answer:
-    """Return the answer about the job in *place*."""
+def explain(
+    evidence: Evidence, place: Place, read_stderr: ReadStderr | None = None, flags: Sequence[str] = ()
+) -> Answer:
+    """Return the answer about the job in *place*. *flags* are added to an `outrider why` that it suggests."""
     job = evidence.job
     reports = reports_of(evidence, job) if job else []
     if evidence.later_runs:
@@ -48,7 +50,7 @@ def explain(evidence: Evidence, place: Place, read_stderr: ReadStderr | None = N
     answer = replace(answer, next=(_next(evidence, report, answer, subject, place),))
     if evidence.culprit and not answer.is_well:
         own = () if answer.kind == Kind.UNKNOWN.value else (answer.cause,)
-        status = command(place, "outrider why")
+        status = why_about(place, flags, evidence.needed_job)
         answer = replace(
             answer,
             kind=Kind.OUTSIDE.value,
@@ -71,6 +73,14 @@ def explain(evidence: Evidence, place: Place, read_stderr: ReadStderr | None = N
         stderr=stderr,
         notes=(*notes, *(note for each in reports for note in each.notes), *risks_of(evidence), *evidence.notes),
     )
+
+
+def why_about(place: Place, flags: Sequence[str], job: tuple[str, str] | None = None) -> str:
+    """Return the command that explains *job*, or else the cluster."""
+    if job is None:
+        return command(place, "outrider why", *flags)
+    namespace, name = job
+    return command(place, "outrider why", "-namespace", namespace, *flags, "--", name)
 
 
 def _of_absent_job(evidence: Evidence) -> GroupReport:

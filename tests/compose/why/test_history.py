@@ -145,7 +145,10 @@ def test_a_culprit_is_named_only_to_a_caller_who_may_read_it(serving, namespace)
     [watched] = serving.server.service.regions.values()
     watched.exporter.board.workload.culprit = lambda _: Cause(CauseKind.CLIENTS, "c1", through=(namespace, "db"))
 
-    assert (HIDDEN_CULPRIT if namespace == "hidden" else culprit) == serving.get().json()["culprit"]
+    history = serving.get().json()
+
+    expected = (HIDDEN_CULPRIT, None) if namespace == "hidden" else (culprit, [namespace, "db"])
+    assert expected == (history["culprit"], history["needed_job"])
 
 
 @pytest.mark.parametrize(("job", "is_noted"), [("web", True), ("other", False)])

@@ -7,8 +7,10 @@ import pytest
 from click.testing import CliRunner
 
 from compose.commands.why import why_command
+from compose.inspection.why.cluster import Problem, likeliest_first
 from compose.inspection.why.history import HistorySource
 from telemetry.apis.nomad_api import ApiSettings
+from telemetry.nomad.diagnosis import Kind
 from tests.compose.why.bodies import recorded, show
 from tests.telemetry.exporting.fake_nomad import FakeNomad
 
@@ -313,6 +315,46 @@ def test_the_suggested_command_reads_the_same_sources(nomad, other, why, tmp_pat
 
     assert (True, False) == ("my file.yaml" in words, "secret" in words)
     assert "Cause    No room: " in why(*words[2:]).output
+
+
+def history_with(**fields):
+    return 200, json.dumps(json.loads(EMPTY_HISTORY[1]) | fields).encode()
+
+
+def test_a_dependant_leads_to_the_job_that_it_needs(nomad, other, why):
+    show(nomad, "nobin")
+    show(nomad, "art")
+    other.answers["/history"] = history_with(culprit="Job default/art is down.", needed_job=["default", "art"])
+
+    words = shlex.split(json.loads(why("nobin", "--json", "--history", other.url).output)["next"][0])
+
+    assert (["outrider", "why"], ["--history", other.url, "art"]) == (words[:2], words[-3:])
+    assert why(*words[2:]).output.startswith('Job "art" ')
+
+
+def test_the_answer_about_the_cluster_does_not_suggest_itself(nomad, other, why):
+    show(nomad, "nobin")
+    nomad.lists["/v1/jobs"] = [{"ID": "nobin", "Type": "service", "JobSummary": recorded()["room"]["summary"]}]
+    other.answers["/history"] = history_with(culprit="The disk of client c1 is full.")
+
+    of_job, of_cluster = (json.loads(why(*job, "--json", "--history", other.url).output) for job in (["nobin"], []))
+
+    assert of_job["next"][0].endswith(f"--history {other.url}")
+    assert (of_job["kind"], False) == (of_cluster["kind"], of_job["next"][0] in of_cluster["next"])
+
+
+@pytest.mark.parametrize(
+    ("failures", "order"),
+    [
+        ({"shop": (Kind.EXIT, 1_010), "db": (Kind.EXIT, 1_000), "old": (Kind.EXIT, 100)}, ["db", "shop", "old"]),
+        ({"shop": (Kind.OUTSIDE, 999), "db": (Kind.EXIT, 1_000)}, ["db", "shop"]),
+        ({"old": (Kind.EXIT, 100), "new": (Kind.EXIT, 1_000)}, ["new", "old"]),
+    ],
+)
+def test_of_jobs_that_failed_together_the_first_is_explained(failures, order):
+    jobs = [Problem(kind=kind.value, text=job, next=(), since=since) for job, (kind, since) in failures.items()]
+
+    assert order == [job.text for job in likeliest_first(jobs)]
 
 
 def test_a_token_for_some_namespaces_gets_a_note(nomad, why):
