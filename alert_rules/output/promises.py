@@ -24,8 +24,8 @@ A group serves while one allocation [that users can reach](../jobs/judging.md) r
 Checks that never passed are ignored. When a deployment or drain replaces a healthy group, the 30 s start at the replacement's first failure or
 `healthy_deadline`. After [a reboot](../on-call/incidents.md#reboots), they start 90 s after the boot.
 
-Each page names what broke, and keeps its team and severity. It stays open while Outrider restarts or cannot see, and
-[expires](../on-call/ends.md) after a day of that. "Resolved" arrives within 100 s. A shared [incident](../on-call/incidents.md) pages once, and its updates can
+Each page names what broke, and keeps its team and severity. It stays open while Outrider restarts or cannot see.
+It [expires](../on-call/ends.md) if Outrider cannot see for a day. "Resolved" arrives within 100 s. A shared [incident](../on-call/incidents.md) pages once, and its updates can
 take five minutes.
 
 ### Other set-ups
