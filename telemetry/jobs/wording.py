@@ -7,6 +7,7 @@ from telemetry.jobs.policies.durations import SKEW_SECONDS
 from telemetry.jobs.policies.page import GroupState, Verdict
 from telemetry.jobs.policies.steadiness import RUNNING_AGAIN
 from telemetry.jobs.spans import OPEN
+from telemetry.jobs.timeline.gaps import replacements_of
 from telemetry.jobs.timeline.model import Barrier, ObservedAllocation, Reason, Timeline
 from telemetry.judging.causes import Cause, CauseKind
 from telemetry.judging.records import duration
@@ -113,7 +114,13 @@ def _obstacle(timeline: Timeline, verdict: Verdict) -> str:
 def _last_ending(timeline: Timeline, since: float) -> str:
     endings = [ending for allocation in timeline.allocations for ending in _endings(allocation, since)]
     recent = [ending for ending in endings if ending.at >= since]
-    return max(recent).sentence if recent else ""
+    last = max(recent, default=_Ending(since, ""))
+    if last.at > since:
+        return last.sentence
+    # If a replacement failed before the old tasks had stopped, that explains more than the stop.
+    stopped = (allocation for allocation in timeline.allocations if allocation.was_stopped_at(since))
+    failed = (each for each in replacements_of(stopped, timeline.allocations) if each.faults.failures)
+    return max((ending for each in failed for ending in _endings(each, since)), default=last).sentence
 
 
 def _endings(allocation: ObservedAllocation, down_since: float) -> Iterator[_Ending]:

@@ -91,7 +91,11 @@ def _crash_looping(case: GroupCase, record: Record | None) -> Finding | None:
         text = f"An allocation failed at least {most} times in a row."
         return case.found(text, case.failure, case.reverted, argument=case.failed_task, basis=basis)
     loop = case.failures.loop
-    if loop and (record or loop.last_at - loop.first_at >= TEMPLATE_LOOP_SECONDS):
+    if loop is None:
+        return None
+    is_long = loop.last_at - loop.first_at >= TEMPLATE_LOOP_SECONDS
+    is_reported_by_page = loop.last_at < case.group.verdict.recovered_at
+    if record or (is_long and not is_reported_by_page):
         text = f"Template {templates_of(case.timeline.spec, loop.task)} keeps restarting task {loop.task}."
         return case.found(text, argument=loop.task)
     return None

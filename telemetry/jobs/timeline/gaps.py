@@ -49,6 +49,8 @@ class Gaps:
         new = [allocation for allocation in self._allocations if _is_new(allocation, gap.start, slots)]
         failures = [at for at in self._failure_times if at >= gap.start]
         failures += (allocation.failed_at for allocation in new)
+        # A replacement can fail while the old tasks are still stopping.
+        failures += (max(gap.start, allocation.failed_at) for allocation in replacements_of(stopped, self._allocations))
         failures += (max(gap.start, allocation.tasks.blocked_at) for allocation in new if allocation.is_wanted)
         failed_at = min([gap.end, *failures])
         until_failure = [Span(gap.start, failed_at)]
@@ -58,6 +60,14 @@ class Gaps:
             *labelled(without(until_failure, placed), Reason.NOT_PLACED),
             *labelled([Span(failed_at, gap.end)], Reason.START_FAILED),
         ]
+
+
+def replacements_of(
+    stopped: Iterable[ObservedAllocation], allocations: Iterable[ObservedAllocation]
+) -> list[ObservedAllocation]:
+    """Return the *allocations* that took the places of the *stopped* ones."""
+    ids = {allocation.replacement for allocation in stopped}
+    return [allocation for allocation in allocations if allocation.id in ids]
 
 
 def _is_new(allocation: ObservedAllocation, moment: float, freed_slots: set[str]) -> bool:

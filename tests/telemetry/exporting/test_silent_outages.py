@@ -171,6 +171,50 @@ def test_a_stable_system_job_that_never_ran_does_not_page_after_a_restart(has_st
     assert ["NomadSystemJobMissing"] == [each.alert for each in workload.ledger.records()]
 
 
+@pytest.mark.parametrize("failed_ago", [46, 45, 44])
+def test_a_replacement_that_fails_ends_the_grace_even_if_the_old_task_still_ran(failed_ago):
+    """Nomad places the next replacement 30 s after the failure, which must not count as a new start."""
+    events = [event("Setup Failure", failed_ago, "write state.db: input/output error", FailsTask=True)]
+    first = allocation(50, events, changed=failed_ago, DesiredStatus="stop")
+    second = allocation(failed_ago - 29, [], "pending", changed=failed_ago - 29)
+    state = replace(task([*RAN, event("Killed", 45)]), State="dead", FinishedAt=datetime.fromtimestamp(NOW - 45, UTC))
+    old = allocation(
+        OLD, [], "complete", changed=45, TaskStates={"app": state}, DesiredStatus="stop", NextAllocation=first.ID
+    )
+    workload = Workload()
+    workload.load([job()], [bodies.JobStub("web", "prod")], [old, first, second], [], NOW - 10)
+
+    workload.judge(NOW - 10)
+
+    assert alerts(workload).startswith("NomadJobDown: Task app failed: setup failure (input/output error).")
+
+
+@pytest.mark.parametrize("goes_on", [False, True])
+def test_a_template_loop_that_has_paged_warns_only_if_it_goes_on(goes_on):
+    def state(ago, events):
+        status = "running" if events[-1].Type == "Started" else "pending"
+        return allocation(OLD, events, status, changed=ago)
+
+    def judge(first_ago, last_ago):
+        for ago in range(first_ago, last_ago, -1):
+            workload.judge(NOW - ago)
+
+    loop = restarted(*range(505, 99, -45)).TaskStates["app"].Events[1:-1]
+    slow_start = [*loop, event("Started", 55)]
+    workload = Workload()
+    workload.load([job()], [bodies.JobStub("web", "prod")], [state(100, loop)], [], NOW - 60)
+    judge(60, 55)
+    assert alerts(workload).startswith("NomadJobDown")
+
+    workload.take([state(55, slow_start)], NOW - 55)
+    judge(55, 20)
+    if goes_on:
+        workload.take([state(19, [*slow_start, *restarted(20).TaskStates["app"].Events[2:]])], NOW - 19)
+    judge(19, -15)
+
+    assert goes_on == any(record.alert == "NomadJobCrashLooping" for record in workload.ledger.records())
+
+
 def test_a_system_job_may_run_nowhere_in_an_elastic_pool():
     assert "" == alerts(watched(scene(job(kind="system"), ended(status="lost")), ["default"]))
 
