@@ -43,6 +43,8 @@ _MISSING = re.compile(r"Missing: ([\w.]+)\((.*?)\)(.*)", re.DOTALL)
 _DOWNLOADS = re.compile(r"Downloading image|Docker image pull progress|Client is downloading artifacts")
 _SOURCES = {"nomad.var": "the Nomad variable", "vault": "the Vault secret", "kv": "the Consul key"}
 _OUT_OF_MEMORY = "out of memory"
+_SIGKILL = 9
+_CHECK_NAME = re.compile(r'healthcheck: check "([\w.:-]{1,60})" unhealthy')
 _FROM_VAULT = re.compile(r"Vault: failed|(?:Missing|Template failed): .*\bvault\.(?:read|list|write|pki)\(")
 
 NO_SECRET = "no secret from Vault"  # noqa: S105
@@ -257,7 +259,7 @@ def _of_task(allocation: Allocation, task: str, state: TaskState) -> list[Fault]
         is_counted = _is_counted(event) and not any(each.counted_at for each in found[earlier:])
         cause = _read(event, events[:place], events[place + 1 :])
         if cause is None and is_counted and not found[earlier:]:
-            cause = Kind.UNKNOWN, "failed", "failed, but no task event says why."
+            cause = Kind.UNKNOWN, "Nomad gives no reason", "failed, but no task event says why."
         if cause is not None:
             kind, reason, text = cause
             at, ran = event.Time / NANOSECONDS, (event.Time - started) / NANOSECONDS if started else 0.0
@@ -320,9 +322,16 @@ def _exit(event: TaskEvent, before: Sequence[TaskEvent], after: Sequence[TaskEve
         return Kind.OUT_OF_MEMORY, _OUT_OF_MEMORY, "was killed because it ran out of memory."
     request = before[-1].DisplayMessage if before and before[-1].Type == "Restart Signaled" else None
     if request is not None and request.startswith("healthcheck:"):
-        return Kind.CHECK, Kind.CHECK.value, f"was restarted by `check_restart`: {request.partition(': ')[2]}"
+        named = _CHECK_NAME.match(request)
+        check = f"check {named[1]}" if named else "a check"
+        text = f"was restarted by `check_restart`: {request.partition(': ')[2]}"
+        return Kind.CHECK, f"killed by check_restart, because {check} failed", text
     restart = next((each for each in after if each.Type in _RESTARTS or each.Type == "Started"), None)
     if restart is not None and _is_counted(restart) and not (before and before[-1].Type == "Killing"):
+        if event.Signal == _SIGKILL:
+            # Nomad does not flag every such kill: not for `raw_exec` with cgroups v1.
+            text = "was killed by signal 9, which Nomad did not send. The kernel's log shows whether memory ran out."
+            return Kind.EXIT, "signal 9, possibly out of memory", text
         if event.Signal:
             return Kind.EXIT, f"signal {event.Signal}", f"was killed by signal {event.Signal}."
         return Kind.EXIT, f"exit code {event.ExitCode}", f"exited with code {event.ExitCode}."

@@ -19,19 +19,24 @@ _BEFORE_SECRET = re.compile(r"(?i)pass\w*|token|secret|key|bearer|basic|credenti
 _GAPS = re.compile(r"\.\.\.(?:[:,]? \.\.\.)+")
 
 SCRIPT_FAILED = "script failed"
+_NO_PROGRAM = "executable file not found"
+_NO_PROGRAM_OF_EXECUTOR = re.compile(r'binary "[^"]*" could not be found|not found under path')
 _ROOT_ERRORS = (
     *(os.strerror(code) for code in errno.errorcode),
     SCRIPT_FAILED,
+    _NO_PROGRAM,
+    "bind source path does not exist",
     "certificate has expired",
     "certificate signed by unknown authority",
     "checksums did not match",
     "context deadline exceeded",
-    "executable file not found",
     "failed to find plugin",
     "i/o timeout",
     "no cluster leader",
+    "no matching manifest",
     "no such host",
     "port is already allocated",
+    "pull access denied",
     "pull rate limit",
     "unknown user",
 )
@@ -42,7 +47,7 @@ _ROOT_ERROR = re.compile(
 
 def root_error(message: str) -> str:
     """Return the last well-known error in *message*, or "". It comes from a fixed list, so it reveals no value."""
-    found: list[str] = _ROOT_ERROR.findall(message[-_READ_MAX:])
+    found: list[str] = _ROOT_ERROR.findall(_NO_PROGRAM_OF_EXECUTOR.sub(_NO_PROGRAM, message[-_READ_MAX:]))
     return found[-1].lower() if found else ""
 
 

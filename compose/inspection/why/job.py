@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from compose.inspection.why.answer import Answer, clock_time, moment, span
 from compose.inspection.why.headline import headline, main_tasks, starting_allocations
-from compose.inspection.why.outlook import retry_of, risks_of
+from compose.inspection.why.outlook import retry_of, risks_of, skipped_runs
 from telemetry.explaining.changes import changes_of
 from telemetry.explaining.evidence import Evidence
 from telemetry.explaining.groups import GroupReport, reports_of
@@ -71,7 +71,13 @@ def explain(
         changed=tuple(_changed(evidence, report)),
         events=tuple(_events(evidence, *subject)) if subject else (),
         stderr=stderr,
-        notes=(*notes, *(note for each in reports for note in each.notes), *risks_of(evidence), *evidence.notes),
+        notes=(
+            *notes,
+            *(note for each in reports for note in each.notes),
+            *risks_of(evidence),
+            *skipped_runs(evidence),
+            *evidence.notes,
+        ),
     )
 
 

@@ -57,6 +57,15 @@ def risks_of(evidence: Evidence) -> Iterator[str]:
             yield f'Nomad does not replace a failed allocation of group "{spec.Name}", because `reschedule` is turned off.'
 
 
+def skipped_runs(evidence: Evidence) -> Iterator[str]:
+    """Yield a note if an unfinished run keeps the next ones from starting."""
+    periodic = evidence.job.Periodic if evidence.job else None
+    present = [each for each in evidence.allocations if each.is_wanted and each.ID not in evidence.collected]
+    if periodic and periodic.ProhibitOverlap and present:
+        seconds = evidence.now - min(allocation.CreateTime for allocation in present) / NANOSECONDS
+        yield f"The run has not finished after {span(seconds)}. Until it ends, `prohibit_overlap` skips new runs."
+
+
 def _restart_times(allocation: Allocation) -> Iterator[float]:
     for state in (allocation.TaskStates or {}).values():
         last = next((event for event in reversed(state.Events or ()) if event.Type != "Alloc Unhealthy"), None)

@@ -288,7 +288,11 @@ LOOP = [
         ([event("Task hook failed", 60, "template: hunter2"), COUNTED], "pending", "template error", "template error"),
         ([event("Setup Failure", 60, "hunter2", FailsTask=True)], "failed", "failed start", "setup failure"),
         ([event("Template", 60, "Missing: kv.block(hunter2)")], "pending", "missing variable or secret", "a template"),
-        ([*restarted(60, "healthcheck: hunter2")[:2], COUNTED], "pending", "failing check", "failing check"),
+        ([*restarted(60, "healthcheck: hunter2")[:2], COUNTED], "pending", "failing check", "check_restart, because a check failed"),
+        ([*restarted(60, 'healthcheck: check "ready" unhealthy hunter2')[:2], COUNTED], "pending", "failing check", "check ready failed"),
+        ([event("Driver Failure", 60, 'binary "/hunter2" could not be found'), COUNTED], "pending", "failed start", "(executable file not found)"),
+        ([event("Driver Failure", 60, "file hunter2 not found under path /a"), COUNTED], "pending", "failed start", "(executable file not found)"),
+        ([event("Driver Failure", 60, "bind source path does not exist: /hunter2"), COUNTED], "pending", "failed start", "(bind source path does not exist)"),
         (LOOP, "running", "repeated restarts", "restarted by a template"),
     ],
 )  # fmt: skip
@@ -366,3 +370,13 @@ def test_a_run_past_its_limit_is_not_healthy(limit, is_well):
     answer = why([job], allocation(100, [event("Started", 99)], "running"))
 
     assert (is_well, not is_well) == (answer.is_well, "outrider_max_runtime" in answer.cause)
+
+
+@pytest.mark.parametrize(("signal", "is_hinted"), [(9, True), (11, False)])
+def test_a_kill_that_nomad_did_not_send_points_to_memory(signal, is_hinted):
+    """With cgroups v1, Nomad does not flag an out-of-memory kill of `raw_exec`."""
+    broken = allocation(900, crash(899, 60, Signal=signal), "pending")
+
+    answer, text = why([OLD], broken), cause_in_page(page(broken))
+
+    assert ("task failure", is_hinted, is_hinted) == (answer.kind, "memory" in answer.cause, "memory" in text)

@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 import pytest
 from msgspec.structs import replace
 
-from telemetry.nomad.job_bodies import AllocationHealth, Check, Evaluation, Service, Strategy
+from telemetry.nomad.job_bodies import AllocationHealth, Check, Evaluation, Schedule, Service, Strategy
 from telemetry.nomad.retries import Rescheduling, Restarting
 from tests.compose.why.bodies import NOW, NS, allocation, crash, diff, event, unplaced, version
 from tests.compose.why.test_causes import OLD, why
@@ -107,3 +107,15 @@ def test_a_lack_of_room_is_blamed_only_on_a_version_that_needs_more(change, is_b
 
     assert "It needs more." in answer.cause
     assert is_blamed == any("revert" in command for command in answer.next)
+
+
+@pytest.mark.parametrize(
+    ("prohibits", "status", "is_told"), [(True, "running", True), (False, "running", False), (True, "complete", False)]
+)
+def test_a_run_that_holds_back_the_next_ones_is_noted(prohibits, status, is_told):
+    job = version(0, 90_000, kind="batch", Periodic=Schedule(ProhibitOverlap=prohibits))
+    run = allocation(600, [event("Started", 599)], status, job="web/periodic-1")
+
+    answer = why([job], run, run="web/periodic-1")
+
+    assert is_told == any("not finished after 10m" in note and "prohibit_overlap" in note for note in answer.notes)
