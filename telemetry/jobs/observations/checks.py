@@ -54,6 +54,14 @@ class Results:
         spans = self.failing.get(service)
         return spans[-1].end == OPEN if spans else False
 
+    def first_pass(self, service: str, *, since: float) -> float:
+        """Return the first time from *since* on at which *service* is known to have passed, or `OPEN`."""
+        known_until = self.asked_at + RESULT_SECONDS
+        if known_until <= since or not (service in self.passes or service in self.unchecked):
+            return OPEN
+        passing = without([Span(since, known_until)], self.failing.get(service, ()))
+        return passing[0].start if passing else OPEN
+
     def keep_services(self, services: Container[str]) -> None:
         """Drop the last results of all other services. Their failures end with the last read."""
         for service in self.passes:
@@ -175,14 +183,23 @@ class Checks:
                 if results.passes.get(service):
                     self.broken_at = (*self.broken_at[-HISTORY_MAX:], now)
             elif results.fails(service) and not is_failing:
-                # This allocation may have recovered earlier: it was not read while another allocation passed.
-                failures[-1] = Span(failures[-1].start, min(now, results.asked_at + RESULT_SECONDS))
+                failures[-1] = Span(failures[-1].start, self._recovered_at(results, service, now))
             if passes.get(service) and service not in self.passed:
                 # Failures before a service's first pass count as startup, not as an outage.
                 self.passed |= {service}
                 for each in self.results.values():
                     each.forget_failures(service, until=now)
         results.passes = passes
+
+    def _recovered_at(self, results: Results, service: str, now: float) -> float:
+        """Return when a failure ended that the read at *now* no longer shows.
+
+        While another allocation passes, a failing one is rarely read, so it may have recovered earlier. Any other
+        pause in the reads, such as a disconnection, proves no recovery.
+        """
+        others = (other for other in self.results.values() if other is not results)
+        passed_at = min((other.first_pass(service, since=results.asked_at) for other in others), default=OPEN)
+        return min(now, max(results.asked_at + RESULT_SECONDS, passed_at))
 
     def infer_passes(self, healthy: Collection[str], allocations: Allocations, now: float) -> bool:
         """Conclude that failing services once passed, because Nomad marked allocations *healthy* by their checks.

@@ -223,6 +223,32 @@ def test_a_job_on_a_disconnected_client_is_unknown(past):
     assert (0, near(190, 15)) == (past.of(job).down_seconds, past.of(job).unknown_seconds)
 
 
+@pytest.mark.parametrize("count", [1, 2])
+@pytest.mark.parametrize("gap", ["disconnected", "no leader"])
+def test_a_check_that_recovers_unread_counts_from_the_next_read(past, gap, count):
+    region = past.region
+    job = past.job(count=count, provider="nomad", disconnects=True)
+    job.passes = never
+    past.run(60)
+    hosts = {allocation.client.id: allocation.client for allocation in job.live()}.values()
+    kill, start = region.kill_client, region.start_client
+    if gap == "no leader":
+        hosts = region.servers[:2]
+        kill, start = region.kill_server, region.start_server
+    for host in hosts:
+        kill(host)
+    past.run(100)
+
+    job.passes = always
+    for host in hosts:
+        start(host)
+    past.run(25)
+    assert "NomadJobDown" in {record.alert for record in past.world.first.board.ledger.records() if not record.ended_at}
+
+    past.run(60)
+    assert near(165, 12) == past.of(job).down_seconds + past.of(job).unknown_seconds
+
+
 def test_a_stopped_allocation_that_a_dead_client_reports_late_is_no_recovery(past):
     job = past.job()
     [allocation] = job.live()
