@@ -163,7 +163,7 @@ def install(company):
         said = json.loads(company.run("outrider check --json 2>/dev/null")[1])
         found = {each["check"] for each in said["findings"]} - OF_THE_MACHINE
         print("check finds:", found, said["unasked"], flush=True)
-        return said["agents"] == 3 and not said["unasked"] and found == {"size"}  # Each region has one server.
+        return said["agents"] == 3 and not said["unasked"] and not found
 
     until(is_clean, "`check` finds nothing", 60)
 
