@@ -149,7 +149,10 @@ def diagnose(allocation: Allocation) -> list[Fault]:
     found = [
         fault for task, state in (allocation.TaskStates or {}).items() for fault in _of_task(allocation, task, state)
     ]
-    client, at = allocation.NodeName or allocation.NodeID[:8], allocation.ModifyTime / NANOSECONDS
+    client = allocation.NodeName or allocation.NodeID[:8]
+    at = allocation.ModifyTime / NANOSECONDS
+    if allocation.ClientStatus in {"complete", "failed"}:
+        at = min(at, allocation.ended_at)  # A client that restarts reports its old allocations again.
     is_moved = allocation.DesiredTransition is not None and allocation.DesiredTransition.Migrate
     if allocation.was_lost or allocation.ClientStatus == "unknown":
         kind, reason = Kind.LOST_CLIENT, CLIENT_LOST if allocation.was_lost else ""

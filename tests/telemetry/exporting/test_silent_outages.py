@@ -11,9 +11,10 @@ from telemetry.exporting.state.memory import Memory, decoded, encoded
 from telemetry.jobs.workload import Workload
 from telemetry.judging.ledger import Ledger
 from telemetry.nomad import job_bodies as bodies
-from telemetry.nomad.diagnosis import Kind
-from tests.compose.why.bodies import NOW, allocation, crash, event, task, unplaced, version
+from telemetry.nomad.diagnosis import Kind, diagnose
+from tests.compose.why.bodies import NOW, NS, allocation, crash, event, task, unplaced, version
 from tests.places import PLACE
+from tests.telemetry.recovery.allocations import LOST
 
 OLD = 9_000
 RAN = [event("Started", OLD)]
@@ -213,6 +214,20 @@ def test_a_template_loop_that_has_paged_warns_only_if_it_goes_on(goes_on):
     judge(19, -15)
 
     assert goes_on == any(record.alert == "NomadJobCrashLooping" for record in workload.ledger.records())
+
+
+@pytest.mark.parametrize("old", [ended(DesiredStatus="evict"), DRAINED, ended(DesiredDescription=LOST)])
+def test_an_old_allocation_that_a_restarted_client_reports_again_is_no_cause(old):
+    old = replace(old, ModifyTime=(NOW - 60) * NS, NextAllocation="later")
+    state = replace(task([event("Started", 800)]), State="dead", FinishedAt=datetime.fromtimestamp(NOW - 61, UTC))
+    later = allocation(801, [], "complete", changed=61, TaskStates={"app": state}, DesiredStatus="stop")
+    workload = Workload()
+    workload.load([job()], [bodies.JobStub("web", "prod")], [old, later], [], NOW)
+
+    workload.judge(NOW)
+
+    assert [NOW - 900] == [fault.at for fault in diagnose(old)]
+    assert "Cause:" not in alerts(workload)
 
 
 def test_a_system_job_may_run_nowhere_in_an_elastic_pool():
