@@ -141,7 +141,9 @@ def _endings(allocation: ObservedAllocation, down_since: float) -> Iterator[_End
         if restart.is_of_main_task:
             yield _Ending(restart.at, f"Task {restart.task} was {restart.reason}.")
     if faults.ended_by:
-        yield _Ending(allocation.changed_at, faults.ended_by)
+        # A restarted client reports its old allocations again, which a new process takes for a change.
+        has_ended = allocation.client_status == "complete" and allocation.ran
+        yield _Ending(allocation.ran[-1].end if has_ended else allocation.changed_at, faults.ended_by)
     elif allocation.was_stopped_at(down_since):
         reason = Reason.DRAIN if allocation.is_migrated else Reason.UPDATE
         yield _Ending(down_since, f"{reason.text}.")

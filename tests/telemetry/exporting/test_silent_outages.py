@@ -228,6 +228,7 @@ def test_an_old_allocation_that_a_restarted_client_reports_again_is_no_cause(old
 
     assert [NOW - 900] == [fault.at for fault in diagnose(old)]
     assert "Cause:" not in alerts(workload)
+    assert "priority" not in alerts(workload)
 
 
 def test_a_system_job_may_run_nowhere_in_an_elastic_pool():
