@@ -92,11 +92,23 @@ services:
   # Registers the jobs and ends. The exporter waits for it, so that `docker compose up --wait` takes its end for success.
   jobs:
     <<: *agent
-    entrypoint: [sh, -c, "for job in db shop billing clock worker; do outrider job run -detach /etc/outrider/$$job.nomad.hcl || exit 1; done"]
+    # It waits for a leader itself. After a lost quorum, the health of server-1 says nothing about that.
+    entrypoint:
+      - sh
+      - -ec
+      - |
+        failures=0
+        for job in db shop billing clock worker; do
+          until outrider job run -detach /etc/outrider/$$job.nomad.hcl; do
+            failures=$$((failures + 1))
+            [ $$failures -lt 30 ] || exit 1
+            sleep 2
+          done
+        done
     environment: {NOMAD_ADDR: "http://server-1:4646"}
     healthcheck: {disable: true}
     volumes: ["agents:/etc/outrider:ro"]
-    depends_on: {server-1: {condition: service_healthy}}
+    depends_on: {server-1: {condition: service_started}}
 
   exporter:
     <<: *agent
