@@ -22,6 +22,7 @@ from tests.compose.try_page import CONTAINERS, Shell
 from tests.figures import FIGURES, record
 from tests.harness.ports import free_ports
 from tests.harness.versions import versions_line
+from tests.harness.waiting import wait_until
 
 pytestmark = [pytest.mark.proof, pytest.mark.timeout(900)]
 
@@ -213,6 +214,8 @@ def test_killed_servers_page_and_their_return_resolves(containers):
 
 def test_every_command_of_the_first_page_does_what_it_says(containers):
     """This test comes last, because the page ends by removing the containers."""
+    # Docker notices only at its next check that the earlier test has restored the quorum.
+    wait_until(lambda: "unhealthy" not in containers.run("ps"), 60, "every container is healthy")
     ports = containers.ports
     shell = Shell(ROOT, containers.environment, server_port=ports["server-1"], receiver_port=ports["receiver"])
 

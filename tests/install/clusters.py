@@ -216,7 +216,10 @@ def prove_a_lost_quorum(company):
     assert "pager" == alert["receiver"], alert
     texts = alert["annotations"]
     why = company.run("outrider why --cluster production --region us")[1]
-    for command in commands_in(texts["description"], company.page(texts["incident_url"]), why):
+    advice = [texts["description"], company.page(texts["incident_url"]), why]
+    # The region has one server, so only its start helps, and a text need not have a command.
+    assert not any("recovery-plan" in text for text in advice), advice
+    for command in commands_in(*filter(COMMAND.search, advice)):
         assert company.us.host in command, command
         for shell in (company.staging, company.eu):
             for folder in ("laptop", ""):
