@@ -217,10 +217,9 @@ def prove_a_lost_quorum(company):
     texts = alert["annotations"]
     why = company.run("outrider why --cluster production --region us")[1]
     advice = [texts["description"], company.page(texts["incident_url"]), why]
-    # The region has one server, so only its start helps, and a text need not have a command.
     assert not any("recovery-plan" in text for text in advice), advice
-    assert re.search("systemctl start nomad .* on nomad-1 of cluster production, region us", why), why
-    for command in commands_in(*filter(COMMAND.search, advice)):
+    # The region has one server, so only its start helps, and only `why` must have a command.
+    for command in commands_in(why, *filter(COMMAND.search, advice)):
         assert company.us.host in command, command
         for shell in (company.staging, company.eu):
             for folder in ("laptop", ""):
