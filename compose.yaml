@@ -92,7 +92,7 @@ services:
   # Registers the jobs and ends. The exporter waits for it, so that `docker compose up --wait` takes its end for success.
   jobs:
     <<: *agent
-    # It waits for a leader itself. After a lost quorum, the health of server-1 says nothing about that.
+    # Retry until there is a leader. Docker's health status of server-1 lags behind an election.
     entrypoint:
       - sh
       - -ec

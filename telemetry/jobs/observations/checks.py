@@ -192,7 +192,7 @@ class Checks:
         results.passes = passes
 
     def _recovered_at(self, results: Results, service: str, now: float) -> float:
-        """Return when a failure ended that the read at *now* no longer shows.
+        """Return when *service* recovered, given that it passes at the read at *now*.
 
         While another allocation passes, a failing one is rarely read, so it may have recovered earlier. Any other
         pause in the reads, such as a disconnection, proves no recovery.
