@@ -49,7 +49,7 @@ test-slow: $(TESTS) programs ## Run the other tests of CI: real agents, Promethe
 test-lowest: lowest-venv programs ## Run the main job on the lowest versions that pyproject.toml allows. Other tests: ARGS=tests/agent
 	@$(LOWEST)/bin/python -m pytest -rs -m "not proof" $(or $(ARGS),$(LOWEST_TESTS))
 
-gate: $(TESTS) ## Run the proofs that a release needs, in two hours at most. A part: ONLY=faults
+gate: $(TESTS) programs newer-tools ## Run the proofs that a release needs, in two hours at most. A part: ONLY=faults
 	@$(BIN)/python -m tests.gate $(ONLY)
 
 lint: $(TESTS) ## Check style, types and import rules.

@@ -29,6 +29,7 @@ FOLDER, PAGE = Path(".outrider/gate"), Path("docs/reference/scoreboard.md")
 MINUTES = 120
 STOP_SECONDS = 60
 """For a step to stop its clusters after an interrupt."""
+POLL_SECONDS = 0.05
 OK, LIMIT, FAILED, CANNOT_RUN, NOT_RUN = "ok", "limit", "FAILED", "cannot run", "not run"
 _HEAD = """\
 # Scoreboard
@@ -36,25 +37,30 @@ _HEAD = """\
 The last result of [`make gate`](../contributing/tests.md#the-gate), which writes this page. Each fault ran once. "51/66 s" means
 that the notification came 51 s after the fault, and was due after 66 s. "limit" marks a wrong result that a
 [known limit](alerts.md#limits) predicts. Each version is what the program itself reported. A step that names no Nomad
-ran Outrider's agent or a simulation.
+ran Outrider's agent or a simulation. Some steps run beside `random`, so the total is less than the sum of the minutes.
 """
 
 
 class Step(NamedTuple):
-    """*command* has the arguments for make. The step fails if it takes longer than *minutes*."""
+    """*command* has the arguments for make. The step fails if it takes longer than *minutes*.
+
+    A step starts when all earlier steps have ended, except the one that *beside* names.
+    """
 
     part: str
     name: str
     minutes: float
     command: str
+    beside: str = ""
 
 
 class Result(msgspec.Struct):
-    """How a step ended. Each of *faults* has a name, a result and details."""
+    """How a step ended. Each of *faults* has a name, a result and details. *began* is a Unix time."""
 
     outcome: str = NOT_RUN
     details: str = ""
     faults: list[tuple[str, str, str]] = []
+    began: float = 0.0
     minutes: float = 0.0
     commit: str = ""
     code: str = ""
@@ -85,14 +91,16 @@ STEPS = (
     ),
     Step("faults", "stops", 5, "stop-proof SEED={seed} STATES=5"),
     Step("random", "random", 51, "needs-firewall drill-random SEED={seed} ARGS='--out {out}'"),
-    Step("others", "oldest", 8, _drill(_BOTH_PAGES, tools="tools") + " VERSION=1.3.14"),
-    Step("others", "relay", 8, _drill(_BOTH_PAGES, "--servers 3 --relay")),
-    Step("others", "victoriametrics", 10, _drill(_BOTH_PAGES, "--servers 3 --stack victoriametrics")),
+    # The random drill has a network of its own, and leaves enough CPU for one light step.
+    Step("others", "oldest", 8, _drill(_BOTH_PAGES, tools="tools") + " VERSION=1.3.14", beside="random"),
+    Step("others", "relay", 8, _drill(_BOTH_PAGES, "--servers 3 --relay"), beside="random"),
+    Step("others", "victoriametrics", 10, _drill(_BOTH_PAGES, "--servers 3 --stack victoriametrics"), beside="random"),
+    Step("installs", "standalone", 10, "install-standalone", beside="random"),
+    Step("installs", "existing", 10, "install-existing ARGS='--source wheel'", beside="random"),
+    Step("installs", "clusters", 15, "install-clusters", beside="random"),
+    Step("installs", "from-last-release", 10, "install-upgrade", beside="random"),
+    Step("installs", "deploy", 15, "install-deploy DRIVERS=docker AGENTS=nomad ARGS='--parts pages'", beside="random"),
     Step("installs", "compose-up", 10, "compose-up"),
-    Step("installs", "standalone", 10, "install-standalone"),
-    Step("installs", "existing", 10, "install-existing ARGS='--source wheel'"),
-    Step("installs", "clusters", 10, "install-clusters"),
-    Step("installs", "deploy", 15, "install-deploy DRIVERS=docker AGENTS=nomad ARGS='--parts pages'"),
     Step("code", "upgrade", 15, "upgrade"),
     Step("code", "sim", 5, "sim ARGS='--first {seed}'"),
     Step("code", "histories", 5, "histories SEED={seed} SECONDS=120 ARGS='--history {out}/history.json'"),
@@ -111,70 +119,122 @@ def code_digest():
     return hashlib.sha256(b"\0".join(bytes(file) + file.read_bytes() for file in files)).hexdigest()
 
 
-def run(step, seed, minutes):
-    """Run *step* for at most *minutes*, and return its result."""
-    out = FOLDER / step.name
-    if out.exists():
-        shutil.rmtree(out)
-    out.mkdir(parents=True)
-    log, command = out / "log", step.command.format(seed=seed, out=out)
-    print(f"{step.name}: make {command}\n  its output is in {log}", flush=True)
-    is_changed = bool(_git("status", "--porcelain", f":!{PAGE}"))
-    result = Result(commit=_git("rev-parse", "--short", "HEAD") + "+changes" * is_changed, code=code_digest())
-    began = time.monotonic()
-    code = _make(command, log, began + minutes * 60)
-    result.minutes, last = (time.monotonic() - began) / 60, _last_line(log)
+class Run:
+    """A step whose command has started. It may take until *deadline*, and no longer than the step allows."""
+
+    def __init__(self, step, seed, deadline):
+        self.step, self.seed = step, seed
+        self.folder = FOLDER / step.name
+        self.log = self.folder / "log"
+        if self.folder.exists():
+            shutil.rmtree(self.folder)
+        self.folder.mkdir(parents=True)
+
+        is_changed = bool(_git("status", "--porcelain", f":!{PAGE}"))
+        commit = _git("rev-parse", "--short", "HEAD") + "+changes" * is_changed
+        self.result = Result(began=time.time(), commit=commit, code=code_digest())
+        self.began = time.monotonic()
+        self.deadline = min(deadline, self.began + step.minutes * 60)
+
+        command = step.command.format(seed=seed, out=self.folder)
+        print(f"{step.name}: make {command}\n  its output is in {self.log}", flush=True)
+        self.process = _start_make(command, self.log)
+
+    def is_over(self):
+        return self.process.poll() is not None or time.monotonic() >= self.deadline
+
+    def finish(self):
+        """Stop the command if it still runs. Store the result, and return it."""
+        exit_code = self.process.poll()
+        _stop([self.process])
+        result = self.result
+        result.minutes = (time.monotonic() - self.began) / 60
+        _grade(result, self.step, self.folder, exit_code)
+        result.details += f"; seed {self.seed}" * ("{seed}" in self.step.command)
+        (self.folder / "result.json").write_bytes(msgspec.json.encode(result))
+        print(f"  {self.step.name}: {result.outcome}", flush=True)
+        return result
+
+
+def run_steps(steps, seed, minutes):
+    """Run *steps* in their order, for at most *minutes* in all. Yield each step with its result when it ends."""
+    deadline = time.monotonic() + minutes * 60 - STOP_SECONDS
+    waiting, running = list(steps), []
+    next_progress = time.monotonic() + 60
+    try:
+        while True:
+            for run in [run for run in running if run.is_over()]:
+                yield run.step, run.finish()
+                running.remove(run)
+
+            has_more = waiting and time.monotonic() < deadline
+            if has_more and all(run.step.name == waiting[0].beside for run in running):
+                running.append(Run(waiting.pop(0), seed, deadline))
+            elif not running:
+                return
+
+            time.sleep(POLL_SECONDS)
+            if time.monotonic() >= next_progress:
+                next_progress = time.monotonic() + 60
+                for run in running:
+                    print(f"  {time.strftime('%H:%M')} {run.step.name}: {_last_line(run.log)}", flush=True)
+    finally:
+        _stop([run.process for run in running])
+
+
+def _start_make(command, log):
+    # Variables of `make gate` must not change what a step proves.
+    env = {name: value for name, value in os.environ.items() if name not in {"MAKEFLAGS", "ONLY", "ARGS", "FROM"}}
+    env["PYTHONUNBUFFERED"] = "1"
+    words = ["make", "--no-print-directory", *shlex.split(command)]
+    with log.open("w") as out:
+        return subprocess.Popen(
+            words, env=env, stdin=subprocess.DEVNULL, stdout=out, stderr=out, start_new_session=True
+        )
+
+
+def _stop(processes):
+    """Interrupt those of *processes* that still run, and kill what is left of them after `STOP_SECONDS`."""
+    alive = [process for process in processes if process.poll() is None]
+    for process in alive:
+        os.killpg(process.pid, signal.SIGINT)
+    deadline = time.monotonic() + STOP_SECONDS
+    for process in alive:
+        with suppress(subprocess.TimeoutExpired):
+            process.wait(deadline - time.monotonic())
+        with suppress(ProcessLookupError):
+            os.killpg(process.pid, signal.SIGKILL)
+        process.wait()
+
+
+def _grade(result, step, folder, exit_code):
+    """Fill in *result* from the log and the drill's scoreboard in *folder*. *exit_code* is None after a timeout."""
+    last = _last_line(folder / "log")
     said, _, rest = last.partition(": ")
     result.details = rest if said in {OK, LIMIT, CANNOT_RUN, "failed"} else last
-    if (out / "scoreboard.json").exists() and (board := from_json((out / "scoreboard.json").read_bytes())).runs:
+    if (folder / "scoreboard.json").exists() and (board := from_json((folder / "scoreboard.json").read_bytes())).runs:
         result.faults = [_fault(each) for each in board.runs]
-        storage = "" if "--stack" in command else f"Prometheus {board.versions.prometheus}, "
+        storage = "" if "--stack" in step.command else f"Prometheus {board.versions.prometheus}, "
         result.details = f"Nomad {board.runs[0].nomad}, {storage}Alertmanager {board.versions.alertmanager}"
         result.details += f"; {last}" * (said == "Error")
-    if code is None:
-        result.details = f"stopped after {minutes:.0f} minutes"
-    output = log.read_text("utf-8", "replace")
+    if exit_code is None:
+        result.details = f"stopped after {result.minutes:.0f} minutes"
+
+    output = (folder / "log").read_text("utf-8", "replace")
     if versions := dict.fromkeys(re.findall(r"^ran: (.*)", output, re.MULTILINE)):
         result.details = f"{', '.join(versions)}; {result.details}"
     for limit in re.findall(r"^limit: (.*)", output, re.MULTILINE):
         is_summary = _brief(f"{LIMIT}: {limit}") == last
         if not is_summary:
             result.faults.append(("known limit", LIMIT, limit))
+
     outcomes = {said, *(outcome for _, outcome, _ in result.faults)}
-    if code == 0 and FAILED not in outcomes:
+    if exit_code == 0 and FAILED not in outcomes:
         result.outcome = LIMIT if LIMIT in outcomes else OK
     else:
         result.outcome = CANNOT_RUN if said == CANNOT_RUN else FAILED
-    result.details += f"; seed {seed}" * ("{seed}" in step.command)
     skips = re.findall(r"^SKIPPED \S+ \S+ (.*)", output, re.MULTILINE)
     result.faults += [("a test", "skipped", why) for why in skips]
-    (out / "result.json").write_bytes(msgspec.json.encode(result))
-    return result
-
-
-def _make(command, log, deadline):
-    """Return make's exit code, or None after the *deadline*. Prints a line of progress every minute."""
-    # Variables of `make gate` must not change what a step proves.
-    env = {name: value for name, value in os.environ.items() if name not in {"MAKEFLAGS", "ONLY", "ARGS", "FROM"}}
-    with log.open("w") as out:
-        words, env["PYTHONUNBUFFERED"] = ["make", "--no-print-directory", *shlex.split(command)], "1"
-        process = subprocess.Popen(
-            words, env=env, stdin=subprocess.DEVNULL, stdout=out, stderr=out, start_new_session=True
-        )
-    try:
-        while (left := deadline - time.monotonic()) > 0:
-            with suppress(subprocess.TimeoutExpired):
-                return process.wait(min(left, 60))
-            print(f"  {time.strftime('%H:%M')} {_last_line(log)}", flush=True)
-        return None
-    finally:
-        if process.poll() is None:
-            os.killpg(process.pid, signal.SIGINT)
-            with suppress(subprocess.TimeoutExpired):
-                process.wait(STOP_SECONDS)
-            with suppress(ProcessLookupError):
-                os.killpg(process.pid, signal.SIGKILL)
-            process.wait()
 
 
 def _last_line(log):
@@ -213,9 +273,20 @@ def table(results):
     widths = [*(max(len(row[column]) for row in rows) for column in range(4)), 0]
     lines = [f"| {' | '.join(map(str.ljust, (cell.replace('|', '/') for cell in row), widths))} |" for row in rows]
     passed = sum(each.outcome in {OK, LIMIT} for each in results.values())
-    minutes = sum(each.minutes for each in results.values())
+    minutes = elapsed_minutes(results.values())
     total = f"{passed} of {len(results)} steps passed, in {minutes:.0f} minutes on {os.cpu_count()} cores."
     return "\n".join([*lines, "", total])
+
+
+def elapsed_minutes(results):
+    """Return for how long at least one step ran."""
+    seconds, counted_until = 0.0, 0.0
+    for each in sorted(results, key=lambda each: each.began):
+        ended = each.began + each.minutes * 60
+        if ended > counted_until:
+            seconds += ended - max(each.began, counted_until)
+            counted_until = ended
+    return seconds / 60
 
 
 def _stored(step):
@@ -236,13 +307,9 @@ def main(arguments, steps=STEPS, minutes=MINUTES):
     due = [step for step in chosen if names or results[step].code != code or results[step].outcome == CANNOT_RUN]
     results |= dict.fromkeys(due, Result())
     seed = os.environ.get("SEED") or random.SystemRandom().randrange(1_000_000)
-    minutes -= STOP_SECONDS / 60
     with suppress(KeyboardInterrupt):
-        for step in due:
-            if minutes > 0:
-                results[step] = run(step, seed, min(step.minutes, minutes))
-                minutes -= results[step].minutes
-                print(f"  {results[step].outcome}", flush=True)
+        for step, result in run_steps(due, seed, minutes):
+            results[step] = result
     print(f"\n{table({step: results[step] for step in chosen})}")
     if all(each.outcome != NOT_RUN for each in results.values()):
         PAGE.write_text(f"{_HEAD}\n{table(results)}\n", "utf-8")

@@ -33,9 +33,10 @@ def run(tmp_path, capsys, monkeypatch):
     for command in ("git init -q", "git -c user.name=a -c user.email=a@example.com commit -q --allow-empty -m a"):
         subprocess.run(command.split(), check=True)
 
-    def run(*names, recipes=RECIPES, minutes=10):
+    def run(*names, recipes=RECIPES, minutes=10, beside=None):
         Path("Makefile").write_text("".join(f"{name}:\n\t@{recipe}\n" for name, recipe in recipes.items()))
-        code = gate.main(names, [gate.Step("all", name, 1, name) for name in recipes], minutes)
+        steps = [gate.Step("all", name, 1, name, (beside or {}).get(name, "")) for name in recipes]
+        code = gate.main(names, steps, minutes)
         out = capsys.readouterr().out
         rows = [re.split(r" *\| *", line) for line in out.splitlines() if line.startswith("|")][2:]
         return code, re.findall(r"^(\w+): make", out, re.MULTILINE), [(row[2], row[5]) for row in rows]
@@ -84,6 +85,26 @@ def test_the_gate_ends_when_its_time_is_up(run):
     code, _, rows = run(recipes={"endless": "sleep 20", "good": "true"}, minutes=gate.STOP_SECONDS / 60 + 0.005)
 
     assert (1, ["FAILED", "not run"]) == (code, [outcome for outcome, _ in rows])
+
+
+def test_light_steps_run_beside_the_long_one_in_turn_and_the_next_step_waits_for_it(run):
+    recipes = {
+        "long": "until [ -e second.done ]; do sleep 0.05; done; sleep 0.3; touch long.done",
+        "first": "sleep 0.3; touch first.done",
+        "second": "test -e first.done; seen=$$?; touch second.done; exit $$seen",
+        "alone": "test -e long.done",
+    }
+
+    code, _, rows = run(recipes=recipes, beside={"first": "long", "second": "long"})
+
+    assert (0, ["ok"] * 4) == (code, [outcome for outcome, _ in rows])
+
+
+def test_the_total_counts_neither_a_pause_nor_a_minute_twice():
+    spans = [(100, 40), (100, 10), (135, 10), (500, 5)]
+    results = [gate.Result(began=minute * 60, minutes=length) for minute, length in spans]
+
+    assert 50 == gate.elapsed_minutes([*results, gate.Result()])
 
 
 def test_the_gate_names_real_faults_and_the_manual_says_when_to_run_each_other_proof():
