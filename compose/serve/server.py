@@ -25,6 +25,7 @@ _PAGES = ("/", "/incident", "/jobs", "/job")
 _FOR_MONITORING = ("/metrics", "/state")
 _PATHS = f"Outrider: see /, /jobs, /metrics, /targets, /history, /report, {RUNBOOKS_PATH}, /healthz and /livez.\n"
 _LOGIN = b"log in as `outrider`, with the password from serve.password_file or from `outrider deploy`\n"
+_NEEDS_PASSWORD = b"other hosts can reach it, so it needs `serve.password_file`\n"
 
 
 class Server(HttpServer):
@@ -94,6 +95,13 @@ class Server(HttpServer):
     def _admits(self, path: str, request: Request) -> bool:
         return admits(path, request.headers.get("Authorization", ""), self.service.plan.password_file)
 
+    def _is_open_to_strangers(self) -> bool:
+        """Return whether other hosts can reach the port, and no password is set."""
+        plan = self.service.plan
+        has_proxy = plan.settings.serve is not None and bool(plan.settings.serve.url)
+        is_private = is_loopback(str(self.server_address[0])) and not has_proxy
+        return not (is_private or own_login(plan.password_file))
+
     def _test_alert(self, request: Request) -> Response:
         """A stranger must not be able to wake anybody."""
         plan = self.service.plan
@@ -101,10 +109,8 @@ class Server(HttpServer):
             return Response(HTTPStatus.UNAUTHORIZED, _LOGIN, headers=CHALLENGE)
         if plan.standalone:
             return Response(HTTPStatus.CONFLICT, b"it uses no Alertmanager; run `outrider alert test --notify URL`\n")
-        has_proxy = plan.settings.serve is not None and bool(plan.settings.serve.url)
-        is_private = is_loopback(str(self.server_address[0])) and not has_proxy
-        if not (is_private or own_login(plan.password_file)):
-            return Response(HTTPStatus.FORBIDDEN, b"other hosts can reach it, so it needs `serve.password_file`\n")
+        if self._is_open_to_strangers():
+            return Response(HTTPStatus.FORBIDDEN, _NEEDS_PASSWORD)
         return trial.answer(request, plan.settings, self.clock)
 
     def _page(self, request: Request) -> Response:
@@ -123,6 +129,9 @@ class Server(HttpServer):
         return self.site.answer(self.service, visit)
 
     def _of_region(self, request: Request) -> Response:
+        # With --notify, the port is open for the links on a phone. No Prometheus and no peer needs these paths.
+        if self.service.plan.standalone and self._is_open_to_strangers():
+            return Response(HTTPStatus.FORBIDDEN, _NEEDS_PASSWORD)
         regions, path = self.service.regions, request.path
         found = [regions[key] for key in chosen_by(request.query, regions)]
         if len(found) != 1:
