@@ -10,7 +10,7 @@ These times hold with `outrider serve`, direct delivery, three or more servers a
 
 | page | you are paged when | within | it ends when |
 |---|---|---|---|
-| NomadQuorumLost | Most servers are dead or hang, and there is no leader. Or nothing answers at all. | {{NomadQuorumLost:g}} s. If nothing answers, Prometheus pages within {PROMISES["NomadQuorumLost"].seconds:g} s. | There is a leader. |
+| NomadQuorumLost | Most servers are dead or hang, and there is no leader. Or no Nomad agent answers. | {{NomadQuorumLost:g}} s. If nothing answers, Prometheus pages within {PROMISES["NomadQuorumLost"].seconds:g} s. | There is a leader. |
 | NomadNoLeader | Most servers answer, but elect no leader. | {{NomadNoLeader:g}} s | There is a leader. |
 | NomadTwoLeaders | Two servers lead at once. | {{NomadTwoLeaders:g}} s | Only one leads. |
 | NomadZoneDown | All servers and clients of a datacenter are gone. | {{NomadZoneDown:g}} s | One is back. |
@@ -62,8 +62,8 @@ take five minutes.
    no alert. That includes clients that joined up to 5 minutes before the loss, whatever their size.
 7. **Two `serve` processes must reach each other,** or one outage can page twice, or be resolved early. The clocks of Nomad's agents must
    agree within a few seconds.
-8. **Alertmanager can mistake a new page for a repeat,** and hold it until `repeat_interval`. That needs a silence
-   that hid the end of the last page. It affects a job that fails again within two minutes, and an outage of the
+8. **Alertmanager can mistake a new page for a repeat,** and hold it until `repeat_interval`. This happens only if a silence
+   hid the last "resolved". It affects a job that fails again within two minutes, and an outage of the
    cluster whose start `serve` did not see.
 9. **Without `serve`,** jobs and the keyring are not watched. A client that is replaced without a drain counts as lost.
    For 6 minutes after an election, so does a client that Prometheus cannot scrape. On other stacks, a quorum loss of less than a minute can go unreported.

@@ -43,6 +43,9 @@ _NOT_WATCHED = (
     "This answer is based only on Nomad's API, because Outrider did not read any alerts. Without alerts, Outrider"
     " cannot see failing health checks or slow servers."
 )
+_WHERE_ALERTS_ARE = (
+    "To include alerts, add --alertmanager URL or --prometheus URL. With `serve --notify`, open its web page instead."
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -97,7 +100,7 @@ def explain_cluster(reader: Gatherer, sources: AlertSources, place: Place, flags
     if alerts is None and (sources.alertmanagers or sources.prometheuses):
         notes.append(_NOT_WATCHED)
     elif alerts is None:
-        notes.append(f"{_NOT_WATCHED} To include alerts, add --alertmanager URL or --prometheus URL.")
+        notes.append(f"{_NOT_WATCHED} {_WHERE_ALERTS_ARE}")
     if len(keys) > 1 and alerts is None and not reader.has_history:
         notes.append("To see whether one job broke the others, add --history with the URL of `outrider serve`.")
     is_whole = leader is not None and (alerts is not None or None not in (members, nodes, stubs))
