@@ -101,7 +101,7 @@ STEPS = (
     Step("installs", "from-last-release", 12, "install-upgrade", beside="random"),
     Step("installs", "deploy", 15, "install-deploy DRIVERS=docker AGENTS=nomad ARGS='--parts pages'", beside="random"),
     Step("installs", "compose-up", 10, "compose-up"),
-    Step("code", "upgrade", 15, "upgrade"),
+    Step("code", "upgrade", 20, "upgrade"),
     Step("code", "sim", 5, "sim ARGS='--first {seed}'"),
     Step("code", "histories", 5, "histories SEED={seed} SECONDS=120 ARGS='--history {out}/history.json'"),
     Step("code", "properties", 8, "properties SEED={seed} SEEDS=60"),
