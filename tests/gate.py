@@ -37,7 +37,7 @@ _HEAD = """\
 The last result of [`make gate`](../contributing/tests.md#the-gate), which writes this page. Each fault ran once. "51/66 s" means
 that the notification came 51 s after the fault, and was due after 66 s. "limit" marks a wrong result that a
 [known limit](alerts.md#limits) predicts. Each version is what the program itself reported. A step that names no Nomad
-ran Outrider's agent or a simulation. Some steps run beside `random`, so the total is less than the sum of the minutes.
+ran Outrider's agent or a simulation. Some steps run side by side, so the total is less than the sum of the minutes.
 """
 
 
@@ -90,18 +90,19 @@ STEPS = (
         "quorum-proof AGENTS=nomad SEED={seed} ARGS='--states 10 --recoveries lost-3 --restarts'",
     ),
     Step("faults", "stops", 5, "stop-proof SEED={seed} STATES=5"),
+    # These two need the whole machine: one times the start of `serve`, and load raises real alerts in the other.
+    Step("installs", "standalone", 10, "install-standalone"),
+    Step("installs", "compose-up", 10, "compose-up"),
     Step("random", "random", 51, "needs-firewall drill-random SEED={seed} ARGS='--out {out}'"),
     # The random drill has a network of its own, and leaves enough CPU for one light step.
-    Step("others", "oldest", 8, _drill(_BOTH_PAGES, tools="tools") + " VERSION=1.3.14", beside="random"),
-    Step("others", "relay", 8, _drill(_BOTH_PAGES, "--servers 3 --relay"), beside="random"),
-    Step("others", "victoriametrics", 10, _drill(_BOTH_PAGES, "--servers 3 --stack victoriametrics"), beside="random"),
-    Step("installs", "standalone", 12, "install-standalone", beside="random"),
+    Step("others", "oldest", 10, _drill(_BOTH_PAGES, tools="tools") + " VERSION=1.3.14", beside="random"),
+    Step("others", "relay", 10, _drill(_BOTH_PAGES, "--servers 3 --relay"), beside="random"),
+    Step("others", "victoriametrics", 14, _drill(_BOTH_PAGES, "--servers 3 --stack victoriametrics"), beside="random"),
     Step("installs", "existing", 10, "install-existing ARGS='--source wheel'", beside="random"),
     Step("installs", "clusters", 15, "install-clusters", beside="random"),
     Step("installs", "from-last-release", 12, "install-upgrade", beside="random"),
     Step("installs", "deploy", 15, "install-deploy DRIVERS=docker AGENTS=nomad ARGS='--parts pages'", beside="random"),
-    Step("installs", "compose-up", 10, "compose-up"),
-    Step("code", "upgrade", 20, "upgrade"),
+    Step("code", "upgrade", 20, "upgrade", beside="deploy"),
     Step("code", "sim", 5, "sim ARGS='--first {seed}'"),
     Step("code", "histories", 5, "histories SEED={seed} SECONDS=120 ARGS='--history {out}/history.json'"),
     Step("code", "properties", 8, "properties SEED={seed} SEEDS=60"),
