@@ -188,18 +188,11 @@ def _latched(rule: AlertRule, settings: RuleSettings) -> AlertRule:
     late_seconds = 2 * (times.scrape_interval_seconds + times.evaluation_interval_seconds)
     if any(state.is_late for state in spec.unknown_while):
         rule = _kept(rule, late_seconds)
-    interval_seconds = _interval_seconds(rule.group, settings)
-    kept = unknown.kept(
-        series,
-        spec.unknown_while,
-        for_seconds=rule.for_seconds,
-        late_seconds=late_seconds,
-        interval_seconds=interval_seconds,
-    )
+    kept = unknown.kept(series, spec.unknown_while, for_seconds=rule.for_seconds, late_seconds=late_seconds)
     kept = spec.filled(kept, settings)
     if settings.needs_verdicts:
         kept = widened(kept, budget.window_seconds(times))
-    age_seconds = budget.window_seconds(times) + 2 * interval_seconds
+    age_seconds = budget.window_seconds(times) + 2 * _interval_seconds(rule.group, settings)
     latch = Latch(
         name=name,
         kept=kept,

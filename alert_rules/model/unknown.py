@@ -58,30 +58,23 @@ def in_words(states: Sequence[Unknown]) -> str:
     return f"It keeps firing while {', or while '.join(state.words for state in states)}."
 
 
-def kept(
-    series: str, states: Sequence[Unknown], *, for_seconds: float, late_seconds: float, interval_seconds: float
-) -> str:
-    """Return PromQL for the last value of *series*, for the firing alerts that are in one of *states*.
-
-    *series* is recorded every *interval_seconds*.
-    """
+def kept(series: str, states: Sequence[Unknown], *, for_seconds: float, late_seconds: float) -> str:
+    """Return PromQL for the last value of *series*, for the firing alerts that are in one of *states*."""
     recent = f"({series} or last_over_time({series}[{format_duration(late_seconds)}]))"
     unknown = " or ".join(f"({recent if state.is_late else series} {state.clause})" for state in states)
     if not for_seconds:
         return unknown
     # An alert that is only pending must not fire without evidence.
-    return f"({unknown}) and {_has_fired(series, for_seconds, interval_seconds)}"
+    return f"({unknown}) and {_has_fired(series, for_seconds)}"
 
 
-def _has_fired(series: str, for_seconds: float, interval_seconds: float) -> str:
+def _has_fired(series: str, for_seconds: float) -> str:
     """Return PromQL for the conditions that began *for_seconds* ago or earlier, and were true for half that long.
 
     The subquery measures time. A count of the samples would fall short in a Prometheus that skips evaluations.
     """
     began = f"present_over_time({series}[{format_duration(_GAP_SECONDS)}] offset {format_duration(for_seconds)})"
-    step_seconds = max(for_seconds // _STEPS, interval_seconds)
+    step_seconds = max(for_seconds // _STEPS, 1.0)
     needed_steps = int(for_seconds / 2 / step_seconds)
-    if needed_steps <= 1:
-        return began
     window = f"{format_duration(for_seconds + _GAP_SECONDS)}:{format_duration(step_seconds)}"
     return f"{began} and count_over_time({series}[{window}]) >= {needed_steps}"

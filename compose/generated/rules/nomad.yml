@@ -3157,7 +3157,7 @@ groups:
           )
         )
         and present_over_time(outrider:result:NomadCertificateAlmostExpired{cluster="demo"}[2m] offset 20s)
-        and count_over_time(outrider:result:NomadCertificateAlmostExpired{cluster="demo"}[2m20s:5s]) >= 2
+        and count_over_time(outrider:result:NomadCertificateAlmostExpired{cluster="demo"}[2m20s:2s]) >= 5
       )
 
   # Its condition is recorded above. It keeps firing while its target is down, or while only `serve` can read the
@@ -3788,6 +3788,7 @@ groups:
           )
         )
         and present_over_time(outrider:result:NomadClientDiskFilling{cluster="demo"}[2m] offset 2m)
+        and count_over_time(outrider:result:NomadClientDiskFilling{cluster="demo"}[4m:15s]) >= 4
       )
 
   # Its condition is recorded above. It keeps firing while its target is down, or while the disk has no free inode.
@@ -3824,6 +3825,7 @@ groups:
         outrider:result:NomadClientExhausted{cluster="demo"}
         and on (cluster, region, instance) min_over_time(up{cluster="demo"}[1m]) == 0
         and present_over_time(outrider:result:NomadClientExhausted{cluster="demo"}[2m] offset 2m)
+        and count_over_time(outrider:result:NomadClientExhausted{cluster="demo"}[4m:15s]) >= 4
       )
 
   # Its condition is recorded above. It keeps firing while its target is down.
