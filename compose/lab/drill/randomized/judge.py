@@ -291,9 +291,13 @@ class _Case:
     def _began(self, outage: Outage) -> float:
         """Return the earliest start of *outage* as Outrider may see it.
 
-        Outrider may have missed a recovery, and so have merged *outage* with earlier outages.
+        Outrider may have missed a recovery, and so have merged *outage* with earlier outages. Checks have no
+        history, so a group with checks has recovered only when Outrider has watched it serve for `STEADY`.
         """
-        joined = Spans((each.stopped, self.truth.blind.after(each.end, MARGIN)) for each in self.truth.possible)
+        watched = STEADY if self.truth.group.services else 0.0
+        joined = Spans(
+            (each.stopped, self.truth.blind.after(each.end - watched, watched + MARGIN)) for each in self.truth.possible
+        )
         return next((start for start, end in joined if start <= outage.start <= end), outage.stopped)
 
     def _is_about(self, page: Page, outage: Outage) -> bool:

@@ -333,6 +333,22 @@ def test_many_jobs_come_in_one_list():
     assert [Promise.NAMES_WHAT_BROKE] == broken(lives, singles, mass, jobs=jobs)
 
 
+@pytest.mark.parametrize(
+    ("services", "leaderless", "is_missed"),
+    [(("web",), (215, 270), False), (("web",), (0, 0), True), ((), (215, 270), True)],
+)
+def test_an_open_list_covers_the_next_outage_only_if_the_recovery_could_not_be_confirmed(
+    services, leaderless, is_missed
+):
+    """The job serves from 200 s until 295 s. Without a leader, its checks are seen to pass for only 25 s."""
+    jobs = (replace(WEB, groups=(Group(name="frontend", services=services),)),)
+    lives = [life(0, 100, crashed=True), life(200, 295, crashed=True), life(400)]
+
+    found = judge(record(lives, [listed(142, jobs), listed(450, ())], jobs=jobs, leaderless=leaderless)).violations
+
+    assert [MISSED] * is_missed == [each.promise for each in found if each.job]
+
+
 def test_a_list_is_read_as_a_person_reads_it():
     """A line `Over` is false while the job has another page open."""
     other = replace(WEB, name="other")
