@@ -59,6 +59,9 @@ def account_of(last: Gap | None, verdict: Verdict, situation: Situation) -> Acco
     unknown = Gap(Rating.UNKNOWN, unknown_since)
     if last is None:
         return Account(unknown)
+    if last.rating is Rating.FORGIVEN and last.end == OPEN:
+        # Nobody can tell now whether the replacement succeeds.
+        return Account(Gap(Rating.UNKNOWN, min(last.start, unknown_since)))
     return Account(unknown, (last._replace(end=min(last.end, unknown_since)),))
 
 

@@ -223,6 +223,17 @@ def test_a_job_on_a_disconnected_client_is_unknown(past):
     assert (0, near(190, 15)) == (past.of(job).down_seconds, past.of(job).unknown_seconds)
 
 
+def test_a_replacement_whose_client_disconnects_before_it_serves_is_not_forgiven(past):
+    job = past.job(provider="nomad", disconnects=True, progress_seconds=140)
+    job.submit()
+    job.passes = never
+    past.run(45)
+    past.region.kill_client(job.live()[0].client)
+    past.run(100)
+
+    assert near(145, SLACK) == past.of(job).down_seconds + past.of(job).unknown_seconds
+
+
 @pytest.mark.parametrize("count", [1, 2])
 @pytest.mark.parametrize("gap", ["disconnected", "no leader"])
 def test_a_check_that_recovers_unread_counts_from_the_next_read(past, gap, count):
