@@ -66,6 +66,15 @@ class Pending(NamedTuple):
     due_at: float = math.inf
 
 
+class Wait(NamedTuple):
+    """A pending warning about a job, as it is stored. Its finding lasted from *since* until at least *seen_at*."""
+
+    alert: str
+    subject: Subject
+    since: float
+    seen_at: float
+
+
 @dataclass(slots=True)
 class Book:
     """The records of one alert."""
@@ -75,6 +84,8 @@ class Book:
     ended: dict[Subject, Record] = field(default_factory=dict)
     """The last ended record of each subject, the oldest first."""
     pending: dict[Subject, Pending] = field(default_factory=dict)
+    earlier_waits: dict[Subject, Wait] = field(default_factory=dict)
+    """What was pending in the process before. The first evaluation continues these waits, or drops them."""
     found_at: dict[Subject, int] = field(default_factory=dict)
     """The last evaluation that left each record firing."""
     unproven: set[Subject] = field(default_factory=set)
@@ -103,6 +114,8 @@ class Book:
         """Apply one evaluation, and return the findings that open a record now."""
         awaited = self.awaiting_read
         self.awaiting_read = {}
+        earlier_waits = self.earlier_waits
+        self.earlier_waits = {}
         if not (said or self.open or self.pending or self.unproven or self._expired):
             self.judged_at, self.complete_at = now, stamp
             return []
@@ -114,6 +127,8 @@ class Book:
         gap, hold = now - self.judged_at, limits.hold(self.alert)
         # In a longer gap, the finding may have ended and begun again.
         before = self.pending if gap <= max(GAP_SECONDS / 2, hold) else {}
+        if earlier_waits:
+            before = self._continued(earlier_waits, hold, now)
         self.pending = {
             subject: before.get(subject) or Pending(self._start(each, now), gap <= GAP_SECONDS)
             for subject, each in found.items()
@@ -132,6 +147,23 @@ class Book:
         self.found_at |= dict.fromkeys((*self.open, *self._expired, *(ready & due)), stamp)
         self.judged_at, self.complete_at = now, stamp if is_complete else None
         return [found[subject] for subject in sorted(ready & due)]
+
+    def _continued(self, waits: Mapping[Subject, Wait], hold: float, now: float) -> dict[Subject, Pending]:
+        """Return the *waits* that a restart has interrupted for at most *hold* seconds."""
+        return {
+            subject: Pending(self._after_last_outage(subject, wait.since, now), is_start_seen=False)
+            for subject, wait in waits.items()
+            if 0 <= now - wait.seen_at <= hold
+        }
+
+    def waits(self) -> list[Wait]:
+        """Return what is pending, for the next process. Pages take their age from the job's timeline instead."""
+        if "job" not in self.alert.subject or self.alert is JOB_DOWN:
+            return []
+        if not self.pending:
+            return list(self.earlier_waits.values())
+        seen_at = self.judged_at - self.judged_at % GAP_SECONDS  # Each change is saved.
+        return [Wait(self.alert.name, subject, each.since, seen_at) for subject, each in self.pending.items()]
 
     def _is_read_since(self, subject: Subject, since: float) -> bool:
         return self.freshness is None or self.freshness.is_read_since(subject[_JOB], since)
@@ -256,11 +288,12 @@ class Book:
         return not record.unknown_since and now - self.judged_at <= GAP_SECONDS
 
     def _start(self, finding: Finding, now: float) -> float:
-        """Return when a new finding began.
+        """Return when a new finding began."""
+        return self._after_last_outage(finding.subject, now - finding.age_seconds, now)
 
-        If its age reaches back into an outage that another process has already resolved, the finding begins *now*.
-        """
-        last, start = self.ended.get(finding.subject), now - finding.age_seconds
+    def _after_last_outage(self, subject: Subject, start: float, now: float) -> float:
+        """Return *start*, or *now* if it reaches back into an outage that another process has already resolved."""
+        last = self.ended.get(subject)
         return now if last is not None and start < last.opened_at else start
 
     def begin(

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from telemetry.catalogue import verdicts as series
 from telemetry.judging.alerts import BY_NAME, JOB, JOB_DOWN, Thresholds
-from telemetry.judging.book import GAP_SECONDS, RELAPSE_SECONDS, Book
+from telemetry.judging.book import GAP_SECONDS, RELAPSE_SECONDS, Book, Wait
 from telemetry.judging.causes import JobKey
 from telemetry.judging.definition import Alert
 from telemetry.judging.freshness import Freshness
@@ -33,7 +33,7 @@ _JOB = slice(len(JOB))
 class Ledger:
     """The alert records of a region. Judges and peer readers write them, and scrapes read them. Thread-safe."""
 
-    def __init__(self, stored: Iterable[Record] = ()) -> None:
+    def __init__(self, stored: Iterable[Record] = (), waits: Iterable[Wait] = ()) -> None:
         self.thresholds = Thresholds()
         self.place = Place()
         """Where the commands in the alerts' texts go."""
@@ -54,6 +54,9 @@ class Ledger:
                 book.ended[record.subject] = record
             else:
                 book.end(record)
+        for wait in waits:
+            if wait.alert in self._books:
+                self._books[wait.alert].earlier_waits[wait.subject] = wait
 
     def judge(self, findings: Findings, now: float, *, is_complete: bool = True, early: Sequence[Trouble] = ()) -> None:
         """Open and end records according to the *findings* of one evaluation.
@@ -192,9 +195,14 @@ class Ledger:
         return {subject for alert in alerts if self.thresholds.is_enabled(alert) for subject in self.open(alert)}
 
     def records(self) -> list[Record]:
-        """Return everything that is stored."""
+        """Return the open and the ended records."""
         with self._lock:
             return [each for book in self._books.values() for each in (*book.ended.values(), *book.open.values())]
+
+    def waits(self) -> list[Wait]:
+        """Return the pending warnings about jobs. Without them, each restart would begin their `for` again."""
+        with self._lock:
+            return [wait for book in self._books.values() for wait in book.waits()]
 
     def samples(self, now: float, hold_seconds: float) -> list[Sampled]:
         """Return the series. An ended record stays for *hold_seconds*, so that a slow scraper sees it."""

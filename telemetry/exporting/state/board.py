@@ -130,7 +130,7 @@ class Board:
         self._drivers: Had = memory.drivers
         self._listed: tuple[NodeCounts, NodeCounts] | None = None
         """The last node list, before and after adding the lost drivers."""
-        self.ledger = Ledger(memory.records)
+        self.ledger = Ledger(memory.records, memory.waits)
         self.ledger.awaits_peer = bool(settings.peers)
         self.peers = PeerViews()
         self._server_judge = Servers(self.ledger, memory.servers, memory.term)
@@ -365,6 +365,7 @@ class Board:
                 client_addresses=self.client_addresses,
                 drivers=drivers,
                 term=self._server_judge.term,
+                waits=self.ledger.waits(),
             )
 
     def sample(self, now: float) -> list[Sampled]:

@@ -12,6 +12,7 @@ from telemetry.jobs.runs import StoredRuns
 from telemetry.jobs.stored_groups import FailingService, StoredGroup
 from telemetry.jobs.vanished import VanishedGroup
 from telemetry.judging.alerts import JOB_DOWN
+from telemetry.judging.book import Wait
 from telemetry.judging.clients import KnownClient
 from telemetry.judging.records import NO_BASIS, Basis, Record, Subject
 from telemetry.judging.servers import KnownServer
@@ -35,6 +36,7 @@ class Memory(msgspec.Struct, frozen=True, tag_field="version", tag=2):
     runs: list[StoredRuns] = []
     consul_clients: list[str] = []
     term: int = 0
+    waits: list[Wait] = []
 
 
 class _Version1(msgspec.Struct, frozen=True, tag_field="version", tag=1):

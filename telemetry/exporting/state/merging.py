@@ -29,6 +29,7 @@ def merged(mine: Memory, theirs: Memory) -> Memory:
         runs=list(runs.values()),
         consul_clients=sorted({*mine.consul_clients, *theirs.consul_clients}),
         term=theirs.term or mine.term,
+        waits=list({(each.alert, each.subject): each for each in (*mine.waits, *theirs.waits)}.values()),
     )
 
 
